@@ -28,14 +28,27 @@ let package = Package(
     ],
     targets: [
         .target(name: "CSystem", linkerSettings: [.linkedLibrary("jemalloc")]),
+        // The static library of LuaJIT is faster than the shared one.
+        .target(name: "CLua", linkerSettings: [.linkedLibrary(":libluajit-5.1.a")]),
         floor("Protocol", on: "CSystem"),
         floor("Keyspace", on: "Protocol", "CSystem"),
         floor("Cluster", on: "Protocol"),
+        floor("Scripting", on: "CLua", "Protocol"),
         floor("Simulator", on: "Protocol", "Cluster"),
         floor("Persistence", on: "Protocol", "Keyspace"),
         floor("Configuration", on: "Protocol", "Cluster"),
         floor("Commands", on: "Protocol", "Keyspace", "Persistence"),
-        floor("Engine", on: "CSystem", "Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"),
+        floor(
+            "Engine",
+            on: "CSystem",
+            "Protocol",
+            "Keyspace",
+            "Cluster",
+            "Persistence",
+            "Configuration",
+            "Commands",
+            "Scripting"
+        ),
         floor(
             "Server",
             on: "CSystem",

@@ -32,18 +32,18 @@ need_swift() {
 # Builds the release version, which ./run, ./bench and the tests use.
 build_release() {
     need_swift
-    need_packages libjemalloc-dev
+    need_packages libjemalloc-dev libluajit-5.1-dev
     say "building"
     (cd "$root" && swift build -c release --product apus)
 }
 
-# Sets $python to the interpreter of a virtual environment with redis-py, pytest and pytest-xdist.
+# Sets $python to the interpreter of a virtual environment with Celery, redis-py, pytest and pytest-xdist.
 need_python() {
     need_packages python3-venv
     python=$cache/venv/bin/python
     [ -x "$python" ] || python3 -m venv --system-site-packages "$cache/venv"
     local missing=() package
-    for package in redis pytest pytest-xdist; do
+    for package in celery redis pytest pytest-xdist; do
         "$python" -c "import ${package#pytest-}" 2>/dev/null || missing+=("$package")
     done
     [ ${#missing[@]} -eq 0 ] || "$python" -m pip install --quiet --disable-pip-version-check "${missing[@]}"

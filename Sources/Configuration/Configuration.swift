@@ -165,6 +165,10 @@ public struct Configuration: Sendable {
     public var dumpVersionCheck = DumpVersionCheck.strict
     /// The maximum memory of copies that wait to be written to a file, in bytes.
     public var snapshotMemoryLimit = 1 << 30
+    /// After this time, a script can be killed, and clients that it hinders get the error BUSY. 0: never.
+    public var busyReplyThresholdMilliseconds = 5000
+    /// The maximum memory of each Lua environment, in bytes.
+    public var scriptMemoryLimit = 512 << 20
     /// The pause after each key in a snapshot, in microseconds. Only tests set it.
     public var saveDelayMicroseconds = 0
     /// The pause after each key that is loaded, in microseconds. −n means one microsecond after every n keys. Only

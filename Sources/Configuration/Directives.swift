@@ -86,7 +86,14 @@ extension Directive {
         Directive("maxmemory-eviction-tenacity", \.maxMemoryEvictionTenacity, .integer(0...100)),
         Directive("maxmemory-clients", \.maxMemoryClients, .memoryOrPercent),
         Directive("tracking-table-max-keys", \.trackingTableMaxKeys, .integer(0...Int.max)),
-        .ignored("busy-reply-threshold", .integer(0...Int.max), 5000, aliases: ["lua-time-limit"]),
+        Directive(
+            "busy-reply-threshold",
+            \.busyReplyThresholdMilliseconds,
+            .integer(0...Int.max),
+            aliases: ["lua-time-limit"]
+        ),
+        // LuaJIT's strings and tables cannot reach 2 GB.
+        Directive("script-memory-limit", \.scriptMemoryLimit, .memory(1 << 20...1 << 30)),
     ]
 
     static let keyspace: [Directive] = [

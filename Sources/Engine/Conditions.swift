@@ -63,6 +63,7 @@ public struct Conditions: Sendable {
     public var isStaging = false
     /// When the loading began, in Unix milliseconds.
     public var loadingStart: Int64 = 0
+    var slowScripts: [SlowScript] = []
     /// The running snapshot, which must see each key before a command changes it.
     var snapshot: Snapshot?
     /// Receives all changes; nil while they are not recorded.
@@ -80,7 +81,7 @@ extension Conditions {
         var conditions = self
         (conditions.slotMap, conditions.pauses, conditions.decisionCount) = (nil, [:], 0)
         (conditions.writeRefusal, conditions.isReadOnly, conditions.isStale) = (nil, false, false)
-        (conditions.isLoading, conditions.isStaging) = (false, false)
+        (conditions.isLoading, conditions.isStaging, conditions.slowScripts) = (false, false, [])
         return conditions
     }
 }

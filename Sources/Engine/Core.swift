@@ -33,6 +33,7 @@ public final class Core: @unchecked Sendable {
     public let channels: ChannelRegistry
     public let broadcasts = Broadcasts()
     public let trackingTotals = TrackingTotals()
+    public let scripts = ScriptRegistry()
     let workspaces: Workspaces
     /// The messages for each worker.
     public let inboxes: [Mailbox<Message>]
@@ -125,4 +126,6 @@ public enum Message: Sendable {
     case publish(ChannelRegistry.Delivery)
     /// Code to run between two commands.
     case perform(@Sendable (Executor) -> Void)
+    /// Code that needs no partition, so that it can also run beside a script.
+    case performWithoutKeys(@Sendable (Executor) -> Void)
 }

@@ -123,6 +123,12 @@ public final class ReplyBuffer {
         put(bytes)
     }
 
+    public func append(byte: UInt8) {
+        reserve(1)
+        unsafe base.storeBytes(of: byte, toByteOffset: filled, as: UInt8.self)
+        filled &+= 1
+    }
+
     /// This function is inlined, so that a text known at compile time takes only one or two stores.
     @inline(__always)
     public func append(_ text: StaticString) {
@@ -196,6 +202,12 @@ public final class ReplyBuffer {
     }
     @_disfavoredOverload
     public func simple(_ text: String) { append("+" + text + "\r\n") }
+    /// Writes bytes from a client as a simple string. It ends at a zero byte. Line ends in it become spaces.
+    public func simple(quoting text: Bytes) {
+        append("+")
+        quote(text)
+        append("\r\n")
+    }
 
     public func integer(_ value: Int64) { header(UInt8(ascii: ":"), value) }
     public func integer(_ value: Int) { header(UInt8(ascii: ":"), Int64(value)) }
@@ -349,15 +361,15 @@ public final class ReplyBuffer {
     public func bigNumber(_ digits: String) {
         if version == 3 { append("(" + digits + "\r\n") } else { bulk(digits) }
     }
-    /// Writes a text with its format (`txt` or `mkd`). In RESP2 it is a plain bulk string.
-    public func verbatim(_ text: String, format: StaticString = "txt") {
-        precondition(format.utf8CodeUnitCount == 3, "the format must have three letters")
+    /// Writes a text for people. In RESP2 it is a plain bulk string.
+    public func verbatim(_ text: String) { Array(text.utf8).withBytes { verbatim($0, format: Array("txt".utf8)) } }
+    /// - Parameter format: `txt` or `mkd`. Others are cut or padded to three bytes.
+    public func verbatim(_ text: Bytes, format: [UInt8]) {
         guard version == 3 else { return bulk(text) }
-        let bytes = Array(text.utf8)
-        header(UInt8(ascii: "="), Int64(bytes.count + 4))
-        append(format)
+        header(UInt8(ascii: "="), Int64(text.count + 4))
+        for index in 0..<3 { append(byte: index < format.count ? format[index] : 0x20) }
         append(":")
-        bytes.withBytes { append($0) }
+        append(text)
         append("\r\n")
     }
 }

@@ -18,6 +18,7 @@ from durability import Durability
 from messages import Messages
 from nodes import commands_of
 from replication import Replication
+from scripts import Scripts
 from space import Space
 
 #: The parts in the order in which they run, each with its measurement.
@@ -37,6 +38,7 @@ PARTS = {
     "persistence": lambda *setting: Durability(*setting).persistence(),
     "replication": lambda *setting: Replication(*setting).replication(),
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
+    "scripts": lambda *setting: Scripts(*setting).scripts(),
     "start": lambda *setting: CPU(*setting).start_up(),
     "instructions": lambda *setting: CPU(*setting).instructions(),
 }

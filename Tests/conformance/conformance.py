@@ -91,6 +91,9 @@ FILES = {
     "unit/pubsub": 60,
     "unit/pubsubshard": 60,
     "unit/tracking": 60,
+    "unit/scripting": 240,
+    "unit/functions": 120,
+    "unit/cluster-scripting": 60,
     "integration/block-repl": 120,
     "integration/failover": 240,
     "integration/psync2": 300,
@@ -214,6 +217,12 @@ def install_server(command, options):
         link.unlink(missing_ok=True)
         if path := shutil.which(tool):
             link.symlink_to(path)
+
+
+def tolerate_missing_debugger():
+    """unit/scripting starts the Lua debugger outside of any test. Apus refuses that, which would end the whole file."""
+    file = SUITE / "tests/unit/scripting.tcl"
+    file.write_text(file.read_text().replace("\n    r script debug sync\n", "\n    catch {r script debug sync}\n"))
 
 
 def read_later():
@@ -354,6 +363,7 @@ def main():
 
     fetch_suite()
     command, options = server_command(arguments.workers)
+    tolerate_missing_debugger()
     install_server(command, options)
 
     recorded = read_record(arguments.record)

@@ -34,8 +34,9 @@ import wire  # noqa: E402
 
 #: Strings are limited to a megabyte, so that no single call takes long.
 LIMITS = ["--bind", "127.0.0.1", "--proto-max-bulk-len", "1mb", "--maxmemory", "300mb", "--enable-debug-command", "yes"]
+LIMITS += ["--script-memory-limit", "8mb"]
 #: The kinds of episodes. Seeds are consecutive numbers, so every kind is used.
-KINDS = ("standalone", "configuration", "standalone", "cluster", "standalone", "nodes", "data", "standalone")
+KINDS = ("standalone", "configuration", "standalone", "cluster", "standalone", "nodes", "data", "standalone", "scripts")
 #: The number of starts with a changed file in an episode.
 STARTS = 20
 #: The memory in bytes that a server may use to load a changed file of some hundred kilobytes.
@@ -78,6 +79,8 @@ class Fuzzer:
         kind = self.options.kind or KINDS[seed % len(KINDS)]
         if kind in ("standalone", "cluster"):
             self._calls(source, is_cluster=kind == "cluster")
+        elif kind == "scripts":
+            self._calls(source, is_cluster=source.random() < 0.3, groups={"scripting", "transactions"})
         elif kind == "data":
             for _ in range(STARTS):
                 if self.is_over():
@@ -100,13 +103,16 @@ class Fuzzer:
 
     # Calls
 
-    def _calls(self, source, is_cluster):
+    def _calls(self, source, is_cluster, groups=None):
+        """Sends random calls. If `groups` are given, most calls belong to them."""
         workers = self.options.workers or source.choice((1, 1, 2, 4))
         node = self.node(workers=workers, cluster=is_cluster)
         node.start()
         sent, checked, unchecked, last_unchecked = [], [], [], collections.deque(maxlen=8)
         try:
             calls = self._grammar(source, node)
+            if groups:
+                calls.frequent = [command for command in calls.frequent if command.group in groups]
             checked = [connections.Connection(node.address) for _ in range(source.choice((1, 2, 4, 8)))]
             left = source.choice((500, 2000, 10000, 30000))
             while left > 0 and not self.is_over():

@@ -1,7 +1,10 @@
 """Creates random calls from the server's own descriptions in COMMAND DOCS and COMMAND INFO."""
 
+import copy
 import dataclasses
 
+import lua
+import payloads
 import values
 
 #: Commands that end or block the server on purpose, or that close its connections. SYNC and PSYNC return a file instead
@@ -10,6 +13,7 @@ EXCLUDED = {"shutdown", "debug", "sync", "psync", "replicaof", "slaveof", "failo
 #: Directives that would lock the fuzzer out, or let single calls use all memory or time.
 EXCLUDED_DIRECTIVES = {
     b"requirepass", b"maxclients", b"bind", b"port", b"tls-port", b"timeout", b"dir", b"proto-max-bulk-len", b"maxmemory",
+    b"busy-reply-threshold", b"lua-time-limit", b"script-memory-limit",
     b"client-query-buffer-limit",
 }
 #: DEBUG has no entry in COMMAND DOCS. Its other subcommands block the server or fill its memory.
@@ -117,6 +121,8 @@ class Calls:
         self.rare = [command for command in commands if command.name in RARE or command.waits]
         # A long CLIENT PAUSE delays all clients.
         self.waiting = [command for command in commands if command.waits and command.name != "client|pause"]
+        in_scripts = [command for command in commands if command.group != "scripting" and command.name not in RARE]
+        self.lua = lua.Scripts(random, lambda: copy.copy(self).call(random.choice(in_scripts)))
         self.command = None
         self.may_wait_long = False
 
@@ -217,6 +223,18 @@ class Calls:
                 return self._sequence(argument.arguments)
         return [self._word(argument)]
 
+    def _lua_word(self, name):
+        match name:
+            case "script":
+                return self.lua.script()
+            case "function-code":
+                return self.lua.library()
+            case "function" | "library-name":
+                return self.random.choice("abc")
+            case "serialized-value":
+                source = self.lua.library().encode()[:1400]
+                return payloads.Payloads(self.random, [b"\xf5\x80" + len(source).to_bytes(4, "big") + source])()
+
     def _word(self, argument):
         random = self.random
         if argument.name in ("timeout", "milliseconds") and self.command.waits:
@@ -229,6 +247,8 @@ class Calls:
         if argument.name == "port":
             # MIGRATE to the server itself waits for its own keys until the timeout, which must be short.
             return "1" if self.may_wait_long else random.choice(("1", self.port))
+        if self.command.group == "scripting" and (word := self._lua_word(argument.name)):
+            return word
         if argument.name == "serialized-value":
             return self.payload()
         if random.random() < 0.1:

@@ -35,7 +35,7 @@ VALKEY_SAMPLES = [
 
 
 #: Commands that have fewer forms in Redis 7.0 than in Valkey and Apus.
-WIDER_IN_VALKEY = {"cluster|replicate", "zrank", "zrevrank"}
+WIDER_IN_VALKEY = {"cluster|replicate", "script|debug", "script|exists", "script|flush", "zrank", "zrevrank"}
 
 
 @pytest.fixture(scope="module")

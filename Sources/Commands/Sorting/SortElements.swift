@@ -49,7 +49,7 @@ struct SortElements {
                 return items.count < range.count
             }
         case .set:
-            if !request.isSorted, request.destination != nil { request.sortAlphabetically() }
+            if !request.isSorted, request.destination != nil || call.host.isInScript { request.sortAlphabetically() }
             let set = SetValue(entry: entry, keyspace: keyspace)
             let range = request.isSorted ? 0..<set.count : request.range(of: set.count)
             try call.prepareToVisit(range.count * request.stepsPerElement)

@@ -22,6 +22,8 @@ public protocol CallHost: AnyObject {
     var mayWait: Bool { get }
     /// Whether the command may leave its worker because it takes long.
     var mayLeaveWorker: Bool { get }
+    /// Whether a script has called the command.
+    var isInScript: Bool { get }
     /// The rules by which RESTORE accepts payloads.
     var payloadRules: RDBReadingRules { get }
     /// Writes a line to the log.
@@ -29,6 +31,7 @@ public protocol CallHost: AnyObject {
 }
 
 extension CallHost {
+    public var isInScript: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public func report(_ text: String) {}
 }

@@ -39,6 +39,8 @@ public final class Command: Sendable {
         case cursor(at: Int, keyCount: @Sendable (Arguments) -> Int)
         /// The partitions of the queued commands and of the watched keys.
         case transaction
+        /// All partitions. In a cluster, usually only that of the script's keys.
+        case script(ScriptNaming)
         case everything
         /// All partitions, for a command that reads or removes the values of all keys.
         case allValues
@@ -46,8 +48,16 @@ public final class Command: Sendable {
         case allKeys
     }
 
+    /// How the first argument of a command names a script. The raw value is the name of this argument.
+    public enum ScriptNaming: String, Sendable {
+        case source = "script"
+        case digest = "sha1"
+        case function
+    }
+
     public enum Group: String, Sendable {
-        case bitmap, cluster, connection, generic, geo, hash, hyperloglog, list, pubsub, server, set, stream, string,
+        case bitmap, cluster, connection, generic, geo, hash, hyperloglog, list, pubsub, scripting, server, set, stream,
+            string,
             transactions
         case sortedSet = "sorted-set"
 
@@ -300,6 +310,8 @@ public struct CommandFlags: OptionSet, Sendable {
     public static let noAuth = CommandFlags(rawValue: 1 << 14)
     /// The command only reads, but may replicate a change, such as a cached count. A pause of writes delays it.
     public static let mayReplicate = CommandFlags(rawValue: 1 << 15)
+    /// The command runs a script, whose header decides how it is admitted. It may have no keys.
+    @inlinable public static var runsScript: CommandFlags { CommandFlags(rawValue: 1 << 16) }  // checked for every call
     public static let noAsyncLoading = CommandFlags(rawValue: 1 << 18)
     public static let noMulti = CommandFlags(rawValue: 1 << 19)
     public static let movableKeys = CommandFlags(rawValue: 1 << 20)
@@ -314,7 +326,7 @@ public struct CommandFlags: OptionSet, Sendable {
         (.write, "write"), (.readonly, "readonly"), (.denyoom, "denyoom"), (.admin, "admin"), (.pubsub, "pubsub"),
         (.noscript, "noscript"), (.blocking, "blocking"), (.loading, "loading"), (.stale, "stale"),
         (.skipMonitor, "skip_monitor"), (.skipSlowlog, "skip_slowlog"), (.asking, "asking"), (.fast, "fast"),
-        (.noAuth, "no_auth"), (.noAsyncLoading, "no_async_loading"),
+        (.noAuth, "no_auth"), (.runsScript, "no_mandatory_keys"), (.noAsyncLoading, "no_async_loading"),
         (.noMulti, "no_multi"), (.movableKeys, "movablekeys"), (.allowBusy, "allow_busy"),
     ]
 
@@ -324,7 +336,7 @@ public struct CommandFlags: OptionSet, Sendable {
     var impliedCategories: Set<String> {
         var categories: Set<String> = [contains(.fast) ? "fast" : "slow"]
         if contains(.write) { categories.insert("write") }
-        if contains(.readonly) { categories.insert("read") }
+        if contains(.readonly), !contains(.runsScript) { categories.insert("read") }
         if contains(.admin) { categories.formUnion(["admin", "dangerous"]) }
         if contains(.pubsub) { categories.insert("pubsub") }
         if contains(.blocking) { categories.insert("blocking") }

@@ -10,12 +10,21 @@ public import Protocol
 ///
 /// Thread: the one that holds the locks of the partitions.
 public final class Effects {
+    /// The readers of the change log.
+    public struct Readers: OptionSet, Sendable {
+        public let rawValue: UInt8
+        public init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        public static let file = Readers(rawValue: 1 << 0)
+        public static let replicas = Readers(rawValue: 1 << 1)
+        public static let all: Readers = [.file, .replicas]
+    }
+
     private struct Effect {
         let database: Int
         /// The position of the command in `text`.
         let bytes: Range<Int>
-        /// Whether the command publishes a message. Replicas get it, but the append-only file does not.
-        let isMessage: Bool
+        let readers: Readers
     }
 
     private let text = ReplyBuffer(capacity: 256)
@@ -28,6 +37,8 @@ public final class Effects {
     var isChanged = false
     /// Whether the running command has recorded its effects itself.
     var areRecorded = false
+    /// The readers of the next effects. A script can limit them with `redis.set_repl`.
+    public var readers = Readers.all
 
     public init() {}
 
@@ -36,14 +47,14 @@ public final class Effects {
     /// Whether a copy must apply the effects together. Removals of expired and evicted keys do not depend on each other.
     public var areAtomic: Bool { effects.count > 1 && removalCount < effects.count }
 
-    /// Whether some of the commands publish messages.
-    public var haveMessages: Bool { effects.contains(where: \.isMessage) }
+    /// Whether all readers get the same commands.
+    public var areForAll: Bool { effects.allSatisfy { $0.readers == .all } }
 
     /// Calls `body` with each command as a RESP array, and with its database.
     ///
-    /// - Parameter messages: whether to include commands that publish messages.
-    public func forEach(messages: Bool = true, _ body: (_ database: Int, _ command: Bytes) -> Void) {
-        for effect in effects where messages || !effect.isMessage {
+    /// - Parameter readers: leaves out the commands that one of these readers must not get.
+    public func forEach(for readers: Readers = [], _ body: (_ database: Int, _ command: Bytes) -> Void) {
+        for effect in effects where effect.readers.isSuperset(of: readers) {
             body(effect.database, text.bytes(since: 0)[effect.bytes])
         }
     }
@@ -65,16 +76,18 @@ public final class Effects {
 
     /// Adds the removal of an expired or evicted key, or of a field.
     func addRemoval<each Word: EffectWord>(_ name: StaticString, _ words: repeat each Word, in database: Int) {
-        add(name, repeat each words, in: database)
+        let start = begin(name)
+        repeat add(each words)
+        end(start, in: database, for: .all)
         removalCount += 1
     }
 
-    /// Adds a command that publishes a message.
+    /// Adds a command that publishes a message. The append-only file does not get it.
     func addMessage(_ name: StaticString, _ channel: Bytes, _ message: Bytes, in database: Int) {
         let start = begin(name)
         add(channel)
         add(message)
-        end(start, in: database, isMessage: true)
+        end(start, in: database, for: readers.subtracting(.file))
     }
 
     /// Adds a word to the current command.
@@ -91,9 +104,9 @@ public final class Effects {
         return start
     }
 
-    func end(_ start: Int, in database: Int, isMessage: Bool = false) {
+    func end(_ start: Int, in database: Int, for readers: Readers? = nil) {
         text.closeArray(start, count: wordCount)
-        effects.append(Effect(database: database, bytes: start..<text.mark, isMessage: isMessage))
+        effects.append(Effect(database: database, bytes: start..<text.mark, readers: readers ?? self.readers))
     }
 
     /// Adds a command about `key`. `body` adds the words after the key. If it adds none, no command is recorded.

@@ -41,6 +41,10 @@ public struct ExecutionSettings {
     let evictionTicks: UInt64
     /// The threshold of the latency monitor; 0 if it is off.
     let latencyMonitorMilliseconds: Int64
+    /// After this many ticks, a script is slow.
+    let busyTicks: UInt64
+    let scriptByteLimit: Int
+    let redisVersion = "7.0.15"
 
     public init(_ configuration: Configuration, _ ticks: Ticks) {
         bulkByteCount = configuration.protoMaxBulkLength
@@ -60,6 +64,9 @@ public struct ExecutionSettings {
         evictionTicks =
             Self.evictionMicroseconds(tenacity: configuration.maxMemoryEvictionTenacity)
             .map { ticks.ticks(microseconds: $0) } ?? .max / 2
+        let busyMilliseconds = min(Int64(configuration.busyReplyThresholdMilliseconds), .max / 1000)
+        busyTicks = busyMilliseconds == 0 ? .max / 2 : min(.max / 2, ticks.ticks(microseconds: busyMilliseconds * 1000))
+        scriptByteLimit = configuration.scriptMemoryLimit
         var thresholds: [Int64] = []
         if slowlogMicroseconds >= 0 { thresholds.append(slowlogMicroseconds) }
         if latencyMonitorMilliseconds > 0 { thresholds.append(latencyMonitorMilliseconds * 1000) }

@@ -23,6 +23,12 @@ extension Executor {
             return refuse(session) { Call.refuseSubcommand(in: arguments, of: command, $0) }
         }
         if let refusal = refusal(of: command, session, obstacles) { return refuse(command, session, refusal) }
+        if case .script(let naming) = command.scope {
+            session.script = try? core.scripts.script(arguments[1], as: naming)
+        }
+        if obstacles.contains(.besideScript), let hindrance = hindrance(for: command, arguments, session) {
+            return execute(command, arguments, session, despite: hindrance)
+        }
 
         let isQueued = obstacles.contains(.transaction) && !command.flags.contains(.transactional)
         if isQueued {
@@ -70,7 +76,8 @@ extension Executor {
             _ = countingForSlot(command, arguments, session) {
                 // An aborted transaction does not need the command, and must not be redirected because of its keys.
                 if session.transaction?.isAborted == false {
-                    session.transaction?.append(command, arguments, partitions(of: command, arguments))
+                    let (flags, needed) = (session.flags(of: command), partitions(of: command, arguments, session))
+                    session.transaction?.append(command, arguments, flags, needed)
                 }
                 reply.append("+QUEUED\r\n")
                 return nil
@@ -121,7 +128,7 @@ extension Executor {
     }
 
     /// Returns an error if this node cannot run the command at present: as a replica, or because of its disk.
-    private func refusalForState(of command: Command, _ session: Session) -> String? {
+    func refusalForState(of command: Command, _ session: Session) -> String? {
         guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
         if obstacles.contains(.refusesWrites) {
             let flags = session.flags(of: command)
@@ -133,7 +140,7 @@ extension Executor {
             return "READONLY You can't write against a read only replica."
         }
         if obstacles.contains(.stale), !runsWhileStale(command, session) {
-            return "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
+            return Self.staleText
         }
         return nil
     }
@@ -159,6 +166,7 @@ extension Executor {
     /// errors for a moment.
     private static let shortLoading: Int64 = 100
 
+    static let staleText = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
     public static let loadingText = "LOADING Redis is loading the dataset in memory"
 
     /// Whether a command, or each command of a transaction, can run without the data.
@@ -235,6 +243,14 @@ extension Executor {
         mute(session, since: mark)
         readCounter()
         return nil
+    }
+
+    /// Replies to bytes that are not a request.
+    func refuse(_ error: ProtocolError, _ session: Session) -> Interruption {
+        reply.error(error.text)
+        countError(since: reply.mark - error.text.utf8.count - 3)
+        host.log("\(error.text) from client: \(session.address)", isWarning: false)
+        return .closes
     }
 
     /// Refuses a request whose first word names no command.

@@ -12,13 +12,18 @@ extension Executor {
         guard !command.flags.contains(.admin), !command.flags.contains(.skipMonitor) || command.runsTransaction else {
             return
         }
+        showMonitors(command, arguments, session)
+    }
+
+    func showMonitors(_ command: Command, _ arguments: Arguments, _ session: Session) {
         let microseconds = host.unixMicroseconds
         let words = (0..<arguments.count).map { index in
             command.secrets.contains(index, of: arguments) ? "\"\(Secrets.placeholder)\"" : quoted(arguments[index])
         }.joined(separator: " ")
         let fraction = String(String(1_000_000 + microseconds % 1_000_000).dropFirst())
         let stamp = "\(microseconds / 1_000_000).\(fraction)"
-        let line = Array("+\(stamp) [\(session.database) \(session.monitorAddress)] \(words)\r\n".utf8)
+        let origin = isInScript ? "lua" : session.monitorAddress
+        let line = Array("+\(stamp) [\(session.database) \(origin)] \(words)\r\n".utf8)
         for monitor in monitors { post(.deliver(line, sessionID: monitor.id), to: monitor.worker) }
     }
 

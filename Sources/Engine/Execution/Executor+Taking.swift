@@ -4,6 +4,8 @@ internal import Cluster
 internal import Commands
 public import Keyspace
 internal import Protocol
+internal import Scripting
+internal import Synchronization
 
 enum Taking {
     case taken
@@ -107,6 +109,13 @@ extension Executor {
         case .cursor(let index, _):
             guard index < arguments.count, let cursor = ScanCursor(arguments[index]) else { return .only(0) }
             return .only(cursor.partition(of: partitions.count))
+        case .script:
+            guard isClusterEnabled, partitions.isShared, let script = session?.script,
+                !script.program.needsAllPartitions.load(ordering: .relaxed),
+                script.flags?.contains(.allowCrossSlotKeys) != true,
+                let first = command.allKeyPositions(in: arguments).first
+            else { return partitions.all }
+            return .only(partitions.partition(ofSlot: hashSlot(of: arguments[first])))
         case .keysAndBeyond(let reachesBeyond) where !isClusterEnabled && reachesBeyond(arguments):
             return partitions.all
         case .keys, .keysAndBeyond:
@@ -133,7 +142,7 @@ extension Executor {
         let mode: WaitMode =
             switch session.busyCount {
             case 0: .short
-            case mostAttempts... where needed.count > 1: .endless
+            case mostAttempts... where needed.count > 1 && !isStalled: .endless
             default: .none
             }
         guard tryLock(needed, mode) else {
@@ -149,6 +158,7 @@ extension Executor {
         case none
         /// As long as most commands take.
         case short
+        /// Until they are free, unless a script stalls its worker.
         case endless
     }
 
@@ -156,13 +166,8 @@ extension Executor {
         var wanted = needed
         while true {
             release()
-            if mode == .endless {
-                call.hold = core.partitions.take(wanted, at: now)
-            } else if let hold = core.partitions.tryTake(wanted, at: now, spins: mode == .short) {
-                call.hold = hold
-            } else {
-                return false
-            }
+            guard let hold = lock(wanted, mode) else { return false }
+            call.hold = hold
             guard call.hold.isObserved else { break }
             // Clients that wait for these keys may be served at once, which needs the partitions of all their keys.
             var needed = PartitionSet.none
@@ -174,13 +179,18 @@ extension Executor {
         return true
     }
 
+    private func lock(_ set: PartitionSet, _ mode: WaitMode) -> Hold? {
+        guard mode == .endless else { return core.partitions.tryTake(set, at: now, spins: mode == .short) }
+        return core.partitions.take(set, at: now) { core.scripts.stalledCount.load(ordering: .relaxed) == 0 }
+    }
+
     func takeEverything() {
         call.hold = core.partitions.take(core.partitions.all, at: now)
         didTake()
     }
 
     /// Reads the conditions, observers and limits for the locked partitions.
-    private func didTake() {
+    func didTake() {
         if seesExpiredKeys { for keyspace in call.hold.all { keyspace.lazyExpiry = .ignore } }
         confirmConditions()
         observersDidChange()
@@ -208,8 +218,9 @@ extension Executor {
     ///
     /// More partitions than `set` may be locked: a client that waits for a key in `set` may also need others.
     public func withPartitions(_ set: PartitionSet, _ body: () -> Void) {
+        precondition(!isStalled, "a stalled worker must not wait")
+        while !tryLock(set, .endless) { serveOthers(sleeps: true) }
         call.now = now
-        _ = tryLock(set, .endless)
         body()
         if recorder != nil { recordEffects() }
         serveReady()
@@ -219,7 +230,8 @@ extension Executor {
     /// Like `withPartitions`, but does nothing and returns false if one of the partitions is busy.
     public func tryWithPartitions(_ set: PartitionSet, _ body: () -> Void) -> Bool {
         call.now = now
-        guard tryLock(set, .none) else { return false }
+        // A single worker has no locks that would show that its script uses the keys.
+        guard !isStalled || core.partitions.isShared, tryLock(set, .none) else { return false }
         body()
         if recorder != nil { recordEffects() }
         serveReady()
@@ -278,6 +290,8 @@ extension Executor {
         loadingStart = conditions.loadingStart
         set(.inSnapshot, snapshot != nil)
         set(.paused, !pauses.isEmpty || awaitsDecision)
+        slowScripts = conditions.slowScripts
+        set(.besideScript, isStalled || !slowScripts.isEmpty)
         set(.monitored, !monitors.isEmpty)
         set(.inTransit, conditions.keysInTransit > 0)
         if core.isClusterEnabled { confirmLease() }

@@ -32,21 +32,26 @@ extension Executor {
         defer { isInTransaction = false }
         for index in start..<transaction.queued.count {
             let queued = transaction.queued[index]
-            readCounter()
             // While the transaction was paused, another node may have become the owner of the slot.
             if start > 0, let refusal = refusalOfLostSlot(queued.command, queued.arguments.arguments, session) {
                 redirect(queued.command, session, refusal)
                 continue
             }
-            _ = perform(queued.command, queued.arguments.arguments, .none, session)
-            if session.tracking != nil { rememberKeys(of: queued.command, queued.arguments.arguments, session) }
-            if obstacles.contains(.monitored) { feedMonitors(queued.command, queued.arguments.arguments, session) }
+            performInside(queued.command, queued.arguments.arguments, session)
             if isTransactionPaused {
                 isTransactionPaused = false
                 lateReply?.rest = pause(transaction, before: index + 1)
                 return
             }
         }
+    }
+
+    /// Runs a command of a transaction or script.
+    func performInside(_ command: Command, _ arguments: Arguments, _ session: Session) {
+        readCounter()
+        _ = perform(command, arguments, .none, session)
+        if session.obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
+        if obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }
     }
 
     private func refusalOfLostSlot(_ command: Command, _ arguments: Arguments, _ session: Session) -> String? {

@@ -57,6 +57,12 @@ public protocol ExecutorHost: AnyObject {
     func startThread(_ body: @escaping @Sendable () -> Void)
     /// Writes a line to the log.
     func log(_ text: String, isWarning: Bool)
+    /// - Parameter level: from 0 for debug to 3 for warning.
+    func logForScript(_ text: String, level: Int)
+    /// Does a limited turn of the event loop (`Executor+Stalls`).
+    ///
+    /// - Parameter sleeps: whether to sleep for a moment if there is nothing to do.
+    func serveWhileStalled(includingClients: Bool, sleeps: Bool)
 }
 
 /// Runs commands on one worker.
@@ -118,7 +124,7 @@ public final class Executor {
     /// Whether changes were recorded in the present run.
     public internal(set) var hasRecordedInRun = false
     /// Whether a command of the current run may have read or changed keys. Known only with `replica-write-quorum`.
-    public private(set) var hasUsedData = false
+    public internal(set) var hasUsedData = false
     /// When the loading of data began, in Unix milliseconds.
     var loadingStart: Int64 = 0
     /// Whether clients are changing the data of a replica.
@@ -151,12 +157,23 @@ public final class Executor {
     var allowance = Int.max
     /// The partition from which keys are evicted next.
     var evictionPartition = 0
-    /// Whether the queued commands of a transaction are running.
+    /// Whether the last attempt to reclaim memory has failed.
+    var isMemoryExhausted = false
+    /// Whether the commands of a transaction or of a script are running.
     var isInTransaction = false
     /// The replies of paused transactions that must not continue during a pause of writes.
     var heldTransactions: [LateReply] = []
     /// Whether the running transaction must pause until another thread has written a part of its reply.
     var isTransactionPaused = false
+
+    lazy var scriptRunner = ScriptRunner(self)
+    public internal(set) var isInScript = false
+    var slowScripts: [SlowScript] = []
+    /// Whether the worker serves others while its present work waits (`Executor+Stalls`).
+    public internal(set) var isStalled = false
+    /// The session of that work, and its replies so far.
+    public internal(set) var stalledSession: Session?
+    let stalledReply = ReplyBuffer(capacity: 1024)
 
     /// Waits of this worker's sessions that have a deadline.
     var deadlines = Deadlines<Wait>()
@@ -210,6 +227,7 @@ public final class Executor {
         statistics.reset()
         slotStatistics?.reset()
         call.resetStatistics()
+        core.scripts.resetStatistics()
     }
 
     // MARK: A run
@@ -253,17 +271,13 @@ public final class Executor {
             case .more:
                 if reply.count > Self.replyLimitOfRun, offset < input.count { return (offset, .mustSendReplies) }
             case .incomplete: return (offset, nil)
-            case .failed(let error):
-                reply.error(error.text)
-                countError(since: reply.mark - error.text.utf8.count - 3)
-                host.log("\(error.text) from client: \(session.address)", isWarning: false)
-                return (input.count, .closes)
+            case .failed(let error): return (input.count, refuse(error, session))
             }
         }
         return (offset, nil)
     }
 
-    private func begin(_ session: Session) {
+    func begin(_ session: Session) {
         self.session = session
         (hasRecordedInRun, hasUsedData) = (false, false)
         reply.version = session.version
@@ -278,10 +292,10 @@ public final class Executor {
         call.now = now
         confirmConditions()
         if core.isClusterEnabled { confirmLease() }
-        if !core.partitions.isShared { takeEverything() }
+        if !core.partitions.isShared, !isStalled { takeEverything() }
     }
 
-    private func end() {
+    func end() {
         settle()
         release()
         if call.changeCount != publishedChangeCount { publishChanges() }
@@ -319,7 +333,7 @@ public final class Executor {
     ) -> Interruption? {
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
         let obstacles = session.obstacles.union(self.obstacles)
-        if !obstacles.isEmpty || command.flags.contains(.protected) {
+        if !obstacles.isEmpty || !command.flags.isDisjoint(with: .protected.union(.runsScript)) {
             return executeWithObstacles(command, arguments, firstKey, session, obstacles)
         }
         if mustTake {
@@ -429,7 +443,7 @@ public final class Executor {
     /// Counts and logs a call that has failed or was slow.
     @inline(never)
     private func noteOutcome(_ session: Session, ticks: UInt64, since mark: Int) {
-        countFailure(of: call.command, since: mark)
+        if reply.hasNewError { countFailure(of: call.command, since: mark) }
         if ticks >= latestSlowTicks { noteSlow(call.command, call.arguments, ticks, session) }
         readCounter()
     }
@@ -465,6 +479,8 @@ private final class NoHost: ExecutorHost, Sendable {
     func publishOnBus(_ publication: Publication, sharded: Bool) {}
     func startThread(_ body: @escaping @Sendable () -> Void) { body() }
     func log(_ text: String, isWarning: Bool) {}
+    func logForScript(_ text: String, level: Int) {}
+    func serveWhileStalled(includingClients: Bool, sleeps: Bool) {}
 }
 
 extension Call {

@@ -15,7 +15,7 @@ internal import Protocol
 
 extension Executor {
     public var mayLeaveWorker: Bool {
-        guard !isInTransaction, !isReplaying, session != nil, !call.command.flags.contains(.blocking) else {
+        guard !isInTransaction, !isStalled, !isReplaying, session != nil, !call.command.flags.contains(.blocking) else {
             return false
         }
         switch call.command.scope {

@@ -22,6 +22,9 @@ extension Executor {
         }
     }
 
+    /// Whether the running command was admitted although no memory could be reclaimed.
+    var isOutOfMemory: Bool { isMemoryExhausted && isShortOfMemory }
+
     /// Computes how many bytes the keys of the locked partitions may use.
     func updateAllowance() {
         let (sum, isEndless) = call.hold.usedBytes.addingReportingOverflow(core.memory.room)
@@ -83,9 +86,8 @@ extension Executor {
     func makeRoom(for command: Command, _ session: Session) -> Bool {
         release()
         defer { readCounter() }
-        guard reclaim(until: apus_ticks() &+ settings.evictionTicks) == .exhausted else { return true }
-        let flags = session.flags(of: command)
-        return !flags.contains(.denyoom)
+        isMemoryExhausted = reclaim(until: apus_ticks() &+ settings.evictionTicks) == .exhausted
+        return !isMemoryExhausted || !session.flags(of: command).contains(.denyoom)
     }
 
     /// Locks the partitions of a command again after memory was reclaimed. Its slot may have moved meanwhile.

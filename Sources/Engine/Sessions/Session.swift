@@ -50,6 +50,8 @@ open class Session {
     public internal(set) final var mayGetPushes = false
     /// The reason why the reply to the last command comes later; nil if it does not.
     public internal(set) final var suspension: Suspension?
+    /// The script of the command that is being admitted; nil if the command names none that exists.
+    final var script: Script?
     /// How often the partitions of the client's next command were found busy.
     final var busyCount = 0
     /// When the client's next command stops waiting for the copies of a snapshot, in Unix milliseconds. 0: it does not
@@ -119,6 +121,8 @@ open class Session {
         static let staging = Obstacles(rawValue: 1 << 17)
         /// Keys must be copied for a snapshot before they change.
         static let inSnapshot = Obstacles(rawValue: 1 << 12)
+        /// A script is slow, or the worker is stalled.
+        static let besideScript = Obstacles(rawValue: 1 << 26)
         /// The costs of commands are counted for each slot.
         static let countedBySlot = Obstacles(rawValue: 1 << 11)
     }

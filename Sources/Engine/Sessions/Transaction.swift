@@ -23,18 +23,20 @@ public final class Transaction {
     /// Whether a command was refused while queueing, which makes EXEC fail.
     var isAborted = false
 
-    func append(_ command: Command, _ arguments: Arguments, _ partitions: PartitionSet) {
+    func append(_ command: Command, _ arguments: Arguments, _ flags: CommandFlags, _ partitions: PartitionSet) {
         let owned = OwnedArguments(copying: arguments)
         queued.append(Queued(command: command, arguments: owned))
-        flags.formUnion(command.flags)
+        self.flags.formUnion(flags)
         self.partitions.formUnion(partitions)
         byteCount += owned.byteCount + Self.ownByteCount + arguments.count * MemoryLayout<Bytes>.stride
     }
 }
 
 extension Session {
-    /// The flags of `command`. For EXEC, these are the flags of all queued commands together.
+    /// The flags of `command`. For EXEC, these are the flags of all queued commands together. The header of a script
+    /// can add flags.
     func flags(of command: Command) -> CommandFlags {
-        command.runsTransaction ? transaction?.flags ?? [] : command.flags
+        if command.flags.contains(.runsScript), let script { return script.admissionFlags(of: command) }
+        return command.runsTransaction ? transaction?.flags ?? [] : command.flags
     }
 }

@@ -36,7 +36,7 @@ extension Executor {
     /// Remembers the keys of a command that has just run. Their partitions are still locked.
     func rememberKeys(of command: Command, _ arguments: Arguments, _ session: Session) {
         guard let tracking = session.tracking else { return }
-        if tracking.remembersKeys, command.flags.contains(.readonly) {
+        if tracking.remembersKeys, command.flags.contains(.readonly), !command.flags.contains(.runsScript) {
             let address = session.sessionAddress
             for index in command.allKeyPositions(in: arguments) {
                 let key = core.partitions.key(arguments[index])

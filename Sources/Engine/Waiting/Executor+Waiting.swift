@@ -10,7 +10,7 @@ public import Keyspace
 public import Protocol
 
 extension Executor {
-    /// Commands of a transaction never wait.
+    /// Commands of a transaction or script never wait.
     public var mayWait: Bool { !isInTransaction }
 
     /// Completes a call: records its changes, serves clients that wait for changed keys, and suspends the session if it
@@ -155,7 +155,7 @@ extension Executor {
             if isWaiting(wait) { finish(wait, ticks: ticks) { reply in bytes.withBytes { reply.append($0) } } }
         case .answer(let ticket, let part): fill(ticket, with: part)
         case .publish(let delivery): deliver(delivery)
-        case .perform(let body): body(self)
+        case .perform(let body), .performWithoutKeys(let body): body(self)
         case .deliver: preconditionFailure("the worker must deliver bytes for a connection")
         }
     }
@@ -314,7 +314,7 @@ extension Executor {
         return session.transaction?.queued.contains { touchesTransit($0.command, $0.arguments.arguments) } ?? false
     }
 
-    private func touchesTransit(_ command: Command, _ arguments: Arguments) -> Bool {
+    func touchesTransit(_ command: Command, _ arguments: Arguments) -> Bool {
         var touches = false
         if mayTouchAnyKey(command, arguments) {
             guard areKeysInTransit else { return false }
@@ -338,7 +338,7 @@ extension Executor {
 
     private func mayTouchAnyKey(_ command: Command, _ arguments: Arguments) -> Bool {
         switch command.scope {
-        case .allValues, .allKeys: true
+        case .allValues, .allKeys, .script: true
         case .keysAndBeyond(let reachesBeyond): reachesBeyond(arguments)
         default: false
         }

@@ -25,13 +25,15 @@ public final class LateReply: @unchecked Sendable {
         return Ticket(reply: self, gap: gaps.count - 1)
     }
 
+    var isComplete: Bool { missing == 0 }
+
     func setWritten(_ bytes: Bytes) { written = bytes.array }
 
     /// - Returns: whether the reply is complete now.
     func fill(_ gap: Int, with part: [UInt8]) -> Bool {
         if gaps[gap].part == nil { missing -= 1 }
         gaps[gap].part = part
-        return missing == 0
+        return isComplete
     }
 
     func write(to reply: ReplyBuffer) {

@@ -48,6 +48,16 @@ public struct Hold: ~Copyable {
         return true
     }
 
+    /// Also locks the partitions of `needed`. Returns false, and changes nothing, if one of them is busy.
+    public mutating func tryExtend(to needed: PartitionSet, at now: Int64) -> Bool {
+        let added = needed.subtracting(set)
+        guard locks.tryLock(added, spins: true) else { return false }
+        set.formUnion(added)
+        isObserved = locks.isAnyObserved(of: set)
+        added.forEach { withKeyspace(ofSlot: $0) { $0.now = max($0.now, now) } }
+        return true
+    }
+
     /// Whether the partition of `slot` is locked.
     @inline(__always)
     public func covers(slot: Int) -> Bool { set.contains(slot & partitionMask) }

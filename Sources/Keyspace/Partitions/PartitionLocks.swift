@@ -61,11 +61,22 @@ struct PartitionLocks {
     }
 
     /// Locks `set` in ascending order. Waits for busy partitions and keeps the ones before them locked.
-    func lock(_ set: PartitionSet) {
-        guard isShared else { return }
-        set.forEach { index in
-            while !tryLock(index, spins: true) { usleep(50) }
+    ///
+    /// - Returns: false if `mayWait` has ended the wait; nothing is locked then.
+    func lock(_ set: PartitionSet, while mayWait: () -> Bool) -> Bool {
+        guard isShared else { return true }
+        var missing = set
+        while let index = missing.first {
+            if tryLock(index, spins: true) {
+                missing.remove(index)
+            } else if mayWait() {
+                usleep(50)
+            } else {
+                unlock(set.subtracting(missing))
+                return false
+            }
         }
+        return true
     }
 
     @inline(__always)

@@ -33,6 +33,9 @@ public struct PartitionSet: Equatable, Sendable {
 
     public mutating func remove(_ index: Int) { bits &= ~(1 << UInt64(truncatingIfNeeded: index & 63)) }
 
+    public func isDisjoint(with other: PartitionSet) -> Bool { bits & other.bits == 0 }
+    public func subtracting(_ other: PartitionSet) -> PartitionSet { PartitionSet(bits: bits & ~other.bits) }
+
     public mutating func formUnion(_ other: PartitionSet) { bits |= other.bits }
     public func union(_ other: PartitionSet) -> PartitionSet { PartitionSet(bits: bits | other.bits) }
 

@@ -106,7 +106,13 @@ public final class Partitions: @unchecked Sendable {
 
     /// Locks `set`, and waits for busy partitions. The thread must have ended its previous hold.
     public func take(_ set: PartitionSet, at now: Int64) -> Hold {
-        locks.lock(set)
+        _ = locks.lock(set) { true }
+        return hold(set, at: now)
+    }
+
+    /// Like `take`, but gives up when a partition is busy and `mayWait` returns false.
+    public func take(_ set: PartitionSet, at now: Int64, while mayWait: () -> Bool) -> Hold? {
+        guard locks.lock(set, while: mayWait) else { return nil }
         return hold(set, at: now)
     }
 

@@ -20,7 +20,7 @@ public final class TestClient {
     public func send(_ requests: Bytes) -> [UInt8] {
         let executor = node.executors[session.worker]
         session.input.append(requests)
-        let (consumed, _) = executor.run(session, session.input.bytes)
+        let (consumed, _) = (executor.isStalled ? executor.runWhileStalled : executor.run)(session, session.input.bytes)
         session.input.consume(consumed)
         let replies = executor.reply.unsent.array
         executor.reply.clear()

@@ -40,6 +40,11 @@ public final class TestNode {
         func publishOnBus(_ publication: Publication, sharded: Bool) {}
         func startThread(_ body: @escaping @Sendable () -> Void) { threads.append(body) }
         func log(_ text: String, isWarning: Bool) {}
+        func logForScript(_ text: String, level: Int) {}
+
+        var whileStalled: () -> Void = {}
+
+        func serveWhileStalled(includingClients: Bool, sleeps: Bool) { whileStalled() }
     }
 
     /// - Parameter others: additional commands that the engine does not have.
@@ -127,6 +132,9 @@ public final class TestNode {
         host.threads.removeFirst()()
         deliver()
     }
+
+    /// Sets a function that runs again and again while a script stalls a worker.
+    public func whileStalled(_ body: @escaping () -> Void) { for host in hosts { host.whileStalled = body } }
 
     // MARK: Clients
 

@@ -35,6 +35,20 @@ public enum DumpPayload {
     public static func encode(_ entry: Entry, in keyspace: Keyspace, compressing: Bool = true) -> [UInt8] {
         var encoder = RDBEncoder(compresses: compressing)
         encoder.write(typeAndValueOf: entry, in: keyspace)
+        return finish(&encoder)
+    }
+
+    /// Returns the payload of FUNCTION DUMP, which has the sources of libraries in place of a value.
+    public static func encode(libraries: [[UInt8]]) -> [UInt8] {
+        var encoder = RDBEncoder()
+        for source in libraries {
+            encoder.write(byte: RDBOpcode.library)
+            source.withBytes { encoder.write(string: $0) }
+        }
+        return finish(&encoder)
+    }
+
+    private static func finish(_ encoder: inout RDBEncoder) -> [UInt8] {
         encoder.write(fixed: UInt16(encoder.version.number))
         encoder.write(fixed: encoder.bytes.withBytes { CRC64.checksum(of: $0) })
         return encoder.bytes
@@ -48,6 +62,34 @@ public enum DumpPayload {
         in keyspace: Keyspace,
         _ rules: RDBReadingRules = RDBReadingRules()
     ) throws(DumpError) -> DetachedEntry {
+        let (content, version) = try checkFooter(of: payload, rules)
+        do {
+            return try decode(content, version, key: key, expiry: expiry, in: keyspace)
+        } catch {
+            throw .content(error)
+        }
+    }
+
+    /// Returns the sources in a payload of FUNCTION DUMP.
+    public static func decodeLibraries(_ payload: Bytes, _ rules: RDBReadingRules) throws(DumpError) -> [[UInt8]] {
+        let (content, version) = try checkFooter(of: payload, rules)
+        var decoder = RDBDecoder(content, version: version)
+        var sources: [[UInt8]] = []
+        do throws(RDBError) {
+            while !decoder.isAtEnd {
+                let opcode = try decoder.readByte()
+                guard opcode == RDBOpcode.library else { throw .unknownType(opcode, offset: decoder.offset - 1) }
+                sources.append(try decoder.readString().array)
+            }
+        } catch {
+            throw .content(error)
+        }
+        return sources
+    }
+
+    private static func checkFooter(of payload: Bytes, _ rules: RDBReadingRules) throws(DumpError) -> (
+        content: Bytes, version: RDBVersion
+    ) {
         guard payload.count >= footerByteCount else { throw .versionOrChecksum }
         let contentEnd = payload.count - footerByteCount
         let version = RDBVersion(Int(payload.word16(at: contentEnd)))
@@ -56,11 +98,7 @@ public enum DumpPayload {
         guard version.isReadable(by: rules),
             !rules.checksChecksum || UInt64(littleEndian: checksum) == CRC64.checksum(of: summed)
         else { throw .versionOrChecksum }
-        do {
-            return try decode(payload[0..<contentEnd], version, key: key, expiry: expiry, in: keyspace)
-        } catch {
-            throw .content(error)
-        }
+        return (payload[0..<contentEnd], version)
     }
 
     private static func decode(

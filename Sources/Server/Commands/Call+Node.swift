@@ -29,11 +29,16 @@ extension Call {
         let answers = Answers(from: node.workers.count, version: reply.version, ticket: leaveGap(), write)
         answers.add(own, of: worker.index)
         let (core, home) = (node.core, worker.index)
+        // A script waits for the reply while it keeps its partitions, and other workers may be waiting for these.
+        let message: @Sendable (@escaping @Sendable (Executor) -> Void) -> Message = {
+            [isUrgent = executor.isInScript] in
+            isUrgent ? .performWithoutKeys($0) : .perform($0)
+        }
         for other in 0..<node.workers.count where other != home {
             core.post(
-                .perform { executor in
+                message { executor in
                     let answer = part(executor.worker)
-                    core.post(.perform { _ in answers.add(answer, of: other, core) }, to: home)
+                    core.post(message { _ in answers.add(answer, of: other, core) }, to: home)
                 },
                 to: other
             )

@@ -135,7 +135,9 @@ enum CommandCommand {
     ) { call throws(CommandError) in
         let (command, line) = try lookedUp(call)
         let positions = command.allKeyPositions(in: line)
-        guard !positions.isEmpty else { throw .text("ERR Invalid arguments specified for command") }
+        guard !positions.isEmpty || command.flags.contains(.runsScript) else {
+            throw .text("ERR Invalid arguments specified for command")
+        }
         call.reply.array(positions.count)
         for position in positions { call.reply.bulk(line[position]) }
     }
@@ -155,7 +157,9 @@ enum CommandCommand {
         let (command, line) = try lookedUp(call)
         let found = command.keys.filter { !$0.access.contains(.notKey) }
             .flatMap { keys in keys.positions(in: line).map { ($0, keys.access(in: line)) } }
-        guard !found.isEmpty else { throw .text("ERR Invalid arguments specified for command") }
+        guard !found.isEmpty || command.flags.contains(.runsScript) else {
+            throw .text("ERR Invalid arguments specified for command")
+        }
         call.reply.array(found.count)
         for (position, access) in found {
             call.reply.array(2)

@@ -73,7 +73,10 @@ extension DebugCommands {
     ) {
         let (node, ticket) = (call.node, call.leaveGap())
         node.beginLoading(call.executor)
-        if flushes { for keyspace in call.keyspaces { keyspace.flushAll(lazily: false) } }
+        if flushes {
+            for keyspace in call.keyspaces { keyspace.flushAll(lazily: false) }
+            node.core.scripts.removeLibraries()
+        }
         Thread.start("loading") {
             var reply = "+OK\r\n"
             do throws(LoadingFailure) {

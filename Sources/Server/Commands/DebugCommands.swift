@@ -24,7 +24,8 @@ enum DebugCommands {
         status: .system,
         subcommands: [
             sleep, object, setActiveExpire, log, protocols, stringMatchLength, populate, changeReplicationID,
-            digest, digestValue, segfault, reload, loadLog, skipChecksums, flushSleep, rewriteAll, losePackets,
+            digest, digestValue, segfault, reload, loadLog, skipChecksums, allowInScripts, flushSleep, rewriteAll,
+            losePackets,
             closeLinks, pauseTicks, packedThreshold, allocatorFigure, allocatorAction,
         ]
     )
@@ -58,6 +59,9 @@ enum DebugCommands {
     ) { call throws(CommandError) in
         let key = call.key(2)
         let keyspace = call.keyspace(of: key)
+        // As in Redis, a key that has expired is shown, and not removed.
+        let mode = exchange(&keyspace.lazyExpiry, with: .ignore)
+        defer { keyspace.lazyExpiry = mode }
         guard let entry = keyspace.lookUp(key, in: call.database, touching: false) else { throw .noSuchKey }
         call.reply.simple(
             "Value at:0x\(String(UInt(bitPattern: key.hash.hashValue), radix: 16)) refcount:1 "
@@ -300,6 +304,20 @@ enum DebugCommands {
                 """
             )
         }
+    }
+
+    static let allowInScripts = Command(
+        "debug set-disable-deny-scripts",
+        "Sets whether scripts may run CLIENT LIST and DEBUG PROTOCOL, OBJECT and SLEEP.",
+        arity: .exactly(3),
+        flags: flags,
+        group: .server,
+        since: "7.0.0",
+        scope: .nothing,
+        syntax: "<flag:integer>"
+    ) { call throws(CommandError) in
+        call.node.core.scripts.allowsDebugging = try call.integer(2) != 0
+        call.reply.ok()
     }
 
     static let segfault = Command(

@@ -190,9 +190,7 @@ struct InfoReport {
             ("allocator_allocated", "\(memory.allocated)"), ("allocator_active", "\(memory.active)"),
             ("allocator_resident", "\(memory.allocatorResident)"),
             ("total_system_memory", "\(memory.system)"), ("total_system_memory_human", human(memory.system)),
-            ("used_memory_lua", "0"), ("used_memory_vm_total", "0"), ("used_memory_functions", "0"),
-            ("used_memory_scripts", "0"), ("number_of_cached_scripts", "0"), ("number_of_functions", "0"),
-            ("number_of_libraries", "0"), ("maxmemory", "\(limit)"), ("maxmemory_human", human(limit)),
+            ("maxmemory", "\(limit)"), ("maxmemory_human", human(limit)),
             ("maxmemory_policy", configuration.maxMemoryPolicy.rawValue),
             ("allocator_frag_ratio", ratio(memory.active, memory.allocated)),
             ("allocator_frag_bytes", "\(memory.active - memory.allocated)"),
@@ -211,6 +209,22 @@ struct InfoReport {
             ("active_defrag_running", "\(workers.map(\.defragmentationEffort).max() ?? 0)"),
             ("lazyfree_pending_objects", "\(data.garbage)"),
             ("lazyfreed_objects", "\(data.lazilyFreed)"),
+        ] + scriptMemory()
+    }
+
+    private func scriptMemory() -> Fields {
+        let (totals, scripts, functions) = (
+            node.core.scripts.totals, sum(\.luaBytes.scripts), sum(\.luaBytes.functions)
+        )
+        let (lua, sources) = (scripts + functions, totals.scriptByteCount + totals.libraryByteCount)
+        return [
+            ("used_memory_lua", "\(scripts)"), ("used_memory_vm_eval", "\(scripts)"),
+            ("used_memory_lua_human", human(scripts)), ("used_memory_scripts_eval", "\(totals.scriptByteCount)"),
+            ("number_of_cached_scripts", "\(totals.scriptCount)"), ("number_of_functions", "\(totals.functionCount)"),
+            ("number_of_libraries", "\(totals.libraryCount)"), ("used_memory_vm_functions", "\(functions)"),
+            ("used_memory_vm_total", "\(lua)"), ("used_memory_vm_total_human", human(lua)),
+            ("used_memory_functions", "\(totals.libraryByteCount)"), ("used_memory_scripts", "\(sources)"),
+            ("used_memory_scripts_human", human(sources)),
         ]
     }
 
@@ -278,6 +292,7 @@ struct InfoReport {
             ("expired_fields", "\(data.expiredFields)"),
             ("evicted_keys", "\(data.evicted)"),
             ("evicted_clients", "\(sum(\.counters.evicted))"),
+            ("evicted_scripts", "\(node.core.scripts.totals.evictionCount)"),
             ("total_eviction_exceeded_time", "\(node.core.memory.totalTimeExceeded(at: clock))"),
             ("current_eviction_exceeded_time", "\(node.core.memory.currentTimeExceeded(at: clock))"),
             ("keyspace_hits", "\(sum(\.hits))"),

@@ -5,6 +5,7 @@ internal import Commands
 internal import Configuration
 internal import Engine
 internal import Keyspace
+internal import Persistence
 internal import Protocol
 
 enum ReplicationCommands {
@@ -209,8 +210,27 @@ enum ReplicationCommands {
         return true
     }
 
+    /// Sends an RDB file for `redis-cli --functions-rdb`, and ends the connection.
+    private static func sendFileWithoutKeys(_ call: Call) {
+        guard let replica = call.client.replica, replica.wantsOnlySnapshot else {
+            return call.reply.error("ERR Filtered replica requires rdb-only")
+        }
+        var file: [UInt8] = []
+        var encoder = RDBFileEncoder(version: .redis7, compresses: true, hasChecksum: true, facts: []) {
+            file.append($0)
+        }
+        for source in call.node.core.scripts.librarySources where replica.wantedContent == .functions {
+            source.withBytes { encoder.write(library: $0) }
+        }
+        encoder.finish()
+        call.reply.append("$\(file.count)\r\n")
+        file.withBytes { call.reply.append($0) }
+        call.client.obstacles.insert(.closing)
+    }
+
     private static func requestSnapshot(for call: Call, wantsPosition: Bool) {
         let (client, worker) = (call.client, call.worker)
+        guard client.replica?.wantedContent == .everything else { return sendFileWithoutKeys(call) }
         call.node.log.notice("Replica \(client.address) asks for synchronization")
         call.node.replication.count(\.full)
         worker.requestSnapshot(for: client.id, wantsPosition: wantsPosition)
@@ -264,6 +284,12 @@ enum ReplicationCommands {
         } else if option.isWord("rdb-only") {
             let error = CommandError.text("ERR value is out of range, value must between 0 and 1")
             replica().wantsOnlySnapshot = try call.integer(index + 1, in: 0...1, orThrow: error) == 1
+        } else if option.isWord("rdb-filter-only") {
+            let parts = value.text.split(separator: " ")
+            guard parts.allSatisfy({ $0.lowercased() == "functions" }) else {
+                throw .text("ERR Unsupported rdb-filter-only option")
+            }
+            replica().wantedContent = parts.isEmpty ? .nothing : .functions
         } else if option.isWord("set-cluster-node-id") {
             try call.requireCluster()
             replica().nodeID = NodeID(value.text)

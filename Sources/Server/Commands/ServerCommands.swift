@@ -93,6 +93,10 @@ enum ServerCommands {
         guard !options.contains(.failover) || call.isClusterEnabled else {
             throw .text("ERR SHUTDOWN FAILOVER is only supported in cluster mode.")
         }
+        if let busyText = call.executor.busyText {
+            guard options.contains(.noSave) else { return call.reply.error(busyText) }
+            call.node.shutDownBesideScript(call.configuration)
+        }
         call.node.shutDown(options, for: call.leaveGap(), call.executor)
     }
 
@@ -203,15 +207,16 @@ enum ServerCommands {
         tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
         scope: .everything
     ) { call throws(CommandError) in
-        let memory = MemoryReport(call)
+        let (memory, scripts) = (MemoryReport(call), call.node.core.scripts.totals)
         let keys = call.keyspaces.reduce(0) { $0 + $1.totalCount }
         let numbers: [(String, Int)] = [
             ("peak.allocated", memory.peak), ("total.allocated", memory.used),
             ("startup.allocated", memory.startup), ("replication.backlog", memory.backlog),
             ("clients.slaves", memory.slowReplicas),
             ("clients.normal", memory.clients), ("cluster.links", memory.busLinks),
-            ("aof.buffer", memory.unwrittenChanges), ("lua.caches", 0),
-            ("functions.caches", 0), ("overhead.total", memory.overhead), ("keys.count", keys),
+            ("aof.buffer", memory.unwrittenChanges), ("lua.caches", scripts.scriptByteCount),
+            ("functions.caches", scripts.libraryByteCount),
+            ("overhead.total", memory.overhead), ("keys.count", keys),
             ("keys.bytes-per-key", memory.dataset / max(1, keys)), ("dataset.bytes", memory.dataset),
             ("allocator.allocated", memory.allocated), ("allocator.active", memory.active),
             ("allocator.resident", memory.allocatorResident),

@@ -16,6 +16,7 @@ struct WorkerReport: Sendable {
     let hits: Int64
     let misses: Int64
     let changes: Int
+    let luaBytes: (scripts: Int, functions: Int)
     let statistics: CommandStatistics.Snapshot
     /// The histograms by command number; empty if the client has not asked for them.
     let histograms: [LatencyHistogram?]
@@ -36,6 +37,7 @@ struct WorkerReport: Sendable {
         largestInput = clients.map(\.input.allocatedByteCount).max() ?? 0
         largestOutput = clients.map { $0.pending?.allocatedByteCount ?? 0 }.max() ?? 0
         (hits, misses, changes) = (executor.call.hitCount, executor.call.missCount, executor.call.changeCount)
+        luaBytes = executor.luaBytes
         statistics = executor.statistics.snapshot
         histograms =
             withHistograms

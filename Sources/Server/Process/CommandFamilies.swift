@@ -21,6 +21,7 @@ enum CommandFamilies {
         ClientCommands.all,
         TransactionCommands.all,
         PubSubCommands.all,
+        ScriptCommands.all,
         ConfigCommands.all,
         MigrateCommand.all,
         ReplicationCommands.all,

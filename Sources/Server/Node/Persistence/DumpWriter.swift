@@ -20,6 +20,8 @@ struct DumpHeader: Sendable {
     let hasChecksum: Bool
     /// The sizes of each database.
     let sizes: [Sizes]
+    /// The source of each library of functions.
+    let libraries: [[UInt8]]
 
     /// - Parameter call: a call that has locked all partitions.
     init(_ call: Call, _ configuration: Configuration, isBase: Bool = false) {
@@ -48,6 +50,7 @@ struct DumpHeader: Sendable {
         let hasVolatileFields = keyspaces.contains { keyspace in
             (0..<call.databaseCount).contains { keyspace.volatileHashCount(in: $0) > 0 }
         }
+        libraries = call.node.core.scripts.librarySources
         version = hasVolatileFields ? .valkey9 : .redis7
         (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)
     }
@@ -56,7 +59,7 @@ struct DumpHeader: Sendable {
 extension Configuration {
     /// Returns a writer for the base of an append-only file, which is an RDB file or consists of commands.
     func baseWriter(_ header: DumpHeader, _ output: @escaping (Bytes) -> Void) -> any DataWriter {
-        hasRDBBase ? DumpWriter(header, output) : CommandsWriter(at: secondsForLog, output)
+        hasRDBBase ? DumpWriter(header, output) : CommandsWriter(header, at: secondsForLog, output)
     }
 }
 
@@ -89,9 +92,10 @@ struct CommandsWriter: DataWriter {
     private var database: Int?
 
     /// - Parameter seconds: the Unix time to note first; nil without `aof-timestamp-enabled`.
-    init(at seconds: Int64?, _ output: @escaping (Bytes) -> Void) {
+    init(_ header: DumpHeader, at seconds: Int64?, _ output: @escaping (Bytes) -> Void) {
         if let seconds { Array("#TS:\(seconds)\r\n".utf8).withBytes { output($0) } }
         encoder = AOFBaseEncoder(logOffset: 0, output: output)
+        for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
     }
 
     init(toNode output: @escaping (Bytes) -> Void) { encoder = AOFBaseEncoder(logOffset: nil, output: output) }
@@ -133,6 +137,7 @@ struct DumpWriter: DataWriter {
             facts: header.facts,
             output: output
         )
+        for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
     }
 
     mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int) {

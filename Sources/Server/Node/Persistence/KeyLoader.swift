@@ -48,6 +48,7 @@ final class KeyLoader {
     func add(_ item: RDBItem) throws(RDBFileError) {
         switch item {
         case .key(let key): try add(key)
+        case .library(let source): try add(library: source)
         case .database(let database): expected = (database, 0)
         case .sizes(let keyCount, _): expected.keyCount = keyCount / batches.count
         case .fact(let name, let value) where name.text == "used-mem":
@@ -68,6 +69,12 @@ final class KeyLoader {
             let ranges = slots.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: " ")
             node.loading.withLock { $0.slotImports.append("\(job.text) \(ranges)") }
         default: break
+        }
+    }
+
+    private func add(library source: [UInt8]) throws(RDBFileError) {
+        try tasks.run(on: 0) { [isStaged] (executor) throws(RDBFileError) in
+            if let refusal = executor.restoreLibrary(source, isStaged: isStaged) { throw .invalidLibrary(refusal) }
         }
     }
 

@@ -16,15 +16,14 @@ struct ChangeGroup {
 
     init() {}
 
-    /// - Parameter messages: whether to include published messages.
-    init(_ effects: Effects, messages: Bool = true) {
+    init(_ effects: Effects, for readers: Effects.Readers) {
         var isFirst = true
-        effects.forEach(messages: messages) { database, _ in
+        effects.forEach(for: readers) { database, _ in
             if isFirst { (firstDatabase, lastDatabase, isFirst) = (database, database, false) }
         }
         guard !isFirst else { return }
         if effects.areAtomic { bytes = Self.multi }
-        effects.forEach(messages: messages) { database, command in
+        effects.forEach(for: readers) { database, command in
             select(database)
             bytes.append(command)
         }

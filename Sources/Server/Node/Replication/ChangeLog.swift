@@ -174,14 +174,13 @@ final class ChangeLog: ChangeRecorder, Sendable {
         if isMigrating.load(ordering: .relaxed), slotChanges.record(effects) {
             node.slotMigrations.dataWereFlushed(node)
         }
-        let messages = effects.haveMessages
-        record(ChangeGroup(effects), inFile: messages ? ChangeGroup(effects, messages: false) : nil)
+        record(ChangeGroup(effects, for: .replicas), inFile: effects.areForAll ? nil : ChangeGroup(effects, for: .file))
     }
 
     /// - Parameter changes: what the append-only file gets instead of `group`; nil for the same.
     func record(_ group: ChangeGroup, inFile changes: ChangeGroup? = nil) {
         state.withLock { state in
-            if state.isKept, !state.followsPrimary {
+            if state.isKept, !state.followsPrimary, !group.bytes.isEmpty {
                 if state.mustSelect || state.database != group.firstDatabase {
                     append(ChangeGroup.select(group.firstDatabase), to: &state)
                 }

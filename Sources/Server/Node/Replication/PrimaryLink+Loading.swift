@@ -61,6 +61,7 @@ extension PrimaryLink {
     private func removeData() throws(PrimaryLinkError) {
         try replaceData { [node] executor in
             node.beginLoading(executor)
+            node.core.scripts.removeLibraries()
             for keyspace in executor.call.keyspaces {
                 keyspace.flushAll(lazily: true)
                 keyspace.revealAll()
@@ -87,6 +88,7 @@ extension PrimaryLink {
             try loadStagedData(path, connection, configuration)
             try replaceData { executor in
                 for keyspace in executor.call.keyspaces { keyspace.adoptStaged() }
+                executor.core.scripts.adoptStaged()
                 // Clients may watch or wait for keys that only exist now.
                 executor.databaseDidChange(nil)
             }
@@ -95,6 +97,7 @@ extension PrimaryLink {
             node.onFirstWorker { [node] executor in
                 executor.withPartitions(node.core.partitions.all) {
                     for keyspace in executor.call.keyspaces { keyspace.discardStaged() }
+                    node.core.scripts.discardStaged()
                 }
             }
             node.log.notice("MASTER <-> REPLICA sync: The old data stay")

@@ -26,6 +26,11 @@ final class Replica {
     var understandsEndMark = false
     /// Whether the replica wants only a snapshot, and no changes after it.
     var wantsOnlySnapshot = false
+    var wantedContent = Content.everything
+
+    /// The parts of the data that REPLCONF RDB-FILTER-ONLY can select.
+    enum Content { case everything, functions, nothing }
+
     /// The offset of the next change to send.
     var offset: Int64 = 0
     var isSocketFull = false

@@ -122,6 +122,10 @@ extension Worker {
                 .online, offset, syncedOffset, now
             )
         }
+        // With `min-replicas-to-write`, writes may be possible again.
+        if core.conditions.current.writeRefusal?.hasPrefix("NOREPLICAS") == true {
+            node.updateWriteRefusal(configuration)
+        }
         node.confirmationWaits.answer(now: now)
         node.writeQuorum.replicaDidConfirm(node)
     }

@@ -51,6 +51,13 @@ extension Node {
         waitForReplicas(new, executor)
     }
 
+    /// Ends the process while a slow script runs. Its changes were not recorded, so the files have none of them.
+    func shutDownBesideScript(_ configuration: Configuration) -> Never {
+        log.warning("User requested shutdown...")
+        if let reason = appendOnlyFile.finish(seconds: 10) { log.warning(reason) }
+        endProcess(configuration)
+    }
+
     /// Waits until the replicas have all changes, or until the deadline. All partitions must be locked.
     private func waitForReplicas(_ plan: PlannedShutdown, _ executor: Executor) {
         guard !areReplicasCurrent, executor.now < plan.deadline else { return finish(plan, executor) }

@@ -18,7 +18,10 @@ extension Worker {
                 if target === self {
                     adopt(file, isUnixSocket: isUnixSocket)
                 } else {
-                    core.post(.perform { $0.worker.adopt(file, isUnixSocket: isUnixSocket) }, to: target.index)
+                    core.post(
+                        .performWithoutKeys { $0.worker.adopt(file, isUnixSocket: isUnixSocket) },
+                        to: target.index
+                    )
                 }
             } catch {
                 // The poller reports only new connections. The waiting ones are accepted later by `tick`, when
@@ -28,7 +31,7 @@ extension Worker {
             }
         }
         // More may wait, and the poller reports them only once.
-        core.post(.perform { $0.worker.acceptClients(from: token) }, to: index)
+        core.post(.performWithoutKeys { $0.worker.acceptClients(from: token) }, to: index)
     }
 
     func adopt(_ file: Int32, isUnixSocket: Bool) {
@@ -157,7 +160,10 @@ extension Worker {
 
     @inline(__always)
     private func run(_ client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
-        client.sendsChanges ? runChanges(of: client, input) : executor.run(client, input)
+        if executor.isStalled {
+            return client.sendsChanges ? (0, .postponed(.busy)) : executor.runWhileStalled(client, input)
+        }
+        return client.sendsChanges ? runChanges(of: client, input) : executor.run(client, input)
     }
 
     private func runChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
@@ -230,6 +236,9 @@ extension Worker {
 
     func close(_ client: Client) {
         guard !client.isClosed else { return }
+        guard !mustOutliveStall(client) else {
+            return core.post(.perform { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }, to: index)
+        }
         client.isClosed = true
         if client.waitsForConfirmation { node.confirmationWaits.remove(client.id) }
         executor.abandon(client)

@@ -43,6 +43,7 @@ extension Worker {
         runWorkOfTick()
         checkHeldReplies()
         executor.expireLocalKeys()
+        executor.sweepScripts()
         if index == 0 {
             endPauses()
             maintainWorkspaces()

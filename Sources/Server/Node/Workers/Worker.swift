@@ -25,6 +25,8 @@ final class Worker: @unchecked Sendable {
     var clients: [Int64: Client] = [:]
     /// Clients with more input than may run in one turn.
     var ready: [Client] = []
+    /// The ready clients that the present turn has not served yet. The next one is the last.
+    private var turn: [Client] = []
     /// Clients whose next command waits for changed conditions.
     var postponed: [Client] = []
     /// Clients whose next command needs a partition that a slow command has locked.
@@ -62,10 +64,13 @@ final class Worker: @unchecked Sendable {
     let largestClientClass = Atomic<Int>(0)
     /// The size of the read buffer.
     static let readByteCount = 64 * 1024
-    let readBuffer = UnsafeMutableRawPointer.allocate(byteCount: Worker.readByteCount, alignment: 64)
+    var readBuffer = UnsafeMutableRawPointer.allocate(byteCount: Worker.readByteCount, alignment: 64)
     /// The version of the conditions when waiting clients were last tried again.
     private var resumedVersion = 0
+    /// The messages that were taken from the inbox and not handled yet. The oldest is the last.
     private var mail: [Message] = []
+    /// The indices of the poller's events that were not handled yet.
+    private var events = 0..<0
 
     /// Smaller tokens are those of listening sockets. No client has them, because no object is in the first page of
     /// memory.
@@ -90,25 +95,37 @@ final class Worker: @unchecked Sendable {
         updateClock()
         while true {
             handleMessages()
-            if !pushedClients.isEmpty { sendPushes() }
-            if canReleaseReplies { releaseReplies() }
-            if !replicas.isEmpty { feedReplicas() }
-            continueReady()
+            continueWithClients()
             executor.removeEndedRegistrations()
             if executor.now >= housekeeping.nextTime { doPeriodicWork() }
             if executor.now >= executor.firstDeadline { executor.handleDueWaits() }
-            let count = poller.wait(milliseconds: timeToSleep())
-            inbox.didWake()
-            updateClock()
-            for index in 0..<count {
-                guard let (token, readiness) = poller.event(at: index) else { continue }
-                if token < Self.firstClientToken {
-                    acceptClients(from: token)
-                } else {
-                    handle(Client.of(token), readiness)
-                }
-            }
+            waitForEvents(milliseconds: timeToSleep())
+            handleEvents()
             closed.removeAll(keepingCapacity: true)
+        }
+    }
+
+    /// Serves the clients that need no new event.
+    @inline(__always)
+    func continueWithClients() {
+        if !pushedClients.isEmpty { sendPushes() }
+        if canReleaseReplies { releaseReplies() }
+        if !replicas.isEmpty { feedReplicas() }
+        continueReady()
+    }
+
+    @inline(__always)
+    func waitForEvents(milliseconds: Int32) {
+        events = 0..<poller.wait(milliseconds: milliseconds)
+        inbox.didWake()
+        updateClock()
+    }
+
+    @inline(__always)
+    func handleEvents() {
+        while let index = events.popFirst() {
+            guard let (token, readiness) = poller.event(at: index) else { continue }
+            if token < Self.firstClientToken { acceptClients(from: token) } else { handle(Client.of(token), readiness) }
         }
     }
 
@@ -131,7 +148,7 @@ final class Worker: @unchecked Sendable {
     private func timeToSleep() -> Int32 {
         pulse.mark(Clock.coarseMonotonicMilliseconds())
         let isCopying = executor.isInSnapshot && executor.continueSnapshot(of: housekeeping.partitions)
-        guard ready.isEmpty, !isCopying, !doIdleWork(), inbox.prepareToSleep(), !canReleaseReplies,
+        guard ready.isEmpty, mail.isEmpty, !isCopying, !doIdleWork(), inbox.prepareToSleep(), !canReleaseReplies,
             !canFeedReplicas,
             core.conditions.version == resumedVersion  // A change wakes only workers that already sleep.
         else { return 0 }
@@ -143,18 +160,27 @@ final class Worker: @unchecked Sendable {
     }
 
     func handleMessages() {
-        inbox.takeAll(swapping: &mail)
-        if !mail.isEmpty {
-            for message in mail {
-                guard case .deliver(let bytes, let id) = message else {
-                    executor.handle(message)
-                    continue
-                }
-                deliver(bytes, to: id)
-            }
-            mail.removeAll(keepingCapacity: true)
+        guard !executor.isStalled else { return handleMessagesWhileStalled() }
+        if mail.isEmpty {
+            inbox.takeAll(swapping: &mail)
+            if mail.count > 1 { mail.reverse() }
         }
+        while let message = mail.popLast() { handle(message) }
         if core.conditions.version != resumedVersion { conditionsDidChange() }
+    }
+
+    /// Handles the messages that need no partition, and keeps the others for later.
+    private func handleMessagesWhileStalled() {
+        var arrived: [Message] = []
+        inbox.takeAll(swapping: &arrived)
+        mail.insert(contentsOf: arrived.reversed(), at: 0)
+        let suitable = mail.filter(\.suitsStalledWorker)
+        mail.removeAll(where: \.suitsStalledWorker)
+        for message in suitable.reversed() { handle(message) }
+    }
+
+    private func handle(_ message: Message) {
+        if case .deliver(let bytes, let id) = message { deliver(bytes, to: id) } else { executor.handle(message) }
     }
 
     /// Retries the commands that waited for a pause or for keys in transit, and redirects clients that wait for keys
@@ -182,10 +208,11 @@ final class Worker: @unchecked Sendable {
 
     private func continueReady() {
         resume(&blocked)
-        guard !ready.isEmpty else { return }
-        let turn = ready
-        ready.removeAll(keepingCapacity: true)
-        for client in turn {
+        if turn.isEmpty, !ready.isEmpty {
+            swap(&turn, &ready)
+            turn.reverse()
+        }
+        while let client = turn.popLast() {
             client.isReady = false
             if !client.isClosed { continueServing(client) }
         }
@@ -215,6 +242,8 @@ extension Worker: ExecutorHost {
         }
         if !isStarted { body() }
     }
+
+    func logForScript(_ text: String, level: Int) { node.log.write(Log.Level(rawValue: level) ?? .warning) { text } }
 
     func log(_ text: String, isWarning: Bool) {
         if isWarning { node.log.warning(text) } else { node.log.verbose(text) }

@@ -1,0 +1,63 @@
+// A worker's Lua environment for scripts or for functions, with the programs that it has compiled.
+
+internal import Protocol
+internal import Scripting
+
+/// Thread: the worker's.
+final class CompiledPrograms {
+    let environment: ScriptEnvironment
+    private let registry: ScriptRegistry
+    /// The code of each entry of a program.
+    private var compiled: [ObjectIdentifier: (program: Program, code: [LuaReference])] = [:]
+    private var sweptVersion = 0
+    /// With this number of programs, the next sweep does not wait for a tick.
+    private var sweepThreshold = 0
+
+    init(_ environment: ScriptEnvironment, registry: ScriptRegistry) {
+        (self.environment, self.registry) = (environment, registry)
+    }
+
+    var isEmpty: Bool { compiled.isEmpty }
+
+    /// Returns nil if this worker has not compiled the script yet.
+    func code(of script: Script) -> LuaReference? { compiled[ObjectIdentifier(script.program)]?.code[script.index] }
+
+    /// Returns the code of each entry.
+    func compile(_ program: Program) throws(ScriptError) -> [LuaReference] {
+        let code = try program.source.withBytes { source throws(ScriptError) in
+            try program.kind == .scripts ? [environment.compile(source)] : environment.loadLibrary(source).map(\.code)
+        }
+        guard code.count == program.entries.count else {
+            code.forEach(environment.release)
+            throw ScriptError("The library registers other functions each time it is loaded")
+        }
+        keep(code, of: program)
+        return code
+    }
+
+    /// Runs the source of a new library, to learn its functions.
+    func loadLibrary(_ source: Bytes) throws(ScriptError) -> Program {
+        let name = try ScriptHeader.libraryName(of: source)
+        let functions = try environment.loadLibrary(source)
+        let program = Program(library: name, source: source, functions: functions)
+        keep(functions.map(\.code), of: program)
+        return program
+    }
+
+    private func keep(_ code: [LuaReference], of program: Program) {
+        if compiled.count >= sweepThreshold { sweep() }
+        compiled[ObjectIdentifier(program)] = (program, code)
+    }
+
+    /// Frees the code of programs that the node does not have any more.
+    func sweepIfOutdated() { if registry.version != sweptVersion { sweep() } }
+
+    private func sweep() {
+        sweptVersion = registry.version
+        for (identifier, item) in compiled where !registry.contains(item.program) {
+            item.code.forEach(environment.release)
+            compiled[identifier] = nil
+        }
+        sweepThreshold = 2 * compiled.count + 16
+    }
+}

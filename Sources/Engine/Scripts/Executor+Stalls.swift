@@ -1,0 +1,123 @@
+// Keeps a worker responsive while it is stalled: it runs a slow script, or waits for something that a script has locked.
+//
+// The stalled work stays on the stack. The executor sets its state aside, and lets the worker do one limited turn of its
+// event loop. Nothing in such a turn may wait for a partition or use Lua.
+
+internal import Commands
+internal import Keyspace
+public import Protocol
+
+extension Executor {
+    /// Lets the worker serve other threads, and also clients if a script is slow.
+    ///
+    /// - Parameter sleeps: whether to sleep for a moment if there is nothing to do.
+    func serveOthers(sleeps: Bool) {
+        precondition(!isStalled, "a stalled worker must not wait")
+        var hold = core.partitions.emptyHold
+        swap(&hold, &call.hold)
+        let state = (session, isInTransaction, isInScript, lateReply, replyStart, changedKeys, allowance)
+        let results = (hasRecordedInRun, hasUsedData)
+        let origin = (isFollowing, importMap, isReplaying)
+        let (command, arguments, effects) = (call.command, call.arguments, call.effects)
+        let callState = (call.now, call.database, call.notesAccess, call.isObserved, call.mustHandleWaits)
+
+        stalledSession = session
+        (session, isInTransaction, isInScript, lateReply, changedKeys) = (nil, false, false, nil, [])
+        (isFollowing, importMap, isStalled, call.effects, call.mustHandleWaits) = (false, nil, true, nil, false)
+        reply.exchange(with: stalledReply)
+        reply.limit = settings.outputByteLimit
+        learnConditions()
+
+        host.serveWhileStalled(includingClients: !slowScripts.isEmpty, sleeps: sleeps)
+
+        reply.exchange(with: stalledReply)
+        (isStalled, stalledSession, call.effects) = (false, nil, effects)
+        (session, isInTransaction, isInScript, lateReply, replyStart, changedKeys, allowance) = state
+        (hasRecordedInRun, hasUsedData) = results
+        (isFollowing, importMap, isReplaying) = origin
+        (call.now, call.database, call.notesAccess, call.isObserved, call.mustHandleWaits) = callState
+        call.restore(command, arguments)
+        swap(&hold, &call.hold)
+        learnConditions()
+    }
+
+    /// Like `run`, for a stalled worker. The stalled run still needs the usual batch of requests.
+    public func runWhileStalled(_ session: Session, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+        begin(session)
+        defer { end() }
+        let limits = RequestLimits(bulkByteCount: settings.bulkByteCount, isAuthenticated: session.isAuthenticated)
+        let requests = RequestBatch()
+        defer { extendLifetime(requests) }
+        let (end, stop) = requests.fill(from: input, at: 0, limits: limits, partial: &session.partial, atMost: 1)
+        if case .failed(let error) = stop, requests.count == 0 { return (input.count, refuse(error, session)) }
+        guard requests.count > 0 else { return (end, nil) }
+
+        session.partial = PartialRequest()
+        let consumed = requests.endOffset(of: 0)
+        switch executeWhileStalled(requests[0], session) {
+        case nil: return (consumed, consumed < input.count ? .mustSendReplies : nil)
+        case .postponed(let reason): return (0, .postponed(reason))
+        case .closes: return (input.count, .closes)
+        case let other: return (consumed, other)
+        }
+    }
+
+    private func executeWhileStalled(_ arguments: Arguments, _ session: Session) -> Interruption? {
+        guard let command = core.table.command(for: arguments) else { return refuseUnknown(arguments, session) }
+        guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
+        return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))
+    }
+
+    /// How slow scripts affect a command.
+    enum Hindrance {
+        /// The command must work beside a slow script, as SCRIPT KILL. It runs without its partitions.
+        case runsUnlocked
+        case refused(String)
+        case postponed
+    }
+
+    /// Returns nil if the command can run as usual.
+    func hindrance(for command: Command, _ arguments: Arguments, _ session: Session) -> Hindrance? {
+        // This worker is still stalled, although the script has just ended.
+        guard let first = slowScripts.first else { return .postponed }
+        if command.flags.contains(.allowBusy), command.keys.isEmpty {
+            let isQueued = session.transaction != nil && !command.flags.contains(.transactional)
+            return isQueued ? .refused(first.busyText) : .runsUnlocked
+        }
+        if obstacles.contains(.loading), !command.flags.contains(.loading) { return .refused(Self.loadingText) }
+        let needed = partitions(of: command, arguments, session)
+        let blocker = slowScripts.first {
+            $0.partitions == core.partitions.all || !$0.partitions.isDisjoint(with: needed)
+        }
+        if let blocker { return .refused(blocker.busyText) }
+        // Administration may need all workers.
+        let commands = command.runsTransaction ? session.transaction?.queued.map(\.command) ?? [] : [command]
+        let isHindered = commands.contains { $0.flags.contains(.admin) || isStalled && $0.group == .scripting }
+        return isHindered ? .refused(first.busyText) : nil
+    }
+
+    func execute(_ command: Command, _ arguments: Arguments, _ session: Session, despite hindrance: Hindrance)
+        -> Interruption?
+    {
+        switch hindrance {
+        case .postponed: return .postponed(.busy)
+        case .refused(let text): return refuse(command, session, text)
+        case .runsUnlocked:
+            let mark = reply.mark
+            defer { mute(session, since: mark) }
+            readCounter()
+            return perform(command, arguments, .none, session)
+        }
+    }
+}
+
+extension Message {
+    /// Whether a stalled worker can handle the message, because it needs no partition.
+    public var suitsStalledWorker: Bool {
+        switch self {
+        case .served, .deliver, .publish, .performWithoutKeys: true
+        case .answer(let ticket, _): ticket.reply.rest == nil
+        case .perform: false
+        }
+    }
+}

@@ -1,0 +1,70 @@
+// Lua source text as all workers share it: a script of EVAL, or a library of functions.
+
+internal import Commands
+internal import Protocol
+internal import Scripting
+internal import Synchronization
+
+/// Each worker compiles a program when it first uses it. Thread: any.
+final class Program: Sendable {
+    /// Something that a client can call. A script has one entry, and a library has one for each function.
+    struct Entry: Equatable {
+        let name: String
+        /// Nil for a script without a header. Such a script is not known to write until it does.
+        let flags: ScriptFlags?
+        var description: [UInt8]?
+    }
+
+    let kind: ScriptEnvironment.Kind
+    /// The SHA-1 digest of a script, or the name of a library.
+    let name: String
+    let source: [UInt8]
+    let entries: [Entry]
+    /// Whether a run has needed other partitions than those of its declared keys. Later runs lock all of them.
+    let needsAllPartitions = Atomic<Bool>(false)
+
+    init(script source: Bytes) throws(ScriptError) {
+        (kind, name, self.source) = (.scripts, SHA1.hexDigest(of: source), source.array)
+        entries = [Entry(name: name, flags: try ScriptHeader.flags(of: source))]
+    }
+
+    init(library name: String, source: Bytes, functions: [RegisteredFunction]) {
+        (kind, self.name, self.source) = (.functions, name, source.array)
+        entries = functions.map { Entry(name: $0.name, flags: $0.flags, description: $0.description) }
+    }
+}
+
+/// The script or function that a command runs.
+struct Script {
+    let program: Program
+    /// The index in the entries of the program.
+    let index: Int
+    let flags: ScriptFlags?
+    /// Whether the script is not registered yet.
+    let isNew: Bool
+
+    init(_ program: Program, index: Int = 0, isNew: Bool = false) {
+        (self.program, self.index, self.isNew, flags) = (program, index, isNew, program.entries[index].flags)
+    }
+
+    var name: String { program.entries[index].name }
+
+    /// The flags by which `command` is admitted when it runs this script.
+    func admissionFlags(of command: Command) -> CommandFlags {
+        guard let flags else { return command.flags }
+        let common = command.flags.subtracting(.mayReplicate)
+        if flags.contains(.noWrites) { return common }
+        return common.union(flags.contains(.allowOutOfMemory) ? .write : [.write, .denyoom])
+    }
+}
+
+extension HashableBytes {
+    /// Digests and the names of functions are found in any case.
+    init(ignoringCase name: Bytes) {
+        var bytes = name.array
+        for index in bytes.indices where bytes[index] &- 0x41 < 26 { bytes[index] |= 0x20 }
+        self.init(bytes)
+    }
+
+    init(ignoringCase name: String) { self.init(Array(name.lowercased().utf8)) }
+}

@@ -1,0 +1,118 @@
+// The scripts and libraries of a node.
+//
+// Libraries are a part of the data. They change only while all partitions are locked or the data are being loaded. So a
+// snapshot has them as they were at its moment, and they do not change while a script runs.
+
+internal import Commands
+internal import Protocol
+internal import Scripting
+internal import Synchronization
+
+/// Thread: any.
+public final class ScriptRegistry: Sendable {
+    /// The figures for INFO.
+    public struct Totals: Sendable {
+        public let scriptCount, scriptByteCount, evictionCount: Int
+        public let libraryCount, functionCount, libraryByteCount: Int
+    }
+
+    private struct State {
+        var scripts = ScriptCache()
+        var libraries = Libraries()
+        /// The libraries of data that are being loaded beside the present ones.
+        var staged = Libraries()
+        var evictionCount = 0
+    }
+
+    private let state = Mutex(State())
+    private let changeCount = Atomic<Int>(0)
+    /// The number of scripts that keep their partitions for long, because they are slow or wait for another thread.
+    let stalledCount = Atomic<Int>(0)
+    private let isDebugging = Atomic<Bool>(false)
+
+    /// Increases whenever a program may have been removed.
+    var version: Int { changeCount.load(ordering: .acquiring) }
+
+    /// Whether scripts may run a few commands with the flag `noscript`, which tests need.
+    public var allowsDebugging: Bool {
+        get { isDebugging.load(ordering: .relaxed) }
+        set { isDebugging.store(newValue, ordering: .relaxed) }
+    }
+
+    public var totals: Totals {
+        state.withLock { state in
+            Totals(
+                scriptCount: state.scripts.count,
+                scriptByteCount: state.scripts.byteCount,
+                evictionCount: state.evictionCount,
+                libraryCount: state.libraries.count,
+                functionCount: state.libraries.functionCount,
+                libraryByteCount: state.libraries.all.reduce(0) { $0 + $1.source.count }
+            )
+        }
+    }
+
+    func resetStatistics() { state.withLock { $0.evictionCount = 0 } }
+
+    /// Returns the script that an argument names. For a new source, this is a script that is not registered yet.
+    func script(_ argument: Bytes, as naming: Command.ScriptNaming) throws(ScriptError) -> Script {
+        switch naming {
+        case .source:
+            let source = HashableBytes(argument)
+            if let program = state.withLock({ $0.scripts.program(source: source) }) { return Script(program) }
+            return Script(try Program(script: argument), isNew: true)
+        case .digest:
+            guard let program = program(digest: argument) else {
+                throw ScriptError(text: "NOSCRIPT No matching script. Please use EVAL.")
+            }
+            return Script(program)
+        case .function:
+            let name = HashableBytes(ignoringCase: argument)
+            guard let script = state.withLock({ $0.libraries.function(name) }) else {
+                throw ScriptError("Function not found")
+            }
+            return script
+        }
+    }
+
+    func contains(_ program: Program) -> Bool {
+        state.withLock {
+            program.kind == .scripts ? $0.scripts.contains(program) : $0.libraries[program.name] === program
+        }
+    }
+
+    private func change<Failure>(_ body: (inout State) throws(Failure) -> Void) throws(Failure) {
+        defer { changeCount.add(1, ordering: .releasing) }
+        try state.withLock { state throws(Failure) in try body(&state) }
+    }
+
+    // MARK: Scripts
+
+    func program(digest: Bytes) -> Program? {
+        let digest = HashableBytes(ignoringCase: digest)
+        return state.withLock { $0.scripts.program(digest: digest) }
+    }
+
+    func add(_ program: Program, isEvictable: Bool) {
+        change { if $0.scripts.add(program, isEvictable: isEvictable) { $0.evictionCount += 1 } }
+    }
+
+    func removeScripts() { change { $0.scripts = ScriptCache() } }
+
+    // MARK: Libraries
+
+    var libraries: Libraries { state.withLock { $0.libraries } }
+
+    /// The source of each library, for files.
+    public var librarySources: [[UInt8]] { libraries.all.map(\.source) }
+
+    func changeLibraries<Failure>(isStaged: Bool = false, _ body: (inout Libraries) throws(Failure) -> Void)
+        throws(Failure)
+    {
+        try change { state throws(Failure) in try isStaged ? body(&state.staged) : body(&state.libraries) }
+    }
+
+    public func removeLibraries() { change { $0.libraries = Libraries() } }
+    public func adoptStaged() { change { ($0.libraries, $0.staged) = ($0.staged, Libraries()) } }
+    public func discardStaged() { change { $0.staged = Libraries() } }
+}

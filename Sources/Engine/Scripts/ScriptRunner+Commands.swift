@@ -1,0 +1,183 @@
+// Admits and runs the commands of a script. The checks have Redis's order.
+
+internal import CSystem
+internal import Cluster
+internal import Commands
+internal import Keyspace
+internal import Protocol
+internal import Scripting
+internal import Synchronization
+
+extension ScriptRunner: ScriptHost {
+    func runForScript(_ arguments: Arguments, version: UInt8) -> Bytes {
+        guard let run else { preconditionFailure("the sandbox offers commands only to running scripts") }
+        let reply = executor.reply
+        reply.clear()
+        reply.version = version
+        guard let command = command(for: arguments) else {
+            return refuse("ERR Unknown Redis command called from script")
+        }
+        if let refusal = admit(command, arguments, run) ?? take(command, arguments, run) ?? noteWrite(command, run) {
+            executor.statistics.countRefusal(command.index)
+            return refuse(refusal)
+        }
+        if executor.isInSnapshot { _ = executor.preserveKeys(of: command, arguments, nil) }
+        executor.performInside(command, arguments, run.session)
+        if let late = executor.lateReply, !complete(late) { return refuse("ERR The command has not replied in time") }
+        return reply.hasOverflowed ? refuse("ERR The reply exceeds 'script-memory-limit'") : reply.unsent
+    }
+
+    func permitsForScript(_ arguments: Arguments) -> Bool? {
+        guard let command = command(for: arguments), command.arity.allows(arguments.count) else { return nil }
+        return true
+    }
+
+    func recordScript(inFile: Bool, forReplicas: Bool) {
+        executor.call.effects?.readers = [inFile ? .file : [], forReplicas ? .replicas : []]
+    }
+
+    func logForScript(_ text: String, level: Int) { executor.host.logForScript(text, level: level) }
+
+    private func command(for arguments: Arguments) -> Command? {
+        guard let command = executor.core.table.command(for: arguments) else { return nil }
+        // The table returns a container only if it has no subcommand with this name.
+        return arguments.count > 1 && !command.subcommands.isEmpty && !command.shownSubcommands.isEmpty ? nil : command
+    }
+
+    private func refuse(_ text: String) -> Bytes {
+        executor.reply.clear()
+        executor.reply.error(text)
+        executor.countError(since: 0)
+        return executor.reply.unsent
+    }
+
+    // MARK: Admission
+
+    /// Returns an error if the script must not run the command.
+    private func admit(_ command: Command, _ arguments: Arguments, _ run: Run) -> String? {
+        guard command.arity.allows(arguments.count) else {
+            return "ERR Wrong number of args calling Redis command from script"
+        }
+        guard isAllowed(command, run) else { return "ERR This Redis command is not allowed from script" }
+        if executor.obstacles.contains(.stale), !command.flags.contains(.stale) {
+            return "ERR Can not execute the command on a stale replica"
+        }
+        if run.isReadOnly, !command.flags.isDisjoint(with: [.write, .mayReplicate]) {
+            return "ERR Write commands are not allowed from read-only scripts."
+        }
+        // A script that has begun to write must not fail half way.
+        guard command.flags.contains(.write), !run.hasWritten else { return nil }
+        if let refusal = executor.refusalForState(of: command, run.session) { return refusal }
+        return run.isOutOfMemory && command.flags.contains(.denyoom)
+            ? CommandError.outOfMemory.message?.description : nil
+    }
+
+    private func isAllowed(_ command: Command, _ run: Run) -> Bool {
+        // MIGRATE completes after its partitions were unlocked.
+        if command.flags.contains(.movableKeys), command.name == "migrate" { return false }
+        guard command.flags.contains(.noscript) else { return true }
+        // Since Redis 7.2, commands that could wait are allowed, and reply at once.
+        if command.flags.contains(.blocking) || command.name.hasPrefix("wait") { return true }
+        return executor.core.scripts.allowsDebugging && run.session.mayDebug && command.isForDebuggingScripts
+    }
+
+    /// Returns an error if the script was killed just now.
+    private func noteWrite(_ command: Command, _ present: Run) -> String? {
+        guard command.flags.contains(.write), !present.hasWritten else { return nil }
+        guard present.slow?.beginWriting() ?? true else { return "ERR " + Self.killedText }
+        run?.hasWritten = true
+        return nil
+    }
+
+    // MARK: Keys in a cluster
+
+    /// Makes sure that this node serves the keys of the command, and that their partitions are locked. Returns an error
+    /// otherwise. Outside a cluster, the script has all partitions.
+    private func take(_ command: Command, _ arguments: Arguments, _ present: Run) -> String? {
+        guard executor.isClusterEnabled else { return transitRefusal(of: command, arguments) }
+        var (slot, isOneSlot): (Int?, Bool) = (nil, true)
+        command.forEachKey(in: arguments) { index in
+            let next = hashSlot(of: arguments[index])
+            (slot, isOneSlot) = (next, isOneSlot && (slot ?? next) == next)
+        }
+        let isOwnSlot = slot != nil && slot == present.slot && isOneSlot
+        if !isOwnSlot, let refusal = lockMore(for: command, arguments, present) { return refusal }
+        if let refusal = transitRefusal(of: command, arguments) { return refusal }
+        guard let slot, let map = executor.slotMap else { return nil }
+        // The script was admitted for its own slot. But keys of a migrating slot may have left, and a cluster that is
+        // down allows only reads.
+        let isAdmitted =
+            isOwnSlot && (map.servesHere(slot) || !map.isMine(slot) || present.hasWritten && map.health == .fail)
+        if !isAdmitted, let redirection = executor.redirection(of: command, arguments, present.session, by: map) {
+            return Self.refusal(for: redirection)
+        }
+        if present.slot == nil { run?.slot = slot }
+        guard present.script.flags?.contains(.allowCrossSlotKeys) == false, slot != run?.slot else { return nil }
+        return "ERR Script attempted to access keys that do not hash to the same slot"
+    }
+
+    private static func refusal(for redirection: String) -> String {
+        guard redirection.hasPrefix("CLUSTERDOWN The cluster is down") else {
+            return "ERR Script attempted to access a non local key in a cluster node"
+        }
+        return redirection.hasSuffix("read commands")
+            ? "ERR Script attempted to execute a write command while the cluster is down and readonly"
+            : "ERR Script attempted to execute a command while the cluster is down"
+    }
+
+    /// Locks partitions that the script has not declared. This ignores the order of locks, so it may have to give up.
+    private func lockMore(for command: Command, _ arguments: Arguments, _ run: Run) -> String? {
+        let call = executor.call
+        var needed = executor.partitions(of: command, arguments)
+        if case .cursor = command.scope { needed = executor.core.partitions.all }
+        guard !call.hold.set.isSuperset(of: needed) else { return nil }
+        run.script.program.needsAllPartitions.store(true, ordering: .relaxed)
+        guard wait(until: { call.hold.tryExtend(to: needed, at: call.now) }) else { return Self.keysInUseText }
+        run.slow?.partitions = call.hold.set
+        executor.didTake()
+        return nil
+    }
+
+    /// A script waits for keys in transit before it begins. It can only meet some in partitions that it locks later, or
+    /// after MIGRATE has paused its transaction.
+    private func transitRefusal(of command: Command, _ arguments: Arguments) -> String? {
+        executor.obstacles.contains(.inTransit) && executor.touchesTransit(command, arguments)
+            ? Self.keysInUseText : nil
+    }
+
+    private static let keysInUseText = "TRYAGAIN Another command is using keys that the script has not declared"
+
+    // MARK: Waiting for other threads
+
+    /// Waits for the parts of a reply that other threads write, as for INFO. Returns whether they have arrived.
+    private func complete(_ late: LateReply) -> Bool {
+        executor.lateReply = nil
+        late.setWritten(executor.reply.unsent)
+        guard wait(until: { late.isComplete }) else { return false }
+        executor.reply.clear()
+        late.write(to: executor.reply)
+        return true
+    }
+
+    /// The other thread may itself wait for the script. So a wait ends after this time.
+    private static let waitMilliseconds: Int64 = 2000
+
+    private func wait(until isDone: () -> Bool) -> Bool {
+        executor.core.scripts.stalledCount.add(1, ordering: .relaxed)
+        defer { executor.core.scripts.stalledCount.subtract(1, ordering: .relaxed) }
+        let end = ticks(inMilliseconds: Self.waitMilliseconds)
+        while !isDone() {
+            guard apus_ticks() < end, pollScript() == nil else { return false }
+            executor.serveOthers(sleeps: true)
+        }
+        return true
+    }
+}
+
+extension Command {
+    /// Whether DEBUG SET-DISABLE-DENY-SCRIPTS allows scripts to run the command. Others could replace the data or the
+    /// script while it runs.
+    fileprivate var isForDebuggingScripts: Bool {
+        name == "client|list" || name == "debug" && ["protocol", "sleep", "object"].contains(ownName)
+    }
+}

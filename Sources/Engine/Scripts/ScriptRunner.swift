@@ -1,0 +1,223 @@
+// Runs scripts on one worker.
+//
+// A script is like a transaction: its partitions stay locked, its commands take the usual steps, and their changes are
+// recorded together at the end. `ScriptRunner+Commands` has the rules for these commands.
+
+internal import CSystem
+internal import Commands
+internal import Keyspace
+internal import Protocol
+internal import Scripting
+internal import Synchronization
+
+/// Thread: the worker's.
+final class ScriptRunner {
+    /// The state of a running script.
+    struct Run {
+        let script: Script
+        let session: Session
+        /// The arguments of the command that has started the script.
+        let arguments: Arguments
+        let isReadOnly: Bool
+        /// Whether commands that need memory are refused until the first write.
+        let isOutOfMemory: Bool
+        /// In a cluster, the slot of the declared keys. Without them, that of the first key that a command has used.
+        var slot: Int?
+        var hasWritten = false
+        var slow: SlowScript?
+    }
+
+    @safe unowned(unsafe) let executor: Executor
+    var run: Run?
+    /// Changes places with the executor's buffer while a script runs, so that the replies to its commands stay apart.
+    private let clientReply = ReplyBuffer(capacity: 1024)
+    private var scripts: CompiledPrograms?
+    private var functions: CompiledPrograms?
+    /// The processor's counter at which `pollScript` must act.
+    private var deadline = UInt64.max
+
+    /// The time for FUNCTION LOAD, as in Redis.
+    private static let newLibraryMilliseconds: Int64 = 500
+    /// A library that was accepted before must also load on a busy machine.
+    private static let knownLibraryMilliseconds: Int64 = 10_000
+    /// The worker serves other clients this often while a script is slow.
+    private static let turnMilliseconds: Int64 = 1
+
+    init(_ executor: Executor) { self.executor = executor }
+
+    // MARK: Compiling
+
+    private func programs(_ kind: ScriptEnvironment.Kind) -> CompiledPrograms {
+        if let present = kind == .scripts ? scripts : functions, !present.environment.isExhausted {
+            present.environment.byteLimit = executor.settings.scriptByteLimit
+            return present
+        }
+        let environment = ScriptEnvironment(kind, host: self, version: executor.settings.redisVersion)
+        environment.byteLimit = executor.settings.scriptByteLimit
+        let programs = CompiledPrograms(environment, registry: executor.core.scripts)
+        if kind == .scripts { scripts = programs } else { functions = programs }
+        return programs
+    }
+
+    /// Compiles a script at its first use on this worker.
+    func compile(_ script: Script) throws(ScriptError) -> (environment: ScriptEnvironment, code: LuaReference) {
+        let programs = programs(script.program.kind)
+        if let code = programs.code(of: script) { return (programs.environment, code) }
+        deadline = ticks(inMilliseconds: Self.knownLibraryMilliseconds)
+        let code = try programs.compile(script.program)
+        return (programs.environment, code[script.index])
+    }
+
+    /// - Parameter isKnown: whether the source comes from a file or from the primary.
+    func loadLibrary(_ source: Bytes, isKnown: Bool) throws(ScriptError) -> Program {
+        let programs = programs(.functions)
+        deadline = ticks(inMilliseconds: isKnown ? Self.knownLibraryMilliseconds : Self.newLibraryMilliseconds)
+        return try programs.loadLibrary(source)
+    }
+
+    /// Frees the code of removed programs, and environments without programs. No script may be running.
+    func sweep() {
+        scripts?.sweepIfOutdated()
+        functions?.sweepIfOutdated()
+        if scripts?.isEmpty == true { scripts = nil }
+        if functions?.isEmpty == true { functions = nil }
+    }
+
+    var usedBytes: (scripts: Int, functions: Int) {
+        (scripts?.environment.usedBytes ?? 0, functions?.environment.usedBytes ?? 0)
+    }
+
+    // MARK: Running
+
+    /// Runs a script for the executor's command, whose keys begin at the third argument.
+    func run(_ script: Script, keyCount: Int) throws(ScriptError) {
+        let call = executor.call
+        let (command, arguments, session) = (call.command, call.arguments, call.session)
+        let (environment, code) = try compile(script)
+        if script.isNew { executor.core.scripts.add(script.program, isEvictable: true) }
+        try admit(script, for: command)
+        run = Run(
+            script: script,
+            session: session,
+            arguments: arguments,
+            isReadOnly: command.flags.contains(.readonly) || script.flags?.contains(.noWrites) == true,
+            isOutOfMemory: script.flags == nil && executor.isOutOfMemory,
+            slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
+        )
+        deadline = executor.lastEnd &+ executor.settings.busyTicks
+        let isCounted = withCommandSetAside(call, session) {
+            environment.run(code, name: script.name, arguments.from(3), keyCount: keyCount, to: clientReply)
+        }
+        if let slow = run?.slow { end(slow) }
+        run = nil
+        if isCounted {
+            executor.statistics.countFailure(command.index)
+            executor.reply.hasNewError = false
+        }
+        // Now record the changes, and serve the clients that wait for them.
+        if call.isObserved { call.mustHandleWaits = true }
+    }
+
+    private func admit(_ script: Script, for command: Command) throws(ScriptError) {
+        if script.flags?.contains(.noCluster) == true, executor.isClusterEnabled {
+            throw ScriptError("Can not run script on cluster, 'no-cluster' flag is set.")
+        }
+        if executor.obstacles.contains(.stale), script.flags?.contains(.allowStale) != true {
+            throw ScriptError(text: Executor.staleText)
+        }
+        if script.flags?.contains(.noWrites) == false, command.flags.contains(.readonly) {
+            throw ScriptError("Can not execute a script with write flag using *_ro command.")
+        }
+    }
+
+    /// Runs `body`, whose commands must not change the client's reply or its selected database.
+    private func withCommandSetAside(_ call: Call, _ session: Session, _ body: () -> Bool) -> Bool {
+        let (command, arguments, database) = (call.command, call.arguments, call.database)
+        let former = (executor.isInTransaction, executor.lateReply, executor.replyStart)
+        (executor.isInTransaction, executor.lateReply, executor.replyStart) = (true, nil, 0)
+        executor.reply.exchange(with: clientReply)
+        (executor.reply.limit, clientReply.hasNewError) = (executor.settings.scriptByteLimit, false)
+        executor.isInScript = true
+        defer {
+            executor.isInScript = false
+            executor.reply.clear()
+            executor.reply.exchange(with: clientReply)
+            (executor.isInTransaction, executor.lateReply, executor.replyStart) = former
+            (call.database, session.database, session.lastCommand) = (database, database, command)
+            call.effects?.readers = .all
+            call.restore(command, arguments)
+        }
+        return body()
+    }
+
+    // MARK: Slow scripts
+
+    static let killedText = "Script killed by user with SCRIPT KILL..."
+
+    func pollScript() -> String? {
+        guard apus_ticks() >= deadline else { return nil }
+        guard let present = run else { return "FUNCTION LOAD timeout" }
+        let slow = present.slow ?? announce(present)
+        run?.slow = slow
+        executor.serveOthers(sleeps: false)
+        guard !slow.isKilled else { return Self.killedText }
+        deadline = ticks(inMilliseconds: Self.turnMilliseconds)
+        return nil
+    }
+
+    func ticks(inMilliseconds milliseconds: Int64) -> UInt64 {
+        apus_ticks() &+ executor.core.ticks.ticks(microseconds: milliseconds * 1000)
+    }
+
+    /// Tells all workers that the script is slow.
+    private func announce(_ run: Run) -> SlowScript {
+        let slow = SlowScript(
+            run.script,
+            arguments: run.arguments.arrays,
+            startTime: executor.call.now,
+            partitions: executor.call.hold.set,
+            isKillable: !run.hasWritten && !executor.isReplaying
+        )
+        let milliseconds = executor.host.unixMicroseconds / 1000 - slow.startTime
+        executor.report(
+            "Slow script detected: still in execution after \(milliseconds) milliseconds. You can try killing the script "
+                + "using the \(slow.killCommand) command. Script name is: \(run.script.name)."
+        )
+        executor.core.conditions.change { $0.slowScripts.append(slow) }
+        executor.core.scripts.stalledCount.add(1, ordering: .relaxed)
+        return slow
+    }
+
+    private func end(_ slow: SlowScript) {
+        executor.core.scripts.stalledCount.subtract(1, ordering: .relaxed)
+        executor.core.conditions.change { $0.slowScripts.removeAll { $0 === slow } }
+        executor.confirmConditions()
+    }
+}
+
+extension Executor {
+    /// The memory of this worker's two Lua environments, in bytes.
+    public var luaBytes: (scripts: Int, functions: Int) { scriptRunner.usedBytes }
+
+    /// Frees the code of removed scripts and libraries. Called at each tick.
+    public func sweepScripts() { scriptRunner.sweep() }
+
+    /// Adds a library of a file that is being loaded.
+    ///
+    /// - Parameter isStaged: whether the file is loaded beside the present data.
+    /// - Returns: the reason why the library is refused; nil if it was added.
+    public func restoreLibrary(_ source: [UInt8], isStaged: Bool) -> String? {
+        do throws(ScriptError) {
+            let library = try source.withBytes { source throws(ScriptError) in
+                try scriptRunner.loadLibrary(source, isKnown: true)
+            }
+            try core.scripts.changeLibraries(isStaged: isStaged) { all throws(ScriptError) in
+                guard all[library.name] == nil else { throw ScriptError("Library '\(library.name)' already exists") }
+                try all.insert(library)
+            }
+            return nil
+        } catch {
+            return error.text
+        }
+    }
+}

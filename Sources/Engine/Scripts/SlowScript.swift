@@ -1,0 +1,67 @@
+// A script that has run for longer than `busy-reply-threshold`, as other clients see it.
+
+internal import Commands
+internal import Keyspace
+internal import Scripting
+internal import Synchronization
+
+/// Thread: any.
+final class SlowScript: Sendable {
+    /// A script must be atomic. So it can either write or be killed, whichever comes first.
+    private enum State: UInt8, AtomicRepresentable { case reading, writing, killed }
+
+    let script: Script
+    /// The command that has started the script.
+    let arguments: [[UInt8]]
+    /// In Unix milliseconds.
+    let startTime: Int64
+    private let locked: Mutex<PartitionSet>
+    private let state: Atomic<State>
+
+    init(_ script: Script, arguments: [[UInt8]], startTime: Int64, partitions: PartitionSet, isKillable: Bool) {
+        (self.script, self.arguments, self.startTime) = (script, arguments, startTime)
+        locked = Mutex(partitions)
+        state = Atomic(isKillable ? .reading : .writing)
+    }
+
+    /// The partitions that the script has locked.
+    var partitions: PartitionSet {
+        get { locked.withLock { $0 } }
+        set { locked.withLock { $0 = newValue } }
+    }
+
+    var kind: ScriptEnvironment.Kind { script.program.kind }
+    var killCommand: String { kind == .scripts ? "SCRIPT KILL" : "FUNCTION KILL" }
+    var busyText: String { "BUSY Redis is busy running a script. You can only call \(killCommand) or SHUTDOWN NOSAVE." }
+    var isKilled: Bool { state.load(ordering: .relaxed) == .killed }
+
+    /// Returns false if the script was killed.
+    func beginWriting() -> Bool { leaveReading(for: .writing) }
+
+    /// Returns false if the script has written.
+    func kill() -> Bool { leaveReading(for: .killed) }
+
+    private func leaveReading(for next: State) -> Bool {
+        let (isChanged, original) = state.compareExchange(expected: .reading, desired: next, ordering: .relaxed)
+        return isChanged || original == next
+    }
+}
+
+extension Executor {
+    /// The error for commands that cannot run beside a slow script; nil if there is no such script.
+    public var busyText: String? { slowScripts.first?.busyText }
+
+    /// Kills the slow scripts or functions that have not written.
+    func killSlowScripts(_ kind: ScriptEnvironment.Kind) throws(ScriptError) {
+        guard let busyText else { throw ScriptError(text: "NOTBUSY No scripts in execution right now.") }
+        let results = slowScripts.filter { $0.kind == kind }.map { $0.kill() }
+        guard !results.isEmpty else { throw ScriptError(text: busyText) }
+        guard results.contains(true) else {
+            throw ScriptError(
+                text:
+                    "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait "
+                    + "the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command."
+            )
+        }
+    }
+}

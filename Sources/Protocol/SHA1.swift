@@ -1,0 +1,48 @@
+// SHA-1, which gives scripts their names. It protects nothing here.
+//
+// Source: FIPS 180-4, section 6.1.
+
+public enum SHA1 {
+    private static let blockByteCount = 64
+
+    /// Returns 40 hexadecimal digits in lower case.
+    public static func hexDigest(of message: Bytes) -> String {
+        var state: [UInt32] = [0x6745_2301, 0xEFCD_AB89, 0x98BA_DCFE, 0x1032_5476, 0xC3D2_E1F0]
+        let restStart = message.count - message.count % blockByteCount
+        add(message[0..<restStart], to: &state)
+
+        var padded = message[restStart..<message.count].array + [0x80]
+        while (padded.count + 8) % blockByteCount != 0 { padded.append(0) }
+        padded += (0..<8).reversed().map { UInt8(truncatingIfNeeded: (message.count * 8) >> ($0 * 8)) }
+        padded.withBytes { add($0, to: &state) }
+        return state.map { String(1 << 32 | UInt64($0), radix: 16).dropFirst() }.joined()
+    }
+
+    private static func add(_ blocks: Bytes, to state: inout [UInt32]) {
+        var words = InlineArray<80, UInt32>(repeating: 0)
+        for start in stride(from: 0, to: blocks.count, by: blockByteCount) {
+            var (a, b, c, d, e) = (state[0], state[1], state[2], state[3], state[4])
+            for round in 0..<80 {
+                words[round] =
+                    round < 16
+                    ? blocks.word32(at: start + 4 * round).byteSwapped
+                    : rotated(words[round - 3] ^ words[round - 8] ^ words[round - 14] ^ words[round - 16], by: 1)
+                let sum = rotated(a, by: 5) &+ mix(b, c, d, round: round) &+ e &+ words[round]
+                (a, b, c, d, e) = (sum, a, rotated(b, by: 30), c, d)
+            }
+            for (index, word) in [a, b, c, d, e].enumerated() { state[index] &+= word }
+        }
+    }
+
+    /// The function of a round plus its constant.
+    private static func mix(_ b: UInt32, _ c: UInt32, _ d: UInt32, round: Int) -> UInt32 {
+        switch round / 20 {
+        case 0: (b & c | ~b & d) &+ 0x5A82_7999
+        case 1: (b ^ c ^ d) &+ 0x6ED9_EBA1
+        case 2: (b & c | (b | c) & d) &+ 0x8F1B_BCDC
+        default: (b ^ c ^ d) &+ 0xCA62_C1D6
+        }
+    }
+
+    private static func rotated(_ word: UInt32, by count: UInt32) -> UInt32 { word << count | word >> (32 - count) }
+}

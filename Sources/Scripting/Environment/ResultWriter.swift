@@ -1,0 +1,98 @@
+// Converts the result of a script to a reply.
+//
+// Source: Redis Lua API reference, "Lua to RESP2 type conversion" and "Lua to RESP3 type conversion".
+
+internal import Protocol
+
+struct ResultWriter {
+    private let stack: LuaStack
+    private let reply: ReplyBuffer
+    /// The version that the script has chosen with `redis.setresp`.
+    private let scriptVersion: UInt8
+    private let start: Int
+    /// A small value can have a huge reply, because it may contain one table many times.
+    private let byteLimit: Int
+
+    private static let depthLimit = 1000
+
+    init(_ stack: LuaStack, to reply: ReplyBuffer, scriptVersion: UInt8, byteLimit: Int) {
+        (self.stack, self.reply, self.scriptVersion, self.byteLimit) = (stack, reply, scriptVersion, byteLimit)
+        start = reply.mark
+    }
+
+    func write(_ position: Int) {
+        do {
+            try write(position, depth: 0)
+        } catch {
+            reply.rewind(to: start)
+            reply.error("ERR The result of the script exceeds 'script-memory-limit'")
+        }
+    }
+
+    private func write(_ position: Int, depth: Int) throws(LuaError) {
+        guard reply.mark - start <= byteLimit, !reply.hasOverflowed else { throw .outOfMemory }
+        switch stack.kind(at: position) {
+        case .string: reply.bulk(try stack.stringArgument(position))
+        case .number: reply.integer(try stack.numberArgument(position).truncated)
+        case .boolean where scriptVersion == 3: reply.boolean(stack.isTrue(at: position))
+        case .boolean where stack.isTrue(at: position): reply.integer(1)
+        case .table:
+            guard depth < Self.depthLimit, stack.hasRoom else { return reply.error("ERR reached lua stack limit") }
+            let count = stack.count
+            defer { stack.truncate(to: count) }
+            if try !writeSpecial(position, depth: depth + 1) { try writeArray(position, depth: depth + 1) }
+        default: reply.null()
+        }
+    }
+
+    /// Writes the elements up to the first nil.
+    private func writeArray(_ table: Int, depth: Int) throws(LuaError) {
+        var count = 0
+        while stack.pushElement(count + 1, of: table) != .nil {
+            stack.pop()
+            count += 1
+        }
+        reply.array(count)
+        let element = stack.count
+        for index in 0..<count {
+            stack.pop()
+            stack.pushElement(index + 1, of: table)
+            try write(element, depth: depth)
+        }
+    }
+
+    /// Writes a table that stands for another type, such as `{ok = 'fine'}`. Returns false if it does not.
+    private func writeSpecial(_ table: Int, depth: Int) throws(LuaError) -> Bool {
+        if let text = stack.pushString("err", of: table) {
+            reply.error("", quoting: text)
+        } else if let text = stack.pushString("ok", of: table) {
+            reply.simple(quoting: text)
+        } else if stack.pushField("double", of: table) == .number {
+            reply.double(try stack.numberArgument(-1))
+        } else if let digits = stack.pushString("big_number", of: table) {
+            reply.bigNumber(String(decoding: digits.array.map { $0.isLineEnd ? 0x20 : $0 }, as: UTF8.self))
+        } else if stack.pushField("verbatim_string", of: table) == .table,
+            let format = stack.pushString("format", of: stack.count),
+            let text = stack.pushString("string", of: stack.count - 1)
+        {
+            reply.verbatim(text, format: format.beforeZero.array)
+        } else if stack.pushField("map", of: table) == .table {
+            try writePairs(stack.count, isSet: false, depth: depth)
+        } else if stack.pushField("set", of: table) == .table {
+            try writePairs(stack.count, isSet: true, depth: depth)
+        } else {
+            return false
+        }
+        return true
+    }
+
+    private func writePairs(_ table: Int, isSet: Bool, depth: Int) throws(LuaError) {
+        let count = try stack.pairCount(of: table)
+        if isSet { reply.set(count) } else { reply.map(count) }
+        try stack.forEachPair(of: table) { key, value throws(LuaError) in
+            try write(key, depth: depth)
+            if !isSet { try write(value, depth: depth) }
+            return true
+        }
+    }
+}

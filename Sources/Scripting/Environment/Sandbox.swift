@@ -1,0 +1,146 @@
+// The globals of scripts. A script can reach only what this file lists, and can change none of it.
+//
+// LuaJIT has no read-only tables. So scripts get empty tables, called views, whose metatables forward reads and refuse
+// writes. Functions that ignore metatables are replaced by ones that know the views.
+
+enum Sandbox {
+    /// Lua code. It takes the Swift functions, and returns the tables that `ScriptEnvironment` needs.
+    static let source = """
+        local swift = ...
+        local error, next, pairs, pcall, xpcall, type, tostring = error, next, pairs, pcall, xpcall, type, tostring
+        local rawget, rawset, setmetatable, collectgarbage = rawget, rawset, setmetatable, collectgarbage
+        local insert, concat, patterns = table.insert, table.concat, swift.patterns
+
+        local function pick(source, names, target)
+            for name in names:gmatch('%S+') do target[name] = source[name] end
+            return target
+        end
+
+        -- Views
+
+        local contents = {}
+        local read_only = 'Attempt to modify a readonly table'
+        local function refuse() error(read_only, 2) end
+        local shown_metatable = setmetatable({}, {__newindex = refuse, __metatable = false})
+        contents[shown_metatable] = {}
+
+        local function view(content)
+            local metatable = {__index = content, __newindex = refuse, __metatable = shown_metatable}
+            local result = setmetatable({}, metatable)
+            contents[result] = content
+            return result, metatable
+        end
+
+        local function strict(content)
+            return setmetatable(content, {__index = function(_, name)
+                error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+            end})
+        end
+
+        local function refusing_views(change)
+            return function(target, ...)
+                if contents[target] then error(read_only, 0) end
+                return change(target, ...)
+            end
+        end
+
+        local base = pick(_G, 'assert error gcinfo getmetatable ipairs rawequal select tonumber type unpack _VERSION', {})
+        base.rawset, base.setmetatable = refusing_views(rawset), refusing_views(setmetatable)
+        function base.rawget(target, key) return rawget(contents[target] or target, key) end
+        function base.next(target, key) return next(contents[target] or target, key) end
+        function base.pairs(target)
+            if contents[target] then return base.next, target, nil end
+            return pairs(target)
+        end
+
+        -- Errors
+
+        local function with_error_text(succeeded, ...)
+            if not succeeded and type((...)) == 'table' and type(rawget(..., 'err')) == 'string' then
+                return false, rawget(..., 'err')
+            end
+            return succeeded, ...
+        end
+        function base.pcall(...) return with_error_text(pcall(...)) end
+
+        -- A handler of the abort could not be interrupted, because it would run inside the hook.
+        function base.xpcall(body, handler)
+            return xpcall(body, function(value)
+                if value == swift.abort then return value end
+                return handler(value)
+            end)
+        end
+
+        -- The hook sees only Lua code. So every loop and every recursion must pass through some.
+
+        function base.tostring(value) return tostring(value) end
+
+        local coroutines = pick(coroutine, 'resume running status yield', {})
+        for name, create in pairs{create = coroutine.create, wrap = coroutine.wrap} do
+            coroutines[name] = function(body)
+                if type(body) ~= 'function' then return create(body) end
+                return create(function(...) return body(...) end)
+            end
+        end
+
+        -- Source text and memory
+
+        base.loadstring = swift.loadstring
+        function base.load(read, name)
+            local pieces = {}
+            for piece in read do
+                if piece == '' then break end
+                insert(pieces, piece)
+            end
+            return swift.loadstring(concat(pieces), name or '=(load)')
+        end
+
+        -- The other options would change the collector for later scripts.
+        function base.collectgarbage(option, size)
+            if option == 'stop' or option == 'restart' then return 0 end
+            if option == 'setpause' or option == 'setstepmul' then return 200 end
+            return collectgarbage(option, size)
+        end
+
+        -- Libraries
+
+        local strings = pick(string, 'byte char dump format len lower rep reverse sub upper', {})
+        strings.find, strings.match = patterns.find, patterns.match
+
+        function strings.gsub(text, pattern, replacement, limit)
+            if type(replacement) ~= 'table' then return patterns.gsub(text, pattern, replacement, limit) end
+            return patterns.gsub(text, pattern, function(key) return replacement[key] end, limit, true)
+        end
+
+        function strings.gmatch(text, pattern)
+            local offset = 0
+            local function advance(next_offset, ...)
+                offset = next_offset
+                return ...
+            end
+            return function() return advance(patterns.next_match(text, pattern, offset)) end
+        end
+        strings.gfind = strings.gmatch
+
+        local tables = pick(table, 'concat foreach foreachi getn maxn remove sort', {insert = refusing_views(insert)})
+        math.random, math.randomseed, math.mod = swift.random.random, swift.random.randomseed, math.fmod
+
+        for name, content in pairs{
+            bit = bit, cjson = swift.cjson, cmsgpack = swift.cmsgpack, coroutine = coroutines, math = math,
+            os = {clock = swift.clock}, redis = swift.redis, string = strings, struct = swift.struct, table = tables,
+        } do
+            base[name] = view(content)
+        end
+        base.server = base.redis
+
+        local string_metatable = getmetatable('')
+        string_metatable.__index, string_metatable.__metatable = strings, view{__index = base.string}
+
+        local globals, globals_metatable = view(strict(base))
+        base._G = globals
+        local loader = view(strict(swift.loader))
+        return {
+            view = globals, metatable = globals_metatable, running = base, loading = strict{redis = loader, server = loader},
+        }
+        """
+}

@@ -1,0 +1,29 @@
+// The interface between a script and the server that runs it.
+
+public import Protocol
+
+/// The functions that a script needs from its worker.
+public protocol ScriptHost: AnyObject {
+    /// Runs a command. Returns its reply, which is valid until the next call.
+    ///
+    /// - Parameter version: the version of RESP for the reply.
+    func runForScript(_ arguments: Arguments, version: UInt8) -> Bytes
+    /// Returns whether the script's user may run a command; nil if there is no such command.
+    func permitsForScript(_ arguments: Arguments) -> Bool?
+    /// Chooses where the changes of the script's next commands are recorded.
+    func recordScript(inFile: Bool, forReplicas: Bool)
+    /// - Parameter level: from 0 for debug to 3 for warning.
+    func logForScript(_ text: String, level: Int)
+    /// Called every few microseconds while Lua code runs. Returns an error text if the code must end.
+    func pollScript() -> String?
+}
+
+/// The reason why a script or a library is refused.
+public struct ScriptError: Error, Equatable {
+    /// The error for the client. It begins with its code.
+    public let text: String
+
+    /// Creates an error with the code ERR.
+    public init(_ reason: String) { text = "ERR " + reason }
+    public init(text: String) { self.text = text }
+}

@@ -1,0 +1,36 @@
+// A limited turn of the event loop, while a script keeps the worker from finishing its present turn.
+
+internal import Engine
+internal import Glibc
+
+extension Worker {
+    func serveWhileStalled(includingClients: Bool, sleeps: Bool) {
+        handleMessages()
+        guard includingClients else {
+            if sleeps { usleep(20) }
+            return
+        }
+        // The arguments of the stalled command may lie in the read buffer, and its client must not run another command.
+        let (buffer, client) = unsafe (readBuffer, executor.stalledSession as? Client)
+        let wasPostponed = client?.isPostponed ?? false
+        unsafe readBuffer = .allocate(byteCount: Self.readByteCount, alignment: 64)
+        client?.isPostponed = true
+        defer {
+            unsafe readBuffer.deallocate()
+            unsafe readBuffer = buffer
+            client?.isPostponed = wasPostponed
+        }
+
+        pulse.mark(Clock.coarseMonotonicMilliseconds())
+        handleEvents()  // These are the remaining events of the stalled turn.
+        continueWithClients()
+        executor.handleDueWaits()
+        waitForEvents(milliseconds: sleeps && ready.isEmpty ? 1 : 0)
+        handleEvents()
+    }
+
+    /// Whether a client must stay open until the stall ends, because its input is in use, or closing it needs partitions.
+    func mustOutliveStall(_ client: Client) -> Bool {
+        executor.isStalled && (client === executor.stalledSession || client.sendsChanges)
+    }
+}

@@ -1,0 +1,96 @@
+"""Scripts that exceed busy-reply-threshold: they can be killed, and hinder only clients that need their partitions."""
+
+import pytest
+
+from wire import Closed, command, wait_for
+
+pytestmark = pytest.mark.apus_only
+WORKERS = [1, 4]
+LOOP = "while true do end"
+LIBRARY = f"#!lua name=l\nredis.register_function{{function_name='loop', callback=function() {LOOP} end, flags={{'no-writes'}}}}"
+
+
+@pytest.fixture
+def node(start, workers):
+    return start("apus", "--busy-reply-threshold", 10, "--appendonly", "yes", workers=workers)
+
+
+def make_busy(node, *words):
+    """Returns a connection whose script is slow, and has the key `a`."""
+    wire = node.wire()
+    wire.send(command("PING") + command(*words, 1, "a") + command("ECHO", "after"))
+    wait_for(lambda: str(node.call("GET", "a")).startswith("BUSY"))
+    return wire
+
+
+def kill(node, wire, container="SCRIPT"):
+    assert node.call(container, "KILL") == "OK"
+    with wire:
+        before, killed, after = wire.read(), wire.read(), wire.read()
+    assert (before, after) == ("PONG", b"after") and killed.startswith("ERR Script killed by user")
+
+
+def test_no_script_survives_script_kill(node):
+    for script in [
+        LOOP, f"while true do pcall(function() {LOOP} end) end", f"return pcall(function() {LOOP} end)",
+        f"xpcall(function() {LOOP} end, function() {LOOP} end)", f"xpcall(error, function() {LOOP} end)",
+        f"while true do coroutine.resume(coroutine.create(function() {LOOP} end)) end",
+        "string.find(string.rep('a', 1000), string.rep('a*', 20) .. 'b')", "while true do redis.pcall('INFO') end",
+        "tostring(setmetatable({}, {__tostring = tostring}))", f"table.sort({{1, 2}}, function() {LOOP} end)",
+    ]:
+        kill(node, make_busy(node, "EVAL", script))
+
+
+def test_functions_have_their_own_commands(node):
+    node.call("FUNCTION", "LOAD", LIBRARY)
+    wire = make_busy(node, "FCALL", "loop")
+    assert node.call("FUNCTION", "STATS")[1][:4] == [b"name", b"loop", b"command", [b"FCALL", b"loop", b"1", b"a"]]
+    assert "You can only call FUNCTION KILL" in node.call("SCRIPT", "KILL")
+    assert node.call("FUNCTION", "FLUSH").startswith("BUSY")
+    kill(node, wire, "FUNCTION")
+
+
+def test_the_client_of_a_slow_script_may_leave(node):
+    make_busy(node, "EVAL", LOOP).close()
+    assert all(node.call("PING").startswith("BUSY") for _ in range(8))
+    assert node.call("SCRIPT", "KILL") == "OK"
+    wait_for(lambda: "connected_clients:1\\r" in str(node.call("INFO", "clients")))
+
+
+def test_a_shutdown_keeps_nothing_of_an_unfinished_script(node):
+    node.call("SET", "a", "before")
+    with make_busy(node, "EVAL", f"redis.call('SET', 'a', 'half') {LOOP}"):
+        assert node.call("SCRIPT", "KILL").startswith("UNKILLABLE")
+        assert node.call("SHUTDOWN").startswith("BUSY")
+        with pytest.raises(Closed):
+            node.call("SHUTDOWN", "NOSAVE")
+    assert node.wait() == 0
+    assert node.start().call("GET", "a") == b"before"
+
+
+def test_a_resynchronization_waits_for_a_slow_function(start, node):
+    """CVE-2026-23631: Redis freed the function while it ran."""
+    primary = start("apus", "--repl-diskless-sync-delay", 1000)
+    primary.call("SET", "a", "new")
+    node.call("FUNCTION", "LOAD", LIBRARY)
+    node.call("REPLICAOF", "127.0.0.1", primary.port)
+    primary.wait_for_log("asks for synchronization")
+    wire = make_busy(node, "FCALL", "loop")
+    primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    node.wait_for_log("Loading DB in memory")
+    assert all(node.call("GET", "a").startswith("BUSY") for _ in range(8))
+    kill(node, wire, "FUNCTION")
+    wait_for(lambda: node.call("GET", "a") == b"new")
+    assert node.call("FUNCTION", "LIST") == []
+
+
+def test_all_workers_of_a_cluster_node_serve_other_partitions(start):
+    node = start("apus", "--busy-reply-threshold", 10, cluster=True, workers=4)
+    node.add_slots(0, 16383)
+    wait_for(lambda: node.call("SET", "b", 0) == "OK")
+    wire = make_busy(node, "EVAL", LOOP)
+    # New connections go to the workers in turn.
+    assert [node.call("INCR", "b") for _ in range(8)] == list(range(1, 9))
+    assert all(node.call("CLUSTER", "MYID").decode() == node.id for _ in range(4))
+    assert node.call("DBSIZE").startswith("BUSY")
+    kill(node, wire)
