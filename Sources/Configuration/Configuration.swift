@@ -135,6 +135,8 @@ public struct Configuration: Sendable {
     public var slotMigrationLogLength = 1000
     /// A slot migration pauses writes when the unsent changes have at most this size; −1 means at once.
     public var slotMigrationPauseByteCount = 0
+    /// The maximum rate at which a slot migration sends its snapshot; 0 means no limit.
+    public var slotMigrationBytesPerSecond = 0
     /// Bytes per second; 0 means no limit.
     public var clusterHeartbeatBandwidth = 0
 

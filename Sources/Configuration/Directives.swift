@@ -232,6 +232,7 @@ extension Directive {
         .ignored("cluster-config-save-behavior", .word("sync", "best-effort"), "sync"),
         .ignored("cluster-databases", .integer(1...int32.upperBound), 1, .immutable),
         Directive("cluster-slot-migration-log-max-len", \.slotMigrationLogLength, .integer(0...Int.max)),
+        Directive("slot-migration-bandwidth", \.slotMigrationBytesPerSecond, .memory(0...Int.max)),
         Directive("slot-migration-max-failover-repl-bytes", \.slotMigrationPauseByteCount, .integer(-1...Int.max)),
         Directive(
             "cluster-ping-interval",

@@ -454,3 +454,15 @@ class TestLimits:
         assert source.call("CONFIG", "SET", "masterauth", "secret") == "OK"
         assert source.call(*command) == "OK"
         assert wait_for_end(source) == ["success"]
+
+
+def test_the_bandwidth_is_limited(start, workers):
+    source, target = nodes = [start("apus", "--slot-migration-bandwidth", "2mb", cluster=True, workers=workers) for _ in range(2)]
+    join(nodes)
+    fill(source, 400, size=10_000)
+
+    began = time.monotonic()
+    migrate(source, target, 3443, 3443)
+
+    assert wait_for_end(source, target) == ["success", "success"]
+    assert time.monotonic() - began > 1.5 and target.call("DBSIZE") == 400

@@ -412,3 +412,20 @@ def test_swapdb_during_a_save(start):
         assert set(wire.pipeline([("GET", f"key{number}") for number in range(1000)])) == {b"first"}
         wire.call("SELECT", 1)
         assert set(wire.pipeline([("GET", f"key{number}") for number in range(1000)])) == {b"second"}
+
+
+def test_info_has_the_fields_of_redis_and_the_progress_of_a_save(start, workers):
+    node, peer = (start(kind, "--enable-debug-command", "yes", workers=workers) for kind in ("apus", "redis"))
+    client = node.client()
+    assert not set(peer.client().info("persistence")) - set(client.info("persistence"))
+    node.call("DEBUG", "POPULATE", 20_000, "key", 500)
+    node.call("CONFIG", "SET", "rdb-key-save-delay", 1000)
+
+    node.call("BGSAVE")
+    wait_for(lambda: 0 < client.info("persistence")["current_fork_perc"] < 100, what="some keys are written")
+    assert client.info("persistence")["current_save_keys_total"] == 20_000
+
+    node.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_for(lambda: not client.info("persistence")["rdb_bgsave_in_progress"], what="the save has ended")
+    final = client.info("persistence")
+    assert final["current_save_keys_total"] == 0 and final["rdb_last_cow_size"] > 0

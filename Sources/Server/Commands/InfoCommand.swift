@@ -246,8 +246,6 @@ struct InfoReport {
             ("rdb_saves", "\(status.saveCount)"),
             ("rdb_last_load_keys_expired", "\(loading.keys.expiredCount)"),
             ("rdb_last_load_keys_loaded", "\(loading.keys.keyCount)"),
-            ("snapshot_waiting_bytes", "\(node.core.snapshotByteCount)"),
-            ("snapshots_given_up", "\(node.givenUpSnapshots.load(ordering: .relaxed))"),
             ("aof_enabled", log.isOn ? "1" : "0"),
             ("aof_rewrite_in_progress", log.rewriteStart != nil || startsSoon && !isSaving ? "1" : "0"),
             ("aof_rewrite_scheduled", log.isRewriteScheduled || startsSoon && isSaving ? "1" : "0"),
@@ -255,7 +253,9 @@ struct InfoReport {
             ("aof_current_rewrite_time_sec", "\(log.rewriteStart.map { (now - $0) / 1000 } ?? -1)"),
             ("aof_last_bgrewrite_status", log.hasRewriteFailed ? "err" : "ok"),
             ("aof_rewrites", "\(log.rewriteCount)"), ("aof_last_write_status", log.writeError == nil ? "ok" : "err"),
+            ("aof_rewrites_consecutive_failures", "\(log.failureCount)"),
         ]
+        fields += snapshots()
         if isLoading || isStaging {
             fields += [
                 ("loading_start_time", "\(loading.startTime / 1000)"),
@@ -267,9 +267,25 @@ struct InfoReport {
         }
         guard log.isOn else { return fields }
         return fields + [
-            ("aof_current_size", "\(log.size)"), ("aof_base_size", "\(log.baseSize)"), ("aof_pending_rewrite", "0"),
-            ("aof_buffer_length", "\(node.appendOnlyFile.bufferedByteCount)"), ("aof_pending_bio_fsync", "0"),
-            ("aof_delayed_fsync", "0"),
+            ("aof_current_size", "\(log.size)"), ("aof_base_size", "\(log.baseSize)"),
+            ("aof_pending_rewrite", log.isRewriteScheduled ? "1" : "0"),
+            ("aof_buffer_length", "\(node.appendOnlyFile.bufferedByteCount)"),
+            ("aof_pending_bio_fsync", log.isSyncing ? "1" : "0"),
+            ("aof_delayed_fsync", "\(log.slowSyncCount)"),
+        ]
+    }
+
+    private func snapshots() -> Fields {
+        let (progress, waiting) = (node.saveProgress.withLock { $0 }, node.core.snapshotByteCount)
+        return [
+            ("snapshot_waiting_bytes", "\(waiting)"),
+            ("snapshots_given_up", "\(node.givenUpSnapshots.load(ordering: .relaxed))"),
+            ("current_cow_peak", "\(max(waiting, progress.peakByteCount))"), ("current_cow_size", "\(waiting)"),
+            ("current_cow_size_age", "0"), ("current_fork_perc", decimal(progress.percent)),
+            ("current_save_keys_processed", "\(progress.writtenKeyCount)"),
+            ("current_save_keys_total", "\(progress.keyCount)"), ("rdb_last_cow_size", "\(progress.lastDumpByteCount)"),
+            ("aof_last_cow_size", "\(progress.lastBaseByteCount)"), ("module_fork_in_progress", "0"),
+            ("module_fork_last_cow_size", "0"),
         ]
     }
 

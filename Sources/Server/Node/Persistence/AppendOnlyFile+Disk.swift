@@ -145,15 +145,23 @@ extension AppendOnlyFile {
             && node.isSnapshotRunning.load(ordering: .relaxed)
         // With `always`, replies wait for this offset. They must not wait for the whole rewrite.
         if disk.owesSync, policy != .always { return }
-        if policy != .never, !disk.owesSync, fdatasync(disk.file) != 0 {
-            return noteFailedSync()
-        }
+        if policy != .never, !disk.owesSync, !syncData(since: now) { return }
         disk.usualDuration = min(Clock.monotonicNanoseconds() - now, disk.usualDuration * 9 / 8 + 1000)
         // Without a base, the manifest does not list the part yet.
         guard disk.unreliableSequence == nil, !disk.waitsForBase else { return }
         // This comes first, because `noteSynced` releases the replies.
         if policy == .always { gatherChanges() }
         noteSynced(disk.writtenOffset)
+    }
+
+    /// Returns whether the sync has succeeded.
+    private func syncData(since start: Int64) -> Bool {
+        status.withLock { $0.isSyncing = true }
+        let hasSucceeded = fdatasync(disk.file) == 0
+        if !hasSucceeded { noteFailedSync() }
+        let isSlow = Clock.monotonicNanoseconds() - start > 2 * Self.second
+        status.withLock { ($0.isSyncing, $0.slowSyncCount) = (false, $0.slowSyncCount + (isSlow ? 1 : 0)) }
+        return hasSucceeded
     }
 
     /// Delays the next sync until the clients that get their replies now have sent their next commands. With a slow disk,

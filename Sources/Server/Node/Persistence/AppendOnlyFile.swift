@@ -254,4 +254,7 @@ struct AppendOnlyStatus: Sendable {
     var failureCount = 0
     var nextAutomaticRewrite: Int64 = 0
     var writeError: String?
+    var isSyncing = false
+    /// The number of syncs that have kept changes waiting for more than two seconds.
+    var slowSyncCount = 0
 }

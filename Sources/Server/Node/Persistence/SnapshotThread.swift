@@ -70,12 +70,12 @@ final class SnapshotThread: Sendable {
         if !isStarted { atEnd(.failure(SystemError("snapshot", code: EAGAIN))) }
     }
 
-    /// Waits for `rdb-key-save-delay` after a key. The wait ends early if the snapshot is cancelled or the delay is changed.
-    private func pause(_ snapshot: Snapshot) {
-        let delay = node.saveDelay.load(ordering: .relaxed)
+    /// Waits for some time. The wait ends early if the snapshot is cancelled, or if CONFIG SET changes this time.
+    private func pause(_ snapshot: Snapshot, microseconds: () -> Int) {
+        let delay = microseconds()
         var left = delay
         while left > 0, !snapshot.wasAbandoned, !isCancelled.load(ordering: .relaxed),
-            node.saveDelay.load(ordering: .relaxed) == delay
+            microseconds() == delay
         {
             usleep(UInt32(min(left, 10_000)))
             left -= 10_000
@@ -95,7 +95,9 @@ final class SnapshotThread: Sendable {
     private func begin(_ snapshot: Snapshot, _ executor: Executor, _ atStart: @escaping @Sendable (Executor) -> Void) {
         guard !isCancelled.load(ordering: .relaxed) else { return snapshot.parts.post(.aborted) }
         let hasBegun = executor.begin(snapshot) {
-            header.withLock { $0 = DumpHeader(executor.call, configuration, isBase: isBase) }
+            let facts = DumpHeader(executor.call, configuration, isBase: isBase)
+            header.withLock { $0 = facts }
+            if slots == nil { node.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } } }
             atStart(executor)
         }
         if !hasBegun { executor.worker.afterNextTick { [self] in begin(snapshot, $0, atStart) } }
@@ -115,6 +117,7 @@ final class SnapshotThread: Sendable {
         node.core.post(.perform { [self] in begin(snapshot, $0, atStart) }, to: 0)
 
         let file = makeDestination()
+        defer { if slots == nil { node.saveProgress.withLock { $0.end(isBase: isBase) } } }
         var writer: SnapshotWriter?
         var parts: [SnapshotPart] = []
         while true {
@@ -141,12 +144,37 @@ final class SnapshotThread: Sendable {
                     } catch {
                         return .failure(error)
                     }
-                default: writer?.write(part) { pause(snapshot) }
+                default: write(part, of: snapshot, with: &writer, to: file)
                 }
             }
             parts.removeAll(keepingCapacity: true)
             if snapshot.parts.prepareToSleep() { _ = poller.wait(milliseconds: -1) }
             snapshot.parts.didWake()
+        }
+    }
+
+    /// Writes keys or elements. Then notes the progress of a save, or limits the bandwidth of a slot migration.
+    private func write(
+        _ part: SnapshotPart,
+        of snapshot: Snapshot,
+        with writer: inout SnapshotWriter?,
+        to file: any SnapshotDestination
+    ) {
+        let (waitingByteCount, formerByteCount) = (snapshot.byteCount, file.byteCount)
+        var keyCount = 0
+        writer?.write(part) {
+            keyCount += 1
+            pause(snapshot) { node.saveDelay.load(ordering: .relaxed) }
+        }
+        guard slots == nil else {
+            return pause(snapshot) {
+                let bandwidth = node.configuration.withLock { $0.slotMigrationBytesPerSecond }
+                return bandwidth == 0 ? 0 : (file.byteCount - formerByteCount) * 1_000_000 / bandwidth
+            }
+        }
+        node.saveProgress.withLock { progress in
+            progress.writtenKeyCount += keyCount
+            progress.peakByteCount = max(progress.peakByteCount, waitingByteCount)
         }
     }
 }
@@ -163,15 +191,15 @@ private struct SnapshotWriter {
         large = LargeValueQueue(of: snapshot)
     }
 
-    /// - Parameter pause: called after each key.
-    mutating func write(_ part: SnapshotPart, _ pause: () -> Void) {
+    /// - Parameter afterKey: called after each key.
+    mutating func write(_ part: SnapshotPart, _ afterKey: () -> Void) {
         switch part {
         case .entries(let batch):
             // After an error, the batches are still taken, so that the workers can complete the snapshot.
             if file.failure == nil {
                 batch.forEach { database, entry, keyspace in
                     output.write(entry, in: keyspace, of: database)
-                    pause()
+                    afterKey()
                 }
             }
             snapshot.recycle(batch)
@@ -180,7 +208,7 @@ private struct SnapshotWriter {
         case .endOfEntries: large.begin(&output)
         case .endOfValue:
             large.endValue(&output)
-            pause()
+            afterKey()
         case .complete, .aborted, .exceeded: break  // The caller ends the file.
         }
     }

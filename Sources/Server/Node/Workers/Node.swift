@@ -31,6 +31,7 @@ final class Node: @unchecked Sendable {
     let saveDelay = Atomic<Int>(0)
     /// The number of snapshots that were given up, because too many copies waited to be written.
     let givenUpSnapshots = Atomic<Int>(0)
+    let saveProgress = Mutex(SaveProgress())
     /// The pause after each key that is loaded, in microseconds.
     let loadDelay = Atomic<Int>(0)
     /// How far the current loading is, and the results of the last one.
