@@ -200,7 +200,6 @@ private struct Loader {
             )
         }
         configuration.users.append(arguments)
-        note(withoutEffect: "user")
     }
 
     private mutating func note(withoutEffect name: String) {

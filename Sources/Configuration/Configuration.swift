@@ -92,8 +92,15 @@ public struct Configuration: Sendable {
     public var trackingTableMaxKeys = 1_000_000
     public var latencyPercentiles: [Double] = [50, 99, 99.9]
 
+    // Replies
+    public var compatibleVersion = CompatibleVersion.redis72
+
     // Access
     public var requirePass: [UInt8] = []
+    /// The path of the ACL file; empty if there is none.
+    public var usersFile = ""
+    public var denialLogLength = 128
+    public var defaultChannels = DefaultChannels.nothing
     public var debugCommandPermission = Permission.no
     public var protectedConfigsPermission = Permission.no
 

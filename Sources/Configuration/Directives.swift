@@ -28,6 +28,7 @@ extension Directive {
     ]
 
     static let process: [Directive] = [
+        Directive("compatible-version", \.compatibleVersion, .choice),
         Directive("daemonize", \.daemonizes, .boolean, .immutable),
         Directive("pidfile", \.pidFile, .text(), .immutable),
         Directive("dir", \.directory, .text(), [.protected, .fixedWhileLoading]),
@@ -248,8 +249,8 @@ extension Directive {
         Directive("enable-debug-command", \.debugCommandPermission, .choice, .immutable),
         Directive("enable-protected-configs", \.protectedConfigsPermission, .choice, .immutable),
         .ignored("enable-module-command", .word("no", "yes", "local"), "no", .immutable),
-        .ignored("aclfile", .text(whenEmpty: .value), "", .immutable),
-        .ignored("acllog-max-len", .integer(0...Int.max), 128),
-        .ignored("acl-pubsub-default", .word("allchannels", "resetchannels"), "resetchannels"),
+        Directive("aclfile", \.usersFile, .text(whenEmpty: .value), .immutable),
+        Directive("acllog-max-len", \.denialLogLength, .integer(0...Int.max)),
+        Directive("acl-pubsub-default", \.defaultChannels, .choice),
     ]
 }

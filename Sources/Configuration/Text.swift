@@ -75,7 +75,7 @@ func lowercased(_ bytes: some Collection<UInt8>) -> String {
 }
 
 /// Returns `line` without white space at both ends.
-func trimmed(_ line: some BidirectionalCollection<UInt8>) -> [UInt8] {
+public func trimmed(_ line: some BidirectionalCollection<UInt8>) -> [UInt8] {
     guard let first = line.firstIndex(where: { !isLineBlank($0) }),
         let last = line.lastIndex(where: { !isLineBlank($0) })
     else { return [] }

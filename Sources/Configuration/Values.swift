@@ -267,6 +267,21 @@ public struct PrimaryAddress: Equatable, Sendable {
     }
 }
 
+/// The channels that new users and selectors may use.
+public enum DefaultChannels: String, Choice {
+    case all = "allchannels"
+    case nothing = "resetchannels"
+}
+
+/// The version of Redis whose replies the server gives where versions differ.
+public enum CompatibleVersion: String, Choice {
+    case redis70 = "7.0"
+    case redis72 = "7.2"
+
+    /// The version in INFO and HELLO. Clients choose features by it.
+    public var text: String { self == .redis70 ? "7.0.15" : "7.2.4" }
+}
+
 /// A `rename-command` line. An empty new name removes the command.
 public struct RenamedCommand: Equatable, Sendable {
     public var from: String

@@ -2,7 +2,7 @@
 
 public import Commands
 public import Keyspace
-internal import Synchronization
+public import Synchronization
 
 /// The frequency of the processor's counter, which measures how long commands take. Reading the counter takes a third
 /// of the time that reading the system's clock takes.
@@ -30,6 +30,7 @@ public final class Core: @unchecked Sendable {
     let observers: [KeyObservers]
     public let conditions: ConditionBoard
     public let memory = MemoryBudget()
+    public let denials = Mutex(DenialLog())
     public let channels: ChannelRegistry
     public let broadcasts = Broadcasts()
     public let trackingTotals = TrackingTotals()

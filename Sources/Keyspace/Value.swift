@@ -68,7 +68,9 @@ public enum Encoding: UInt8, CaseIterable {
 
 extension Entry {
     /// The encoding as OBJECT ENCODING reports it. Redis 7.0 reports every list as a quicklist, even a short one.
-    public var encodingName: StaticString { type == .list ? Encoding.quicklist.name : encoding.name }
+    public func encodingName(followsRedis70: Bool) -> StaticString {
+        followsRedis70 && type == .list ? Encoding.quicklist.name : encoding.name
+    }
 }
 
 /// A value that is about to be stored in an entry.

@@ -14,6 +14,8 @@ public final class ReplyBuffer {
     @usableFromInline var sent = 0
     /// Whether an error was written. The reader of this flag resets it.
     public var hasNewError = false
+    /// Whether doubles have 17 digits, as in Redis 7.0. `exchange` does not change this.
+    public var writesAllDigits = false
     /// If more unsent bytes than this are present when the buffer must grow, it overflows. So a single command cannot
     /// fill the memory.
     public var limit = Int.max
@@ -350,12 +352,17 @@ public final class ReplyBuffer {
         }
     }
     public func double(_ value: Double) {
-        withDoubleText(value) { text in
-            guard version == 3 else { return bulk(text) }
-            append(",")
-            append(text)
-            append("\r\n")
+        if writesAllDigits {
+            withLongText(value) { double(text: $0) }
+        } else {
+            withDoubleText(value) { double(text: $0) }
         }
+    }
+    private func double(text: Bytes) {
+        guard version == 3 else { return bulk(text) }
+        append(",")
+        append(text)
+        append("\r\n")
     }
     /// Writes an integer of any size, given as decimal text.
     public func bigNumber(_ digits: String) {

@@ -226,7 +226,7 @@ import Testing
     @Test func `are effective only if a part of the server reads them`() {
         #expect(Directive.named("port")?.isEffective == true)
         #expect(Directive.named("replicaof")?.isEffective == true)
-        #expect(Directive.named("aclfile")?.isEffective == false)
+        #expect(Directive.named("aclfile")?.isEffective == true)
         #expect(Directive.named("tls-port")?.isEffective == false)
     }
 

@@ -275,7 +275,7 @@ import Testing
         let warnings = try Configuration.load(file, in: environment()).warnings
 
         #expect(warnings.count == 1)
-        #expect(warnings.first?.hasSuffix(": user, replica-lazy-flush, lua-replicate-commands") == true)
+        #expect(warnings.first?.hasSuffix(": replica-lazy-flush, lua-replicate-commands") == true)
     }
 
     @Test(arguments: [("shards 2", 1), ("io-threads 2", 0)])

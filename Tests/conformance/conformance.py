@@ -58,6 +58,8 @@ FILES = {
     "unit/querybuf": 60,
     "unit/networking": 120,
     "unit/auth": 60,
+    "unit/acl": 120,
+    "unit/acl-v2": 60,
     "unit/introspection": 240,
     "unit/introspection-2": 120,
     "unit/limits": 60,
@@ -139,7 +141,7 @@ DEFAULT_LIMIT = 240
 
 # The files that ./test runs without arguments, because they check the most per second.
 QUICK = [
-    "unit/multi", "unit/expire", "unit/keyspace", "unit/scan", "unit/sort", "unit/bitops", "unit/bitfield",
+    "unit/acl", "unit/acl-v2", "unit/multi", "unit/expire", "unit/keyspace", "unit/scan", "unit/sort", "unit/bitops", "unit/bitfield",
     "unit/type/string", "unit/type/incr", "unit/type/list", "unit/type/set", "unit/type/hash", "unit/type/stream",
     "unit/type/stream-cgroups", "unit/protocol", "unit/networking", "unit/auth", "unit/quit", "unit/limits", "unit/pause",
     "unit/slowlog", "unit/latency-monitor", "unit/obuf-limits", "unit/introspection", "unit/introspection-2", "unit/info",
@@ -345,8 +347,8 @@ def server_command(workers):
     if not found:
         sys.exit(f"conformance: there is no server {command[0]}")
     command[0] = os.path.abspath(found)
-    # Redis 7.0 has neither listpacks for sets nor this directive.
-    options = ["--set-max-listpack-entries", "0"] if "apus" in os.path.basename(command[0]) else []
+    # Redis 7.0 has neither listpacks for sets nor these directives.
+    options = ["--set-max-listpack-entries", "0", "--compatible-version", "7.0"] if "apus" in os.path.basename(command[0]) else []
     return command, options + ([f"--{WORKERS_DIRECTIVE}", str(workers)] if workers else [])
 
 

@@ -21,6 +21,13 @@ DEBUG_CALLS = [
     ["DEBUG", "OBJECT", "key"], ["DEBUG", "DIGEST"], ["DEBUG", "DIGEST-VALUE", "key"], ["DEBUG", "SET-ACTIVE-EXPIRE", "0"],
     ["DEBUG", "SET-ACTIVE-EXPIRE", "1"], ["DEBUG", "QUICKLIST-PACKED-THRESHOLD", "100b"],
 ]
+#: ACL SETUSER changes only these users. No connection logs in with these names, so none can lose its rights.
+USERS = ["fuzzed-1", "fuzzed-2"]
+RULES = """
+    on off nopass resetpass reset clearselectors >a <a #a !a allkeys resetkeys ~* ~s* ~[ %R~* %W~l* %RW~ % %R allchannels
+    resetchannels &* &c* +@all +@all +@all -@all +@read -@write +@ +get -set +config|get -client +select|0 +| + - alldbs resetdbs
+    db=0 db=1,15 db= db=9223372036854775807 ( ) () (+@all ~h*)
+""".split()
 #: Commands that delete many keys, or whose replies are long. They are rare, as are commands that wait.
 RARE = {
     "flushall", "flushdb", "swapdb", "quit", "reset", "select", "client|kill", "cluster|reset", "cluster|flushslots",
@@ -144,6 +151,12 @@ class Calls:
         words = command.name.split("|")
         if command.name == "config|set":
             words += self._setting()
+        elif command.name == "acl|setuser":
+            return words + [self.random.choice(USERS)] + [self._rule() for _ in range(self.random.randrange(5))]
+        elif command.name in ("acl|getuser", "acl|deluser"):
+            words.append(self.random.choice(USERS))
+        elif command.name == "acl|dryrun":
+            words += [self.random.choice(USERS)] + self.call(self.random.choice(self.commands))
         elif command.name.startswith("command|getkeys"):
             words += self.call(self.random.choice(self.frequent))
         else:
@@ -153,6 +166,10 @@ class Calls:
         if self.random.random() < 0.08:
             self._mutate(words, len(command.name.split("|")))
         return words
+
+    def _rule(self):
+        rule = self.random.choice(RULES).encode()
+        return rule if self.random.random() < 0.9 else rule[:3] + self.random.choice(values.EXTREMES)
 
     def _setting(self):
         return [self.random.choice(self.directives), self.random.choice(values.EXTREMES + [b"yes", b"no", b"10", b"1gb", b"50%"])]

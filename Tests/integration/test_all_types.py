@@ -32,7 +32,7 @@ FAMILIES = [
     test_streams.COMMANDS, test_stream_groups.COMMANDS, test_sort.COMMANDS,
 ]
 AVOIDED = [
-    test_bitmaps.has_a_start_alone, test_lists.sets_beyond_32_bits, test_sets.has_random_effect,
+    test_lists.sets_beyond_32_bits, test_sets.has_random_effect,
     test_field_expiry.depends_on_time, test_sorted_sets.is_to_be_avoided, test_geo.is_far_north,
     test_streams.hangs_on_time, test_stream_groups.hangs_on_time, test_sort.leaves_chance_behind,
 ]
@@ -44,9 +44,7 @@ def intended(words, ours, theirs):
     if b"\r\nHYLL" in ours and b"\r\nHYLL" in theirs:
         return True  # An earlier APPEND or SETBIT has damaged the value.
     if name == "SCAN" and not words[1].isdigit():
-        return True  # The cursor has a form that only Redis 7.0 accepts.
-    if name == "OBJECT" and (ours, theirs) == (b"$9\r\nquicklist\r\n", b"$8\r\nlistpack\r\n"):
-        return True  # The list is short.
+        return True  # Valkey accepts a space before the cursor.
     if name == "OBJECT" and (ours, theirs) == (b"$8\r\nlistpack\r\n", b"$8\r\nskiplist\r\n"):
         return True  # In Valkey, SORT has changed the encoding.
     if name == "ZSCAN":

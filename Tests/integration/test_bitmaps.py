@@ -75,16 +75,11 @@ COMMANDS = [
 ]
 
 
-def has_a_start_alone(words):
-    """Whether the command is BITCOUNT with a start but no end. It is an error in Redis, but not in Valkey."""
-    return words[0].upper() == "BITCOUNT" and len(words) == 3
-
-
 @pytest.mark.parametrize("version", [2, 3])
 def test_random_commands_have_the_same_replies_as_in_valkey(limited, valkey, version):
     for node in (limited, valkey):
         node.call("FLUSHALL")
     compare(
-        limited, valkey, COMMANDS, KEYS, version=version, same=same_encoding, avoid=has_a_start_alone,
+        limited, valkey, COMMANDS, KEYS, version=version, same=same_encoding,
         epilogue=lambda key: [["GET", key], ["OBJECT", "ENCODING", key]],
     )

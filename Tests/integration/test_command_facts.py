@@ -138,13 +138,10 @@ PROSE = {b"summary", b"complexity", b"notes"}
 OWN_ARGUMENTS = {
     "cluster|forget": {b"everywhere"}, "xadd": {b"references", b"idempotency"}, "xtrim": {b"references"}, "xreadgroup": {b"min-idle-time"},
 }
-#: Arguments that are optional only in Valkey.
-ARGUMENTS_NEEDED = {"bitcount": {b"end-unit-block"}}
 #: The versions of the arguments that Valkey does not have.
 OWN_HISTORY = {"xadd": [b"8.2.0", b"8.6.0"], "xtrim": [b"8.2.0"], "xreadgroup": [b"8.4.0"]}
 #: Changes in Valkey that Apus does not have.
 HISTORY_NOT_TOLD = {
-    ("bitcount", b"8.0.0"): "a start without an end is a syntax error, as in Redis",
     ("cluster|count-failure-reports", b"9.0.0"): "reports about a node that has failed already count here, as in Redis",
 }
 
@@ -167,7 +164,6 @@ def without_intended_differences(name, arguments):
         Map(
             (key, without_intended_differences(name, value) if key == b"arguments" else value)
             for key, value in argument
-            if not (key == b"flags" and argument[0][1] in ARGUMENTS_NEEDED.get(name, ()))
         )
         for argument in arguments
         if argument[0][1] not in OWN_ARGUMENTS.get(name, set())
@@ -235,11 +231,6 @@ def test_history_has_the_versions_of_valkey_but_its_own_texts(documentation):
 
     assert not found
     assert not any(same_words.values())
-
-
-@pytest.mark.apus_only
-def test_arguments_that_the_history_lacks_are_refused(server):
-    assert server.call("BITCOUNT", "k", "0") == "ERR syntax error"
 
 
 @pytest.mark.apus_only

@@ -135,7 +135,7 @@ class TestCommandLine:
 
         named = [line for line in node.log().splitlines() if "have no effect" in line]
         assert len(named) == 1
-        assert "acllog-max-len" in named[0] and "timeout" not in re.findall(r"[\w-]+", named[0])
+        assert "rdb-del-sync-files" in named[0] and "timeout" not in re.findall(r"[\w-]+", named[0])
 
 
 def after_title(errors):

@@ -58,11 +58,11 @@ public enum BitmapCommands {
         flags: .readonly,
         group: .bitmap,
         since: "2.6.0",
-        history: ["7.0.0": "Takes `BYTE` and `BIT`."],
+        history: ["7.0.0": "Takes `BYTE` and `BIT`.", "8.0.0": "Takes a start without an end."],
         complexity: "O(N) where N is the number of bytes",
-        syntax: "<key:key> [range{<start:integer> end-unit-block{<end:integer> [unit@7.0.0(BYTE | BIT)]}}]"
+        syntax: "<key:key> [range{<start:integer> [end-unit-block{<end:integer> [unit@7.0.0(BYTE | BIT)]}]}]"
     ) { call throws(CommandError) in
-        guard call.arguments.count != 3 else { throw .syntax }
+        guard call.arguments.count != 3 || !call.followsRedis70 else { throw .syntax }
         let part = try StringPart(call, from: 2)
         guard let entry = call.read(call.key(1)) else { return call.reply.integer(0) }
         guard entry.isString else { throw .wrongType }

@@ -128,8 +128,8 @@ public enum GeoCommands {
         "Finds the members within a radius around a position, and returns or stores them.",
         arity: .atLeast(6),
         keys: .one(at: 1, [.readOnly, .access]),
-        .after("STORE", from: 6, [.overwrite, .update]),
-        .after("STOREDIST", from: 6, [.overwrite, .update]),
+        .target(after: "STORE", from: 6),
+        .target(after: "STOREDIST", from: 6),
         flags: [.write, .denyoom, .movableKeys],
         group: .geo,
         since: "3.2.0",
@@ -160,8 +160,8 @@ public enum GeoCommands {
         "Finds the members within a radius around a member, and returns or stores them.",
         arity: .atLeast(5),
         keys: .one(at: 1, [.readOnly, .access]),
-        .after("STORE", from: 5, [.overwrite, .update]),
-        .after("STOREDIST", from: 5, [.overwrite, .update]),
+        .target(after: "STORE", from: 5),
+        .target(after: "STOREDIST", from: 5),
         flags: [.write, .denyoom, .movableKeys],
         group: .geo,
         since: "3.2.0",
@@ -291,5 +291,25 @@ extension ReplyBuffer {
                 append("\r\n")
             }
         }
+    }
+}
+
+extension KeySpecification {
+    /// The key after `word`, which is searched from argument `start` on. If the option is repeated, the command writes to
+    /// the last key, so locks and rights must apply to that one.
+    fileprivate static func target(after word: String, from start: Int) -> Self {
+        Self(
+            begin: .keyword(word, from: start),
+            find: .range(last: 0, step: 1, limit: 0),
+            access: [.overwrite, .update],
+            positions: { arguments in
+                var (index, positions) = (start, [Int]())
+                while index + 1 < arguments.count {
+                    if arguments[index].isWord(word) { positions = [index + 1] }
+                    index += arguments[index].isWord("STORE") || arguments[index].isWord("STOREDIST") ? 2 : 1
+                }
+                return positions
+            }
+        )
     }
 }

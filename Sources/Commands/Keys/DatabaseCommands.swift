@@ -45,7 +45,7 @@ extension KeyCommands {
         scope: .cursor(at: 1) { ScanOptions.count(in: $0) },
         syntax: "<cursor:integer> [MATCH <pattern:pattern>] [COUNT <count:integer>] [TYPE <type@6.0.0>]"
     ) { call throws(CommandError) in
-        guard var cursor = ScanCursor(call.arguments[1]) else { throw .text("ERR invalid cursor") }
+        var cursor = try call.scanCursor(1)
         let options = try ScanOptions(call, from: 2, of: .keys)
         let opening = call.reply.openArray()
         var found = 0

@@ -26,7 +26,7 @@ extension KeyCommands {
         syntax: "<key:key>"
     ) { call throws(CommandError) in
         guard let entry = call.peek(call.key(2), reportsMiss: false) else { return call.reply.null() }
-        call.reply.bulk(entry.encodingName)
+        call.reply.bulk(entry.encodingName(followsRedis70: call.followsRedis70))
     }
 
     private static let frequency = Command(

@@ -45,3 +45,14 @@ public struct ScanCursor: Equatable, Sendable {
         return ScanCursor(number: following < partitionCount ? UInt64(following) : 0)
     }
 }
+
+extension Call {
+    /// Returns the argument at `index` as a cursor. Only Redis 7.0 accepts an empty text and negative numbers.
+    func scanCursor(_ index: Int) throws(CommandError) -> ScanCursor {
+        let text = arguments[index]
+        guard let cursor = ScanCursor(text), followsRedis70 || !text.isEmpty && (parseInteger(text) ?? 0) >= 0 else {
+            throw .text("ERR invalid cursor")
+        }
+        return cursor
+    }
+}

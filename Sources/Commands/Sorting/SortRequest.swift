@@ -46,6 +46,9 @@ struct SortRequest {
                         "ERR GET option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
                     )
                 }
+                guard call.host.mayReadAllKeys else {
+                    throw .text("ERR GET option of SORT denied due to insufficient ACL permissions.")
+                }
                 fetches.append(pattern)
                 index += 1
             } else {
@@ -61,6 +64,9 @@ struct SortRequest {
             throw .text(
                 "ERR BY option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
             )
+        }
+        guard call.host.mayReadAllKeys else {
+            throw .text("ERR BY option of SORT denied due to insufficient ACL permissions.")
         }
         weight = pattern
     }

@@ -95,7 +95,16 @@ extension KeySpecification {
         Self(
             begin: .keyword("STREAMS", from: index),
             find: .range(last: -1, step: 1, limit: 2),
-            access: [.readOnly, .access]
+            access: [.readOnly, .access],
+            positions: { arguments in
+                // A group or a consumer may also be called STREAMS.
+                var word = 1
+                while word < arguments.count, !arguments[word].isWord("STREAMS") {
+                    word += arguments[word].isWord("GROUP") ? 3 : 1
+                }
+                let keyCount = max(0, arguments.count - word - 1) / 2
+                return (0..<keyCount).map { word + 1 + $0 }
+            }
         )
     }
 }

@@ -19,7 +19,7 @@ extension Call {
         _ subject: ScanOptions.Subject = .elements,
         _ body: (Value, UInt64, ScanOptions) -> (next: UInt64, count: Int)
     ) throws(CommandError) {
-        guard let cursor = ScanCursor(arguments[2]) else { throw .text("ERR invalid cursor") }
+        let cursor = try scanCursor(2)
         guard let value = try read(key(1), as: type) else {
             reply.array(2)
             reply.bulk("0")

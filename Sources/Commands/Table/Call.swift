@@ -16,6 +16,10 @@ public protocol CallHost: AnyObject {
     func databaseDidChange(_ database: Int?)
     /// Whether commands with keys in several slots are refused.
     var isClusterEnabled: Bool { get }
+    /// Whether the user may run the command with keys that it does not name.
+    var mayReadAllKeys: Bool { get }
+    /// Whether `compatible-version` is 7.0.
+    var followsRedis70: Bool { get }
     /// The maximum length of a string in bytes (`proto-max-bulk-len`).
     var longestString: Int { get }
     /// Whether the command may wait for keys.
@@ -34,6 +38,8 @@ extension CallHost {
     public var isInScript: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public func report(_ text: String) {}
+    public var mayReadAllKeys: Bool { true }
+    public var followsRedis70: Bool { false }
 }
 
 /// The command that a worker is running. There is one object per worker, which is reused for each command.
@@ -139,6 +145,8 @@ public final class Call {
     public var isClusterEnabled: Bool { host.isClusterEnabled }
     /// The maximum length of a string in bytes.
     public var longestString: Int { host.longestString }
+    /// Whether replies must be those of Redis 7.0 where later versions differ.
+    public var followsRedis70: Bool { host.followsRedis70 }
 
     // MARK: Keys
 

@@ -73,6 +73,12 @@ public final class Command: Sendable {
         }
     }
 
+    /// The ACL categories, in Redis's order.
+    public static let allCategories = [
+        "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo",
+        "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
+    ]
+
     /// Pairs of a version and what changed in it, in the order in which they are shown. A version may occur twice.
     public typealias History = KeyValuePairs<StaticString, StaticString>
 

@@ -31,12 +31,13 @@ public final class CommandTable: @unchecked Sendable {
         var isPlain: Bool { plainName == name }
     }
 
-    /// - Parameter names: the effects of `rename-command`: new names by old names. An empty name removes the command.
-    public init(families: [[Command]], renaming names: [String: String] = [:]) {
+    /// - Parameter renamings: the `rename-command` lines in their order. An empty new name removes the command.
+    public init(families: [[Command]], renamings: [(old: String, new: String)] = []) {
         var named: [String: Command] = [:]
-        for command in families.joined() {
-            let name = names[command.name] ?? command.name
-            if !name.isEmpty { named[name] = command }
+        for command in families.joined() { named[command.name] = command }
+        for (old, new) in renamings {
+            let command = named.removeValue(forKey: old)
+            if !new.isEmpty { named[new] = command }
         }
         let declared = families.joined().sorted { $0.name < $1.name }
         all = declared.flatMap { [$0] + $0.shownSubcommands.sorted { $0.name < $1.name } }
@@ -133,6 +134,17 @@ public final class CommandTable: @unchecked Sendable {
     private func isSpelled(_ command: Unmanaged<Command>, _ name: Bytes) -> Bool {
         let command = unsafe command.takeUnretainedValue()
         return named.contains { $0.value === command && name.isWord($0.key) }
+    }
+
+    /// Returns the command or subcommand that has this lowercase name without `rename-command`.
+    public func command(declaredAs name: String) -> Command? { all.first { $0.name == name } }
+
+    /// Returns the command of a recorded change. The server records some changes under the declared name of a command,
+    /// even if `rename-command` has removed this name.
+    public func command(recordedAs arguments: Arguments) -> Command? {
+        if let command = command(for: arguments) { return command }
+        guard let command = command(declaredAs: arguments[0].text.lowercased()) else { return nil }
+        return command.subcommands.first { arguments.count > 1 && arguments[1].isWord($0.ownName) } ?? command
     }
 
     /// Returns the command with this lowercase name, as in COMMAND INFO: `get` or `config|get`.

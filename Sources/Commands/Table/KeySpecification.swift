@@ -93,10 +93,6 @@ public struct KeySpecification: Sendable {
     public static func allButLast(from index: Int, _ access: Access) -> Self {
         Self(begin: .index(index), find: .range(last: -2, step: 1, limit: 0), access: access)
     }
-    /// The argument after `word`, which is searched from argument `index` on.
-    public static func after(_ word: String, from index: Int, _ access: Access) -> Self {
-        Self(begin: .keyword(word, from: index), find: .range(last: 0, step: 1, limit: 0), access: access)
-    }
     /// As many keys as the number at `index` states, directly after it.
     public static func counted(at index: Int, step: Int = 1, _ access: Access) -> Self {
         Self(begin: .index(index), find: .count(at: 0, first: 1, step: step), access: access)

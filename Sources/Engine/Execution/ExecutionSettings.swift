@@ -37,6 +37,8 @@ public struct ExecutionSettings {
     /// The threshold of the slow log. If it is negative, nothing is logged.
     let slowlogMicroseconds: Int64
     let slowlogLength: Int
+    let denialLogLength: Int
+    let followsRedis70: Bool
     /// The maximum time for evicting keys before one command.
     let evictionTicks: UInt64
     /// The threshold of the latency monitor; 0 if it is off.
@@ -44,7 +46,7 @@ public struct ExecutionSettings {
     /// After this many ticks, a script is slow.
     let busyTicks: UInt64
     let scriptByteLimit: Int
-    let redisVersion = "7.0.15"
+    let redisVersion: String
 
     public init(_ configuration: Configuration, _ ticks: Ticks) {
         bulkByteCount = configuration.protoMaxBulkLength
@@ -60,6 +62,9 @@ public struct ExecutionSettings {
         recordsChanges = configuration.maxMemoryPolicy.storesChangeTime
         slowlogMicroseconds = Int64(configuration.slowlogLogSlowerThanMicroseconds)
         slowlogLength = configuration.slowlogMaxLength
+        denialLogLength = configuration.denialLogLength
+        followsRedis70 = configuration.compatibleVersion == .redis70
+        redisVersion = configuration.compatibleVersion.text
         latencyMonitorMilliseconds = min(Int64(configuration.latencyMonitorThresholdMilliseconds), .max / 1000)
         evictionTicks =
             Self.evictionMicroseconds(tenacity: configuration.maxMemoryEvictionTenacity)

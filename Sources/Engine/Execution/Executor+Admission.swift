@@ -23,6 +23,10 @@ extension Executor {
             return refuse(session) { Call.refuseSubcommand(in: arguments, of: command, $0) }
         }
         if let refusal = refusal(of: command, session, obstacles) { return refuse(command, session, refusal) }
+        if obstacles.contains(.restricted), let refusal = accessRefusal(of: command, arguments, session, in: .toplevel)
+        {
+            return refuse(command, session, refusal)
+        }
         if case .script(let naming) = command.scope {
             session.script = try? core.scripts.script(arguments[1], as: naming)
         }
@@ -122,7 +126,7 @@ extension Executor {
             return "ERR Replica can't interact with the keyspace"
         }
         if obstacles.contains(.transaction), command.flags.contains(.noMulti) {
-            return "ERR Command not allowed inside a transaction"
+            return "ERR Command \(followsRedis70 ? "" : "'\(command.name)' ")not allowed inside a transaction"
         }
         return nil
     }
@@ -256,6 +260,9 @@ extension Executor {
     /// Refuses a request whose first word names no command.
     func refuseUnknown(_ arguments: Arguments, _ session: Session) -> Interruption? {
         if !session.obstacles.isDisjoint(with: [.killed, .closing]) { return .closes }
+        if isReplaying, let command = core.table.command(recordedAs: arguments), command.arity.allows(arguments.count) {
+            return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))
+        }
         if arguments[0].isWord("POST") || arguments[0].isWord("Host:") {
             // A web page could make a browser send commands in the body of an HTTP request.
             host.log(

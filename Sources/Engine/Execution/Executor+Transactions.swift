@@ -32,6 +32,7 @@ extension Executor {
         defer { isInTransaction = false }
         for index in start..<transaction.queued.count {
             let queued = transaction.queued[index]
+            if session.obstacles.contains(.restricted), refuseIfForbidden(queued, session) { continue }
             // While the transaction was paused, another node may have become the owner of the slot.
             if start > 0, let refusal = refusalOfLostSlot(queued.command, queued.arguments.arguments, session) {
                 redirect(queued.command, session, refusal)
@@ -52,6 +53,18 @@ extension Executor {
         _ = perform(command, arguments, .none, session)
         if session.obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
         if obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }
+    }
+
+    /// Replies with an error and returns true if the rights or the database have changed since the command was queued,
+    /// and it is forbidden now.
+    private func refuseIfForbidden(_ queued: Transaction.Queued, _ session: Session) -> Bool {
+        guard let refusal = accessRefusal(of: queued.command, queued.arguments.arguments, session, in: .multi) else {
+            return false
+        }
+        let mark = reply.mark
+        reply.error(refusal)
+        countError(since: mark)
+        return true
     }
 
     private func refusalOfLostSlot(_ command: Command, _ arguments: Arguments, _ session: Session) -> String? {

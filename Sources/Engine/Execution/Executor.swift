@@ -84,6 +84,7 @@ public final class Executor {
         didSet {
             latestSlowTicks = min(settings.slowTicks, core.ticks.ticks(microseconds: 1000))
             reply.limit = settings.outputByteLimit
+            reply.writesAllDigits = settings.followsRedis70
         }
     }
     public var statistics: CommandStatistics

@@ -54,6 +54,7 @@ public final class LongCommand: CallHost, @unchecked Sendable {
         call.hold = workspace.take(workspace.all, at: original.now)
         (call.now, call.database, call.notesAccess) = (original.now, database, original.notesAccess)
         (call.reply.version, call.reply.limit) = (session.version, outputLimit)
+        call.reply.writesAllDigits = original.reply.writesAllDigits
         // All changes are noted here, and reported when the keys return.
         (call.isObserved, call.effects) = (true, Effects())
         call.connect(to: self)

@@ -29,7 +29,7 @@ extension ScriptRunner: ScriptHost {
 
     func permitsForScript(_ arguments: Arguments) -> Bool? {
         guard let command = command(for: arguments), command.arity.allows(arguments.count) else { return nil }
-        return true
+        return run.map { executor.isAllowed(command, arguments, $0.session) }
     }
 
     func recordScript(inFile: Bool, forReplicas: Bool) {
@@ -61,6 +61,11 @@ extension ScriptRunner: ScriptHost {
         guard isAllowed(command, run) else { return "ERR This Redis command is not allowed from script" }
         if executor.obstacles.contains(.stale), !command.flags.contains(.stale) {
             return "ERR Can not execute the command on a stale replica"
+        }
+        if run.session.obstacles.contains(.restricted),
+            let refusal = executor.accessRefusal(of: command, arguments, run.session, in: .lua)
+        {
+            return refusal
         }
         if run.isReadOnly, !command.flags.isDisjoint(with: [.write, .mayReplicate]) {
             return "ERR Write commands are not allowed from read-only scripts."

@@ -23,7 +23,9 @@ open class Session {
     public final let input = InputBuffer()
     public final var partial = PartialRequest()
     public final var name: [UInt8] = []
-    public final var isAuthenticated = false
+    public internal(set) final var isAuthenticated = false
+    /// A copy of the client's user; nil for the primary and for files, which have all rights.
+    public internal(set) final var user: User?
     /// Whether the client sent READONLY.
     public final var isReadOnly = false
     /// Whether the client's commands do not count as accesses (CLIENT NO-TOUCH).
@@ -85,6 +87,8 @@ open class Session {
         public init(rawValue: UInt32) { self.rawValue = rawValue }
 
         public static let unauthenticated = Obstacles(rawValue: 1 << 0)
+        /// The client's user does not have all rights.
+        static let restricted = Obstacles(rawValue: 1 << 20)
         /// Commands are queued for EXEC.
         public static let transaction = Obstacles(rawValue: 1 << 1)
         public static let repliesOff = Obstacles(rawValue: 1 << 2)
@@ -141,6 +145,9 @@ open class Session {
 
     /// The client's address as MONITOR shows it.
     open var monitorAddress: String { address }
+
+    /// Describes the client for the ACL log.
+    open func summary(now: Int64) -> String { "id=\(id)" }
 
     /// Whether the client may use DEBUG.
     open var mayDebug: Bool { true }

@@ -89,7 +89,9 @@ extension Executor {
             let type = { keyspace.lookUp(key, in: item.key.database, touching: false)?.type }
             var (index, present) = (0, type())
             while let wait = core.observers[partition].waits.wait(at: index, for: item.key, isGone: present == nil) {
-                if present == wait.type || wait.alsoOnDeletion, tryAgain(wait, item, in: partition) {
+                if present == wait.type || wait.alsoOnDeletion,
+                    tryAgain(wait, item, in: partition, isGone: present != wait.type)
+                {
                     present = type()
                 } else {
                     index += 1
@@ -99,7 +101,7 @@ extension Executor {
     }
 
     /// Runs a waiting command again. Returns false if it must keep waiting.
-    private func tryAgain(_ wait: Wait, _ item: Wait.Item, in partition: Int) -> Bool {
+    private func tryAgain(_ wait: Wait, _ item: Wait.Item, in partition: Int, isGone: Bool) -> Bool {
         let former = (call.database, call.notesAccess)
         defer { (call.database, call.notesAccess) = former }
         call.database = wait.database
@@ -115,6 +117,7 @@ extension Executor {
         call.notesAccess = wait.notesAccess
         let start = apus_ticks()
         let bytes = writingApart(version: wait.version) {
+            if isGone, followsRedis70 { return Array("-UNBLOCKED the stream key no longer exists\r\n".utf8) }
             call.run(wait.command, wait.arguments)
             log()
             return reply.unsent.array

@@ -183,11 +183,6 @@ enum CommandCommand {
 
     // MARK: Replies
 
-    private static let categoryOrder = [
-        "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo",
-        "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
-    ]
-
     private static func replyInfo(_ call: Call, _ command: Command) {
         let reply = call.reply
         reply.array(10)
@@ -197,7 +192,7 @@ enum CommandCommand {
         reply.integer(command.keyRange.first)
         reply.integer(command.keyRange.last)
         reply.integer(command.keyRange.step)
-        replySet(reply, categoryOrder.filter { command.categories.contains($0) }.map { "@" + $0 })
+        replySet(reply, Command.allCategories.filter { command.categories.contains($0) }.map { "@" + $0 })
         reply.set(command.tips.count)
         for tip in command.tips { reply.bulk(tip) }
         reply.set(command.keys.count)

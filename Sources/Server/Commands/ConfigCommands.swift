@@ -67,9 +67,13 @@ enum ConfigCommands {
         }
         do throws(ChangeError) {
             try call.node.changeConfiguration(pairs, by: call)
+            let (caller, setsPassword) = (
+                call.session.id, pairs.contains { $0.name.text.lowercased() == "requirepass" }
+            )
             // Each worker takes the latest configuration. It may already be newer than this change.
             call.askWorkers { worker in
                 worker.configurationDidChange(worker.node.configuration.withLock { $0 })
+                if setsPassword { worker.usersDidChange(by: caller) }
             } _: { _, reply in
                 reply.ok()
             }
@@ -116,6 +120,7 @@ enum ConfigCommands {
     ) { call throws(CommandError) in
         for keyspace in call.keyspaces { keyspace.resetStatistics() }
         call.executor.core.memory.resetStatistics()
+        call.executor.core.denials.withLock { $0.counts = [:] }
         call.node.replication.resetStatistics()
         call.askWorkers {
             $0.resetStatistics()
@@ -142,6 +147,8 @@ extension Node {
             } catch {
                 return .failure(error)
             }
+            let password = changed.requirePass
+            if password != configuration.requirePass { users.withLock { $0.require(password) } }
             configuration = changed
             return .success(changed)
         }
@@ -201,7 +208,7 @@ extension Node {
     /// Replaces the file at `path` by one with the current configuration.
     func rewriteConfiguration(at path: String, everything: Bool = false) throws(SystemError) {
         let file = Files.read(path) ?? []
-        let text = configuration.withLock { $0.rewritten(file, everything: everything) }
+        let text = configuration.withLock { $0.rewritten(file, users: userDeclarations($0), everything: everything) }
         try Files.replace(path, with: text)
     }
 }

@@ -91,8 +91,7 @@ enum ConnectionCommands {
         secrets: .from(1)
     ) { call throws(CommandError) in
         guard call.arguments.count <= 3 else { throw .syntax }
-        let password = call.configuration.requirePass
-        if call.arguments.count == 2, password.isEmpty {
+        if call.arguments.count == 2, call.node.defaultUser.acceptsAnyPassword {
             throw .text(
                 """
                 ERR AUTH <password> called without any password configured for the default user. Are you sure your \
@@ -100,26 +99,18 @@ enum ConnectionCommands {
                 """
             )
         }
-        let user = call.arguments.count == 3 ? call.arguments[1].array : Array("default".utf8)
+        let user = call.arguments.count == 3 ? call.arguments[1].array : User.defaultName
         try authenticate(call, user: user, password: call.arguments[call.arguments.count - 1])
         call.reply.ok()
     }
 
     /// Authenticates the client, or throws WRONGPASS.
-    private static func authenticate(_ call: Call, user: [UInt8], password: Bytes) throws(CommandError) {
-        let wanted = call.configuration.requirePass
-        guard user == Array("default".utf8), wanted.isEmpty || isSameSecret(password, wanted) else {
+    private static func authenticate(_ call: Call, user name: [UInt8], password: Bytes) throws(CommandError) {
+        guard let user = call.node.user(named: name), user.accepts(password.array) else {
+            call.executor.logDenial("auth", of: call.arguments[0].array, userName: name, call.session)
             throw .text("WRONGPASS invalid username-password pair or user is disabled.")
         }
-        call.client.isAuthenticated = true
-        call.client.obstacles.remove(.unauthenticated)
-    }
-
-    /// Compares in constant time, so that the duration does not reveal the position of a difference.
-    private static func isSameSecret(_ given: Bytes, _ wanted: [UInt8]) -> Bool {
-        var difference = given.count ^ wanted.count
-        for index in 0..<given.count { difference |= Int(given[index] ^ wanted[index % wanted.count]) }
-        return difference == 0
+        call.session.setUser(user, isAuthenticated: true)
     }
 
     static let hello = Command(
@@ -183,7 +174,7 @@ enum ConnectionCommands {
         reply.bulk("server")
         reply.bulk("redis")
         reply.bulk("version")
-        reply.bulk(Product.compatibleVersion)
+        reply.bulk(call.configuration.compatibleVersion.text)
         reply.bulk("proto")
         reply.integer(Int(reply.version))
         reply.bulk("id")
@@ -218,8 +209,8 @@ enum ConnectionCommands {
         call.executor.endSubscriptions(of: client)
         if client.tracking != nil { call.executor.setTracking(nil, for: client) }
         call.worker.removeMonitor(client)
-        client.isAuthenticated = call.configuration.requirePass.isEmpty
-        client.obstacles = client.isAuthenticated ? [] : .unauthenticated
+        client.obstacles = []
+        call.worker.resetUser(of: client)
         client.database = 0
         call.database = 0
         client.version = 2

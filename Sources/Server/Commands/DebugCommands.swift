@@ -23,7 +23,7 @@ enum DebugCommands {
         since: "1.0.0",
         status: .system,
         subcommands: [
-            sleep, object, setActiveExpire, log, protocols, stringMatchLength, populate, changeReplicationID,
+            sleep, error, object, setActiveExpire, log, protocols, stringMatchLength, populate, changeReplicationID,
             digest, digestValue, segfault, reload, loadLog, skipChecksums, allowInScripts, flushSleep, rewriteAll,
             losePackets,
             closeLinks, pauseTicks, packedThreshold, allocatorFigure, allocatorAction,
@@ -47,6 +47,19 @@ enum DebugCommands {
         call.reply.ok()
     }
 
+    static let error = Command(
+        "debug error",
+        "Replies with this text as an error.",
+        arity: .exactly(3),
+        flags: flags,
+        group: .server,
+        since: "1.0.0",
+        scope: .nothing,
+        syntax: "<string>"
+    ) { call throws(CommandError) in
+        call.reply.error("", quoting: call.arguments[2])
+    }
+
     static let object = Command(
         "debug object",
         "Shows how the value of a key is stored.",
@@ -65,7 +78,7 @@ enum DebugCommands {
         guard let entry = keyspace.lookUp(key, in: call.database, touching: false) else { throw .noSuchKey }
         call.reply.simple(
             "Value at:0x\(String(UInt(bitPattern: key.hash.hashValue), radix: 16)) refcount:1 "
-                + "encoding:\(entry.encodingName) serializedlength:\(serializedByteCount(entry, in: keyspace)) "
+                + "encoding:\(entry.encodingName(followsRedis70: call.followsRedis70)) serializedlength:\(serializedByteCount(entry, in: keyspace)) "
                 + "lru:\(entry.accessField) lru_seconds_idle:\(keyspace.idleSeconds(entry))"
         )
     }

@@ -136,7 +136,8 @@ struct InfoReport {
         unsafe uname(&system)
         let uptime = (now - node.startedAt) / 1000
         return [
-            ("redis_version", Product.compatibleVersion), ("redis_git_sha1", "00000000"), ("redis_git_dirty", "0"),
+            ("redis_version", configuration.compatibleVersion.text), ("redis_git_sha1", "00000000"),
+            ("redis_git_dirty", "0"),
             ("redis_build_id", "0"), ("apus_version", Product.version),
             ("redis_mode", node.core.isClusterEnabled ? "cluster" : "standalone"),
             ("os", "\(text(of: &system.sysname)) \(text(of: &system.release)) \(text(of: &system.machine))"),
@@ -329,8 +330,13 @@ struct InfoReport {
             ("total_error_replies", "\(statistics.errorTotal)"),
             ("client_query_buffer_limit_disconnections", "\(sum(\.counters.queryLimitDisconnections))"),
             ("client_output_buffer_limit_disconnections", "\(sum(\.counters.outputLimitDisconnections))"),
+            ("acl_access_denied_auth", denials("auth")), ("acl_access_denied_cmd", denials("command")),
+            ("acl_access_denied_key", denials("key")), ("acl_access_denied_channel", denials("channel")),
+            ("acl_access_denied_tls_cert", denials("tls-cert")), ("acl_access_denied_db", denials("database")),
         ]
     }
+
+    private func denials(_ reason: String) -> String { "\(node.core.denials.withLock { $0.counts[reason] ?? 0 })" }
 
     private func replication() -> Fields { ReplicationReport(node, now: now).fields }
 

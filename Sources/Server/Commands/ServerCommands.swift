@@ -46,7 +46,9 @@ enum ServerCommands {
         }
         var generator = SystemRandomNumberGenerator()
         let sky = Flock.drawing(width: width, height: height, using: &generator)
-        call.reply.verbatim("\(sky)\nRedis ver. \(Product.compatibleVersion) (\(Product.name) \(Product.version))\n")
+        call.reply.verbatim(
+            "\(sky)\nRedis ver. \(call.configuration.compatibleVersion.text) (\(Product.name) \(Product.version))\n"
+        )
     }
 
     static let shutdown = Command(

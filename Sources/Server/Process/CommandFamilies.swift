@@ -19,6 +19,7 @@ enum CommandFamilies {
         SortCommands.all,
         ConnectionCommands.all,
         ClientCommands.all,
+        UserCommands.all,
         TransactionCommands.all,
         PubSubCommands.all,
         ScriptCommands.all,

@@ -56,6 +56,7 @@ public enum Launch {
                 log: log,
                 title: title
             )
+            loadUsers(of: node, configuration)
             node.writePIDFile(configuration)
             node.run(configuration, warnings: warnings)
         } catch {
@@ -101,6 +102,15 @@ public enum Launch {
             },
             isCommand: { names.contains($0) }
         )
+    }
+
+    /// Ends the process if the users are invalid.
+    private static func loadUsers(of node: Node, _ configuration: Configuration) {
+        do { try node.loadUsers(configuration) } catch {
+            let text = "Aborting \(Product.name) startup because of ACL errors: \(error.reason)"
+            if !configuration.logFile.isEmpty { node.log.warning(text) }
+            fail(text + "\n")
+        }
     }
 
     /// Ends the process if the log file cannot be written.

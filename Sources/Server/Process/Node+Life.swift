@@ -72,7 +72,7 @@ extension Node {
     private func logStart(_ configuration: Configuration, _ warnings: [String]) {
         log.notice("oO0OoO0OoO0Oo \(Product.name) is starting oO0OoO0OoO0Oo")
         log.notice(
-            "\(Product.name) version=\(Product.version), bits=64, compatible with Redis \(Product.compatibleVersion), "
+            "\(Product.name) version=\(Product.version), bits=64, compatible with Redis \(configuration.compatibleVersion.text), "
                 + "pid=\(getpid()), just started"
         )
         let mode = core.isClusterEnabled ? "cluster" : "standalone"

@@ -3,8 +3,10 @@
 enum Product {
     static let name = "Apus"
     static let version = "0.1.0"
-    /// The Redis version whose replies, protocol and file formats this server follows. Clients choose features by it.
-    static let compatibleVersion = "7.0.15"
+    /// The Redis version that this server follows, unless `compatible-version` is set.
+    static let compatibleVersion = "7.2.4"
+    /// The Redis version that RDB files name, because they have its format.
+    static let dumpWriterVersion = "7.0.15"
     /// The version that this server names to a primary. Valkey chooses the format of the snapshot by it, and this server
     /// reads those of Valkey 9.1.
     static let snapshotReaderVersion = "9.1.0"

@@ -33,7 +33,7 @@ final class CommandSlots: @unchecked Sendable {
             partial: &partial,
             atMost: 1
         )
-        guard requests.count > 0, let found = table.command(for: requests[0]) else { return .nothing }
+        guard requests.count > 0, let found = table.command(recordedAs: requests[0]) else { return .nothing }
         if case .allValues = found.scope { return .everything }
         // In a cluster, all keys of a command are in one slot.
         var slot: Int?

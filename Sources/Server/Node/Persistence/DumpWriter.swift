@@ -28,7 +28,7 @@ struct DumpHeader: Sendable {
         let keyspaces = call.keyspaces
         let used = keyspaces.reduce(0) { $0 + $1.usedBytes }
         var facts = [
-            ("redis-ver", Product.compatibleVersion), ("redis-bits", "64"), ("ctime", "\(call.now / 1000)"),
+            ("redis-ver", Product.dumpWriterVersion), ("redis-bits", "64"), ("ctime", "\(call.now / 1000)"),
             ("used-mem", "\(used)"),
         ]
         // After a restart, replicas can continue from here.

@@ -23,7 +23,7 @@ final class LogReplay: @unchecked Sendable {
     }
 
     func add(_ arguments: Arguments) throws(LoadingFailure) {
-        guard arguments.count > 0, unsafe core.table.find(arguments) != nil else {
+        guard arguments.count > 0, core.table.command(recordedAs: arguments) != nil else {
             let name = arguments.count > 0 ? arguments[0].text : ""
             throw .text("Unknown command '\(name)' reading the append only file \(file)")
         }

@@ -44,7 +44,7 @@ extension Client {
             ("rbs", "\(pending?.allocatedByteCount ?? 0)"), ("rbp", "\(pending?.allocatedByteCount ?? 0)"),
             ("obl", "\(pendingByteCount)"), ("oll", "0"), ("omem", "\(pending?.allocatedByteCount ?? 0)"),
             ("tot-mem", "\(memoryByteCount + borrowedByteCount)"), ("events", pending == nil ? "r" : "rw"),
-            ("cmd", lastCommand?.name ?? "NULL"), ("user", "default"),
+            ("cmd", lastCommand?.name ?? "NULL"), ("user", user?.name.text ?? "(superuser)"),
             ("redir", "\(shownTrackingTarget)"), ("resp", "\(version)"),
             // Fields that Redis 7.0 does not have come after those that it has.
             ("watch", "\(watches.reduce(0) { $0 + $1.keyCount })"), ("lib-name", libraryName.text),

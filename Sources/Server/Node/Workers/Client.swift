@@ -93,6 +93,7 @@ final class Client: Session {
     override var address: String { isUnixSocket ? "\(local.host):0" : peer.description }
     override var monitorAddress: String { isUnixSocket ? "unix:\(local.host)" : address }
     override var mayDebug: Bool { isDebugger }
+    override func summary(now: Int64) -> String { line(now: now) }
     var localAddress: String { isUnixSocket ? "\(local.host):0" : local.description }
     /// Whether the client runs on this machine.
     var isLocal: Bool { isUnixSocket || peer.isLoopback }

@@ -103,8 +103,10 @@ struct ClientFilter: Sendable {
             guard let test = test(for: value) else { throw ParsingError(text: "ERR Unknown client type '\(text)'") }
             return test
         case "USER":
-            guard text == "default" else { throw ParsingError(text: "ERR No such user '\(text)'") }
-            return { _ in true }
+            guard call.executor.worker.node.user(named: bytes) != nil else {
+                throw ParsingError(text: "ERR No such user '\(text)'")
+            }
+            return { $0.user?.name == bytes }
         case "ADDR": return { $0.address == text }
         case "LADDR": return { $0.localAddress == text }
         case "IP": return { $0.peer.host == text }

@@ -52,6 +52,8 @@ final class Node: @unchecked Sendable {
 
     /// The configuration in force. Each worker has a copy.
     let configuration: Mutex<Configuration>
+    /// Each client has a copy of its user. Do not lock `configuration` while this is locked.
+    let users: Mutex<UserTable>
     let isPIDFileWritten = Atomic<Bool>(false)
     /// Whether a signal has asked the process to end.
     let isEnding = Atomic<Bool>(false)
@@ -85,7 +87,7 @@ final class Node: @unchecked Sendable {
         let renamed = configuration.renamedCommands.map { ($0.from, $0.to) }
         let pollers = (0..<configuration.workerCount).map { _ in Poller() }
         core = Core(
-            table: CommandTable(families: families, renaming: Dictionary(renamed, uniquingKeysWith: { $1 })),
+            table: CommandTable(families: families, renamings: renamed),
             ticks: .calibrated(),
             databaseCount: configuration.databases,
             isClusterEnabled: configuration.isClusterEnabled,
@@ -93,6 +95,7 @@ final class Node: @unchecked Sendable {
             hugePages: !configuration.avoidsHugePages,
             wakeups: pollers.map { poller in { poller.wake() } }
         )
+        users = Mutex(UserTable(RuleContext(core.table, configuration)))
         core.conditions.change { $0.isLoading = true }
         listeners = Listeners(poller: pollers[0])
         workers = pollers.enumerated().map { index, poller in
@@ -146,7 +149,7 @@ final class Node: @unchecked Sendable {
 
     /// Returns the error for a new connection that is refused. Returns nil if it is accepted, and counts it.
     func refusal(of peer: SocketAddress, isUnixSocket: Bool, _ configuration: Configuration) -> String? {
-        if configuration.isProtectedModeOn, configuration.requirePass.isEmpty, !isUnixSocket, !peer.isLoopback {
+        if configuration.isProtectedModeOn, !isUnixSocket, !peer.isLoopback, defaultUser.acceptsAnyPassword {
             return """
                 -DENIED Apus runs in protected mode: no password is set for the default user, and so only connections \
                 from this machine itself are taken. To accept others, set a password (requirepass), or switch the mode \

@@ -60,8 +60,9 @@ extension Worker {
             local: local,
             isUnixSocket: isUnixSocket,
             now: executor.now,
-            isAuthenticated: configuration.requirePass.isEmpty
+            isAuthenticated: false
         )
+        resetUser(of: client)
         client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
         counters.accepted += 1
         guard poller.watch(file, token: client.token) else {

@@ -1,0 +1,36 @@
+// The channels to which a selector may publish and subscribe.
+
+internal import Commands
+internal import Protocol
+
+struct ChannelRights {
+    let allowAll: Bool
+    private var globs: [[UInt8]] = []
+
+    init(allowingAll: Bool) { allowAll = allowingAll }
+
+    var rules: [Rule] { allowAll ? [Rule(word: "&*")] : globs.map { Rule(word: "&") + $0 } }
+
+    mutating func add(_ glob: [UInt8]) throws(RuleError) {
+        guard !allowAll else { throw .patternAfterAllChannels }
+        guard glob.isOneWord else { throw .syntax }
+        if !globs.contains(glob) { globs.append(glob) }
+    }
+
+    /// A pattern is only allowed if a rule has exactly the same pattern.
+    func allow(_ name: Bytes, isPattern: Bool) -> Bool {
+        allowAll
+            || globs.contains { glob in glob.withBytes { isPattern ? $0.order(name) == 0 : globMatches($0, name) } }
+    }
+
+    /// Returns the position of the first channel that the call must not use. A client may always unsubscribe.
+    func firstForbidden(_ command: Command, _ arguments: Arguments) -> Int? {
+        guard !allowAll, command.flags.contains(.pubsub) else { return nil }
+        switch command.name {
+        case "publish", "spublish": return allow(arguments[1], isPattern: false) ? nil : 1
+        case "subscribe", "ssubscribe", "psubscribe":
+            return (1..<arguments.count).first { !allow(arguments[$0], isPattern: command.name == "psubscribe") }
+        default: return nil
+        }
+    }
+}

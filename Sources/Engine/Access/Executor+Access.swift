@@ -1,0 +1,117 @@
+// Checks calls against the rights of a session's user.
+//
+// Each session has a copy of its user, so a check needs no lock. A session with all rights is never checked. After a
+// change of users, each worker renews the copies of its sessions.
+
+public import Commands
+public import Protocol
+internal import Synchronization
+
+extension Executor {
+    /// Returns the error, with its code, if the session must not make this call, and adds it to the ACL log.
+    ///
+    /// The number of arguments must be valid for the command. The selected database is that of `call`.
+    public func accessRefusal(
+        of command: Command,
+        _ arguments: Arguments,
+        _ session: Session,
+        in context: Denial.Context
+    ) -> String? {
+        accessRefusal(of: command, arguments, session, in: context, database: call.database)
+    }
+
+    /// Like `accessRefusal`, but only answers.
+    public func isAllowed(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
+        denial(of: command, arguments, session, database: call.database) == nil
+    }
+
+    public var mayReadAllKeys: Bool {
+        guard let session, isRestricted(session), let user = session.user else { return true }
+        return user.selectors.contains {
+            $0.keys.allowReadingAll && $0.denial(of: call.command, call.arguments, database: call.database) == nil
+        }
+    }
+
+    /// Adds an event to the ACL log.
+    public func logDenial(
+        _ reason: String,
+        of object: [UInt8],
+        userName: [UInt8],
+        _ session: Session,
+        in context: Denial.Context = .toplevel
+    ) {
+        let event = DenialLog.Event(
+            reason: reason,
+            context: context == .toplevel && (session.transaction != nil || isInTransaction) ? .multi : context,
+            object: Array(object.prefix(DenialLog.nameByteLimit)),
+            userName: Array(userName.prefix(DenialLog.nameByteLimit))
+        )
+        let client = String(session.summary(now: now).prefix(DenialLog.nameByteLimit))
+        core.denials.withLock { $0.add(event, client: client, at: now, limit: settings.denialLogLength) }
+    }
+
+    /// Gives a session the present rights of its user. A blocked command that is now forbidden ends with an error.
+    ///
+    /// - Returns: false if the connection must be closed, because the user is gone or has lost a subscribed channel.
+    public func renewUser(of session: Session, from users: UserTable) -> Bool {
+        guard let former = session.user else { return true }
+        guard let user = users[former.name], user.number == former.number else { return false }
+        session.setUser(user, isAuthenticated: session.isAuthenticated)
+        guard session.obstacles.contains(.restricted) else { return true }
+        guard maySubscribe(user, to: session.subscriptions) else { return false }
+        if case .keys(let wait) = session.suspension,
+            let refusal = accessRefusal(
+                of: wait.command,
+                wait.arguments,
+                session,
+                in: .toplevel,
+                database: wait.database
+            )
+        {
+            _ = unblock(session) { $0.error(refusal) }
+        }
+        return true
+    }
+
+    private func maySubscribe(_ user: User, to subscriptions: Subscriptions?) -> Bool {
+        [ChannelKind.plain, .pattern, .sharded].allSatisfy { kind in
+            (subscriptions?[kind].names ?? []).allSatisfy { name in
+                name.withBytes { name in
+                    user.selectors.contains { $0.channels.allow(name, isPattern: kind == .pattern) }
+                }
+            }
+        }
+    }
+
+    private func accessRefusal(
+        of command: Command,
+        _ arguments: Arguments,
+        _ session: Session,
+        in context: Denial.Context,
+        database: Int
+    ) -> String? {
+        guard let denial = denial(of: command, arguments, session, database: database), let user = session.user else {
+            return nil
+        }
+        if context == .toplevel { session.lastCommand = command }
+        logDenial(denial.reason.name, of: denial.object(command, arguments), userName: user.name, session, in: context)
+        return denial.error(user, command, in: context, followsRedis70: followsRedis70)
+    }
+
+    private func denial(of command: Command, _ arguments: Arguments, _ session: Session, database: Int) -> Denial? {
+        isRestricted(session) ? session.user?.denial(of: command, arguments, database: database) : nil
+    }
+
+    /// The changes that another node sends for moving slots were checked on that node.
+    private func isRestricted(_ session: Session) -> Bool { session.obstacles.contains(.restricted) && !isReplaying }
+}
+
+extension Session {
+    /// - Parameter isAuthenticated: false only for the default user, before AUTH.
+    public final func setUser(_ user: User, isAuthenticated: Bool) {
+        (self.user, self.isAuthenticated) = (user, isAuthenticated)
+        obstacles.subtract([.unauthenticated, .restricted])
+        if !isAuthenticated, !user.isOpen { obstacles.insert(.unauthenticated) }
+        if !user.selectors.contains(where: \.allowsEverything) { obstacles.insert(.restricted) }
+    }
+}

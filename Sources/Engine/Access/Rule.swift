@@ -1,0 +1,57 @@
+// The words that describe a user, such as `on`, `~cache:*` or `+@read`, and the errors in them.
+
+public import Commands
+public import Configuration
+
+/// One word of ACL SETUSER, or a whole selector in parentheses.
+public typealias Rule = [UInt8]
+
+/// The commands and settings on which the meaning of rules depends.
+public struct RuleContext: Sendable {
+    let table: CommandTable
+    let configuration: Configuration
+
+    public init(_ table: CommandTable, _ configuration: Configuration) {
+        (self.table, self.configuration) = (table, configuration)
+    }
+
+    var followsRedis70: Bool { configuration.compatibleVersion == .redis70 }
+}
+
+/// The reason why a rule is invalid, in the words of Redis.
+enum RuleError: String, Error {
+    case syntax = "Syntax error"
+    case unknownName = "Unknown command or category name in ACL"
+    case argumentOfSubcommand = "Allowing first-arg of a subcommand is not supported"
+    case noSuchPassword = "The password you are trying to remove from the user does not exist"
+    case databaseOutOfRange = "The provided database ID is out of range"
+    case invalidHash =
+        "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters"
+    case patternAfterAllKeys = """
+        Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try \
+        'resetkeys' to start with an empty list of patterns
+        """
+    case patternAfterAllChannels = """
+        Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. \
+        Try 'resetchannels' to start with an empty list of channels
+        """
+}
+
+extension Rule {
+    init(word: String) { self.init(word.utf8) }
+
+    var shown: String { String(decoding: self, as: UTF8.self) }
+    var withLowercaseLetters: Rule { map { $0 &- 0x41 < 26 ? $0 | 0x20 : $0 } }
+    /// The rule as text that can be compared with lowercase keywords.
+    var keyword: String { withLowercaseLetters.shown }
+    /// Whether the bytes stay one word when they are written to a file and read again.
+    var isOneWord: Bool { !contains { $0 == 0 || $0 == 0x20 || (0x09...0x0d).contains($0) } }
+    var opensSelector: Bool { first == UInt8(ascii: "(") }
+    var closesSelector: Bool { last == UInt8(ascii: ")") }
+    var words: [Rule] { split(separator: UInt8(ascii: " ")).map { Rule($0) } }
+}
+
+extension Array<Rule> {
+    /// The rules with spaces between them.
+    public var line: [UInt8] { [UInt8](joined(separator: [UInt8(ascii: " ")])) }
+}

@@ -1,0 +1,55 @@
+// Loads and saves the users of the node, and applies changes of them to the clients.
+
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Synchronization
+
+extension Node {
+    var defaultUser: User { users.withLock { $0.defaultUser } }
+
+    func user(named name: [UInt8]) -> User? { users.withLock { $0[name] } }
+
+    /// Reads the ACL file, or the `user` lines if there is none.
+    func loadUsers(_ configuration: Configuration) throws(Refusal) {
+        let (path, context) = (configuration.usersFile, RuleContext(core.table, configuration))
+        guard !path.isEmpty else {
+            return try users.withLock { users throws(Refusal) in try users.loadDeclarations(context) }
+        }
+        guard configuration.users.isEmpty else {
+            throw Refusal("The configuration has both 'user' lines and an 'aclfile'. Use only one of them.")
+        }
+        guard let file = Files.read(path) else {
+            let reason = unsafe String(cString: strerror(errno))
+            throw Refusal("Error loading ACLs, opening file '\(path)': \(reason)")
+        }
+        try users.withLock { users throws(Refusal) in try users.load(file, context) }
+    }
+
+    /// The table stays locked, so that an older state cannot replace a newer one in the file.
+    func saveUsers(to path: String) throws(SystemError) {
+        try users.withLock { users throws(SystemError) in try Files.replace(path, with: users.file) }
+    }
+
+    /// Returns the `user` lines for CONFIG REWRITE, without their first word.
+    func userDeclarations(_ configuration: Configuration) -> [[UInt8]] {
+        guard configuration.usersFile.isEmpty else { return [] }
+        return users.withLock { $0.declarations(RuleContext(core.table, configuration)) }
+    }
+}
+
+extension Worker {
+    /// Gives a client the user of a new connection.
+    func resetUser(of client: Client) {
+        let user = node.defaultUser
+        client.setUser(user, isAuthenticated: user.isOpen)
+    }
+
+    /// Limits or closes the clients whose users have changed. The client `caller` gets its reply first.
+    func usersDidChange(by caller: Int64) {
+        let users = node.users.withLock { $0 }
+        for client in clients.values where !executor.renewUser(of: client, from: users) {
+            if client.id == caller { client.obstacles.insert(.closing) } else { close(client) }
+        }
+    }
+}

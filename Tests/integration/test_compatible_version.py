@@ -1,0 +1,21 @@
+"""Where versions differ, Apus replies as Valkey 9.1 does, and with `compatible-version 7.0` as Redis 7.0 does."""
+
+import pytest
+
+LINES = [
+    "SCAN -1", "SSCAN none -1", "RPUSH l a", "OBJECT ENCODING l", "RPUSH l " + "x" * 9000, "OBJECT ENCODING l", "SET s abc",
+    "BITCOUNT s 1", "ZADD z 3.1 a inf b 2 c", "ZRANGE z 0 -1 WITHSCORES", "MULTI", "SAVE", "CONFIG NOSUCH", "EXEC", "MULTI",
+    "EXEC x", "DEBUG ERROR TEXT", "XGROUP CREATE x g 0 MKSTREAM ENTRIESREAD 5", "XINFO GROUPS x",
+    "EVAL return(redis.REDIS_VERSION) 0",
+]
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind, options", [("valkey", []), ("redis", ["--compatible-version", "7.0"])])
+def test_replies_are_those_of_the_chosen_version(start, kind, options):
+    node, peer = start("apus", "--enable-debug-command", "yes", *options), start(kind, "--enable-debug-command", "yes")
+
+    assert node.client().info()["redis_version"] == peer.client().info()["redis_version"]
+    with node.wire() as ours, peer.wire() as theirs:
+        for line in LINES:
+            assert ours.call(*line.split()) == theirs.call(*line.split()), line[:50]
