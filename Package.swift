@@ -30,6 +30,7 @@ let package = Package(
         .target(name: "CSystem", linkerSettings: [.linkedLibrary("jemalloc")]),
         // The static library of LuaJIT is faster than the shared one.
         .target(name: "CLua", linkerSettings: [.linkedLibrary(":libluajit-5.1.a")]),
+        .systemLibrary(name: "COpenSSL"),
         floor("Protocol", on: "CSystem"),
         floor("Keyspace", on: "Protocol", "CSystem"),
         floor("Cluster", on: "Protocol"),
@@ -52,6 +53,7 @@ let package = Package(
         floor(
             "Server",
             on: "CSystem",
+            "COpenSSL",
             "Protocol",
             "Keyspace",
             "Cluster",

@@ -32,7 +32,7 @@ need_swift() {
 # Builds the release version, which ./run, ./bench and the tests use.
 build_release() {
     need_swift
-    need_packages libjemalloc-dev libluajit-5.1-dev
+    need_packages libjemalloc-dev libluajit-5.1-dev libssl-dev
     say "building"
     (cd "$root" && swift build -c release --product apus)
 }

@@ -90,7 +90,7 @@ extension Configuration {
             }
         }
 
-        let changed = directives.filter { $0.shown(self) != $0.shown(candidate) }
+        let changed = directives.filter { $0.traits.contains(.reloads) || $0.shown(self) != $0.shown(candidate) }
         do throws(ApplyError) {
             try apply(self, &candidate, changed)
         } catch let refusal {

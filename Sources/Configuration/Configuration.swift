@@ -18,7 +18,14 @@ public struct Configuration: Sendable {
     public var timeoutSeconds = 0
     public var unixSocket = ""
     public var unixSocketMode = 0
+    public var unixSocketGroup = ""
     public var isProtectedModeOn = true
+    public var sourceAddress = ""
+    public var socketMark = 0
+    public var listensMultipath = false
+    public var connectionsPerTurn = 10
+    public var tlsConnectionsPerTurn = 1
+    public var tls = TLSSettings()
 
     // Process
     public var daemonizes = false
@@ -198,6 +205,11 @@ public struct Configuration: Sendable {
     public var replicaServesStaleData = true
     public var replicaIgnoresMaxMemory = true
     /// Sentinel promotes the replica with the lowest priority, and none with 0.
+    public var replicaIgnoresDiskErrors = false
+    public var replicaFlushesLazily = true
+    public var replicatesMultipath = false
+    public var delaysReplicationPackets = false
+    public var propagationErrorBehavior = PropagationErrorBehavior.ignore
     public var replicaPriority = 100
     public var isReplicaAnnounced = true
     public var replicationTimeoutSeconds = 60

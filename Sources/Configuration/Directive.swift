@@ -15,6 +15,8 @@ public struct Directive: Sendable {
 
         /// The directive can be set only in a configuration file or on the command line.
         public static let immutable = Traits(rawValue: 1)
+        /// The value names a file. CONFIG SET reads it again, even if the name is the same.
+        public static let reloads = Traits(rawValue: 1024)
         /// CONFIG SET requires `enable-protected-configs`.
         public static let protected = Traits(rawValue: 2)
         /// The value is secret, so the log, the slow log and MONITOR must not show it.

@@ -1,35 +1,8 @@
-// Declares the directives of TLS, which does not exist yet, and those that only the tests of other servers set. Nearly
-// all of them have no effect.
+// Declares the directives that only the tests of other servers set. Nearly all of them have no effect.
 
 private let int32 = 0...Int(Int32.max)
-private let ports = 0...65535
 
 extension Directive {
-    static let transportSecurity: [Directive] = [
-        .ignored("tls-port", .integer(ports), 0),
-        .ignored("tls-cluster", .boolean, false),
-        .ignored("tls-replication", .boolean, false),
-        .ignored("tls-auth-clients", .word("no", "yes", "optional"), "yes"),
-        .ignored("tls-auth-clients-user", .word("cn", "uri", "off"), "off"),
-        .ignored("tls-auto-reload-interval", .integer(int32), 0),
-        .ignored("tls-ca-cert-dir", .text(), ""),
-        .ignored("tls-ca-cert-file", .text(), ""),
-        .ignored("tls-cert-file", .text(), ""),
-        .ignored("tls-key-file", .text(), ""),
-        .ignored("tls-key-file-pass", .secret, [], .sensitive),
-        .ignored("tls-client-cert-file", .text(), ""),
-        .ignored("tls-client-key-file", .text(), ""),
-        .ignored("tls-client-key-file-pass", .secret, [], .sensitive),
-        .ignored("tls-dh-params-file", .text(), ""),
-        .ignored("tls-protocols", .text(), ""),
-        .ignored("tls-ciphers", .text(), ""),
-        .ignored("tls-ciphersuites", .text(), ""),
-        .ignored("tls-prefer-server-ciphers", .boolean, false),
-        .ignored("tls-session-caching", .boolean, true),
-        .ignored("tls-session-cache-size", .integer(int32), 20480),
-        .ignored("tls-session-cache-timeout", .integer(int32), 300),
-    ]
-
     /// Directives that only the test suites of other servers set.
     static let internals: [Directive] = [
         .ignored("enable-debug-assert", .boolean, false, [.immutable, .hidden]),

@@ -11,9 +11,9 @@ extension Directive {
         Directive("replica-announce-ip", \.replicaAnnouncedHost, .text(), aliases: ["slave-announce-ip"]),
         Directive("replica-announce-port", \.replicaAnnouncedPort, .integer(ports), aliases: ["slave-announce-port"]),
         Directive("replica-announced", \.isReplicaAnnounced, .boolean),
-        .ignored("replica-ignore-disk-write-errors", .boolean, false),
+        Directive("replica-ignore-disk-write-errors", \.replicaIgnoresDiskErrors, .boolean),
         Directive("replica-ignore-maxmemory", \.replicaIgnoresMaxMemory, .boolean, aliases: ["slave-ignore-maxmemory"]),
-        .ignored("replica-lazy-flush", .boolean, false, aliases: ["slave-lazy-flush"]),
+        Directive("replica-lazy-flush", \.replicaFlushesLazily, .boolean, aliases: ["slave-lazy-flush"]),
         Directive("replica-priority", \.replicaPriority, .integer(int32), aliases: ["slave-priority"]),
         Directive("replica-read-only", \.isReplicaReadOnly, .boolean, aliases: ["slave-read-only"]),
         Directive(
@@ -33,8 +33,8 @@ extension Directive {
             aliases: ["repl-ping-slave-period"]
         ),
         Directive("repl-timeout", \.replicationTimeoutSeconds, .integer(1...int32.upperBound)),
-        .ignored("repl-disable-tcp-nodelay", .boolean, false),
-        .ignored("repl-mptcp", .boolean, false, .immutable),
+        Directive("repl-disable-tcp-nodelay", \.delaysReplicationPackets, .boolean),
+        Directive("repl-mptcp", \.replicatesMultipath, .boolean, .immutable),
         Directive("repl-diskless-sync", \.isReplicationDiskless, .boolean),
         Directive("repl-diskless-sync-delay", \.disklessDelaySeconds, .integer(int32)),
         Directive("repl-diskless-sync-max-replicas", \.disklessReplicaLimit, .integer(int32)),
@@ -43,7 +43,7 @@ extension Directive {
         Directive("repl-backlog-size", \.backlogByteCount, .memory(1...Int.max, stored: { max($0, 16 << 10) })),
         Directive("repl-backlog-ttl", \.backlogLifetimeSeconds, .integer(int32)),
         .ignored("dual-channel-replication-enabled", .boolean, false),
-        .ignored("propagation-error-behavior", .word("ignore", "panic", "panic-on-replicas"), "ignore"),
+        Directive("propagation-error-behavior", \.propagationErrorBehavior, .choice),
     ]
 
     static let persistence: [Directive] = [

@@ -62,7 +62,8 @@ extension Kind where Value: Choice {
     static var choice: Kind {
         Kind(
             { text throws(Refusal) in
-                guard let value = Value(rawValue: lowercased(text)) else {
+                let word = lowercased(text)
+                guard let value = Value.allCases.first(where: { $0.rawValue.lowercased() == word }) else {
                     throw Refusal.notOneOf(Value.allCases.map(\.rawValue))
                 }
                 return value

@@ -33,6 +33,12 @@ public enum LogLevel: String, Choice, Comparable {
     }
 }
 
+/// Whether the server ends if a command of its primary or of its append-only file fails.
+public enum PropagationErrorBehavior: String, Choice {
+    case ignore, panic
+    case panicOnReplicas = "panic-on-replicas"
+}
+
 /// The clients that may use protected commands and directives (DEBUG, MODULE).
 public enum Permission: String, Choice {
     case no, yes, local

@@ -129,7 +129,6 @@ import Testing
         ("replica-announced", "yes"),
         ("replica-ignore-disk-write-errors", "no"),
         ("replica-ignore-maxmemory", "yes"),
-        ("replica-lazy-flush", "no"),
         ("replica-priority", "100"),
         ("replica-read-only", "yes"),
         ("replica-serve-stale-data", "yes"),
@@ -146,7 +145,6 @@ import Testing
         ("slave-announce-ip", ""),
         ("slave-announce-port", "0"),
         ("slave-ignore-maxmemory", "yes"),
-        ("slave-lazy-flush", "no"),
         ("slave-priority", "100"),
         ("slave-read-only", "yes"),
         ("slave-serve-stale-data", "yes"),
@@ -200,6 +198,10 @@ import Testing
         #expect(Configuration().value(of: "stream-idmp-" + kind).map(text) == "100")
     }
 
+    @Test func `for the old data of a replica are the same as in Valkey 9.1`() {
+        #expect(Configuration().value(of: "replica-lazy-flush").map(text) == "yes")
+    }
+
     @Test func `for the backlog are the same as in Valkey 9.1`() {
         #expect(Configuration().value(of: "repl-backlog-size").map(text) == "10485760")
     }
@@ -227,7 +229,7 @@ import Testing
         #expect(Directive.named("port")?.isEffective == true)
         #expect(Directive.named("replicaof")?.isEffective == true)
         #expect(Directive.named("aclfile")?.isEffective == true)
-        #expect(Directive.named("tls-port")?.isEffective == false)
+        #expect(Directive.named("rdma-port")?.isEffective == false)
     }
 
     @Test(arguments: [

@@ -15,6 +15,7 @@ from comparison import PEERS, SERVERS
 from cpu import CPU
 from delays import Delays
 from durability import Durability
+from encryption import Encryption
 from messages import Messages
 from nodes import commands_of
 from replication import Replication
@@ -36,6 +37,7 @@ PARTS = {
     "eviction": lambda *setting: Space(*setting).eviction(),
     "expiry": lambda *setting: Space(*setting).expiry(),
     "persistence": lambda *setting: Durability(*setting).persistence(),
+    "tls": lambda *setting: Encryption(*setting).tls(),
     "replication": lambda *setting: Replication(*setting).replication(),
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),

@@ -72,6 +72,7 @@ FILES = {
     "unit/obuf-limits": 120,
     "unit/pause": 120,
     "unit/quit": 60,
+    "unit/tls": 120,
     "unit/aofrw": 240,
     "integration/aof": 240,
     "integration/aof-multi-part": 300,
@@ -138,6 +139,8 @@ FILES = {
     "cluster/29-slot-migration-response": 120,
 }
 DEFAULT_LIMIT = 240
+# This file has tests only if the suite uses TLS.
+TLS_FILE = "unit/tls"
 
 # The files that ./test runs without arguments, because they check the most per second.
 QUICK = [
@@ -227,6 +230,19 @@ def tolerate_missing_debugger():
     file.write_text(file.read_text().replace("\n    r script debug sync\n", "\n    catch {r script debug sync}\n"))
 
 
+def make_certificates():
+    """Runs the suite's script for certificates, unless they are valid for another day."""
+    folder = SUITE / "tests/tls"
+    check = ["openssl", "x509", "-checkend", "86400", "-in", folder / "redis.crt"]
+    if subprocess.run(check, capture_output=True).returncode == 0:
+        return
+    folder.mkdir(exist_ok=True)
+    # A standard group saves the long search for a prime.
+    group = ["openssl", "genpkey", "-genparam", "-algorithm", "DH", "-pkeyopt", "group:ffdhe2048", "-out", folder / "redis.dh"]
+    for command in (group, ["bash", "utils/gen-test-certs.sh"]):
+        subprocess.run(command, cwd=SUITE, check=True, capture_output=True)
+
+
 def read_later():
     """Returns the tests that are left out, by file: names, tags, or "*" for the whole file, each with the missing part."""
     later = {}
@@ -251,10 +267,13 @@ def cluster_command(name, port):
     return ["tclsh", "tests/cluster/run-at-port.tcl", "--single", name.removeprefix("cluster/")]
 
 
-def run_file(name, limit, port, left_out=()):
+def run_file(name, limit, port, left_out=(), tls=False):
     """Returns the result of each test in a file by name, and how the whole file ended."""
     is_cluster = name.startswith("cluster/")
     command = cluster_command(name, port) if is_cluster else unit_command(name, limit, port)
+    if tls or name == TLS_FILE:
+        make_certificates()
+        command.append("--tls")
     log = ROOT / ".cache" / "conformance" / (name.replace("/", "-") + ".log")
     log.parent.mkdir(parents=True, exist_ok=True)
     names = [name for name in left_out if not name.startswith(TAG)]
@@ -358,6 +377,7 @@ def main():
     parser.add_argument("--quick", action="store_true", help=f"runs the {len(QUICK)} files that check most per second: two minutes")
     parser.add_argument("--update", action="store_true", help="adds the tests that pass now to the record")
     parser.add_argument("--all", action="store_true", help="also runs the tests that later.txt leaves out")
+    parser.add_argument("--tls", action="store_true", help="uses TLS for clients, replication and the cluster bus")
     parser.add_argument("--record", type=pathlib.Path, default=RECORD, help="another record file")
     parser.add_argument("--workers", "--shards", type=int, help="runs the servers with this number of workers")
     parser.add_argument("--port", type=int, default=21200, help=f"the first of {PORT_COUNT} ports to use")
@@ -377,7 +397,7 @@ def main():
             print(f"{file:34} left out, needs {left_out['*']}", flush=True)
             continue
         started = time.monotonic()
-        outcomes, ending = run_file(file, FILES.get(file, DEFAULT_LIMIT), arguments.port, left_out)
+        outcomes, ending = run_file(file, FILES.get(file, DEFAULT_LIMIT), arguments.port, left_out, arguments.tls)
         ok = {name for name, outcome in outcomes.items() if outcome == "ok"}
         failed = [name for name, outcome in outcomes.items() if outcome in ("err", "exception")]
         passing |= {(file, name) for name in ok}

@@ -14,7 +14,7 @@ EXCLUDED = {"shutdown", "debug", "sync", "psync", "replicaof", "slaveof", "failo
 EXCLUDED_DIRECTIVES = {
     b"requirepass", b"maxclients", b"bind", b"port", b"tls-port", b"timeout", b"dir", b"proto-max-bulk-len", b"maxmemory",
     b"busy-reply-threshold", b"lua-time-limit", b"script-memory-limit",
-    b"client-query-buffer-limit",
+    b"client-query-buffer-limit", b"bind-source-addr",
 }
 #: DEBUG has no entry in COMMAND DOCS. Its other subcommands block the server or fill its memory.
 DEBUG_CALLS = [

@@ -10,6 +10,7 @@ public struct SlotExportRequest: Sendable {
     /// The address of the target for clients.
     public let host: String
     public let port: Int
+    public let tlsPort: Int
 }
 
 /// The request of another node to move slots here.
@@ -39,7 +40,13 @@ extension ClusterState {
             guard index != .myself else { throw .targetIsThisNode }
             let endpoint = nodes[index].endpoint
             requests.append(
-                SlotExportRequest(ranges: ranges, target: target, host: endpoint.ip, port: Int(endpoint.port))
+                SlotExportRequest(
+                    ranges: ranges,
+                    target: target,
+                    host: endpoint.ip,
+                    port: Int(endpoint.port),
+                    tlsPort: Int(endpoint.tlsPort)
+                )
             )
         }
         return requests

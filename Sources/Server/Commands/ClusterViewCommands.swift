@@ -182,8 +182,8 @@ enum ClusterViewCommands {
             pairs += 1
         }
         text("id", endpoint.id.description)
-        if endpoint.port != 0 { number("port", Int(endpoint.port(for: view))) }
-        if endpoint.tlsPort != 0 { number("tls-port", Int(endpoint.tlsPort)) }
+        if endpoint.port != 0 { number("port", Int(endpoint.port(for: ClientView(usesTLS: false)))) }
+        if endpoint.tlsPort != 0 { number("tls-port", Int(endpoint.port(for: ClientView(usesTLS: true)))) }
         text("ip", endpoint.ip(for: view))
         text("endpoint", endpoint.host(preferred, for: view))
         if !endpoint.announcement.hostname.isEmpty { text("hostname", endpoint.announcement.hostname) }

@@ -176,7 +176,7 @@ extension Node {
                     )
                 }
                 new.directory = path
-            case "port", "bind", "tcp-backlog":
+            case "port", "tls-port", "bind", "tcp-backlog":
                 do throws(SystemError) { try relisten(old, new) } catch {
                     let reason =
                         name == "bind"
@@ -202,6 +202,9 @@ extension Node {
                 )
             default: break
             }
+        }
+        if let name = changed.first(where: { $0.hasPrefix("tls-") }), !configureTLS(new.tls) {
+            throw ApplyError(directive: name, reason: "Unable to update TLS configuration. Check server logs.")
         }
     }
 

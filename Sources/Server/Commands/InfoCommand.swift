@@ -103,6 +103,7 @@ struct InfoReport {
 
     private static let sections: [Section] = [
         Section(name: "Server", isDefault: true) { $0.server() },
+        Section(name: "TLS", isDefault: false) { $0.node.certificateFields($0.configuration.tls) },
         Section(name: "Clients", isDefault: true) { $0.clients() },
         Section(name: "Memory", isDefault: true) { $0.memory() },
         Section(name: "Persistence", isDefault: true) { $0.persistence() },
@@ -144,7 +145,7 @@ struct InfoReport {
             ("arch_bits", "64"),
             ("monotonic_clock", "processor counter, \(Int(node.core.ticks.perMicrosecond)) per us"),
             ("multiplexing_api", "epoll"), ("process_id", "\(getpid())"), ("process_supervised", "no"),
-            ("run_id", node.runID), ("tcp_port", "\(configuration.port)"),
+            ("run_id", node.runID), ("tcp_port", "\(configuration.shownPort)"),
             ("server_time_usec", "\(Clock.unixMicroseconds())"), ("uptime_in_seconds", "\(uptime)"),
             ("uptime_in_days", "\(uptime / 86_400)"), ("hz", "\(configuration.hz)"),
             ("configured_hz", "\(configuration.hz)"), ("lru_clock", "\((now / 1000) & 0xFF_FFFF)"),

@@ -71,36 +71,65 @@ enum MigrateCommand {
         if !options.copies { call.executor.beginTransit(of: keys) }
         let (core, worker, ticket) = (call.executor.core, call.worker.index, call.leaveGap(pausesTransaction: true))
         let (database, copies) = (call.database, options.copies)
-        call.node.migrationThread.send(transfer) {
+        let departure = Departure(transfer: transfer, database: database, wasReplica: core.conditions.current.isReplica)
+        call.node.migrationThread.send(transfer, with: call.node.clusterConnector(call.worker.configuration)) {
             core.post(
                 .perform { executor in
-                    if !copies { handOver(transfer, executor, database: database) }
-                    executor.handle(.answer(ticket, reply(transfer.result.failure)))
+                    guard !copies else { return executor.handle(.answer(ticket, reply(transfer.result.failure))) }
+                    finish(departure, executor) { executor, reply in executor.handle(.answer(ticket, reply)) }
                 },
                 to: worker
             )
         }
     }
 
-    /// Removes the keys that have arrived, and lets commands use the others again.
-    private static func handOver(_ transfer: Transfer, _ executor: Executor, database: Int) {
-        let (partitions, call) = (executor.core.partitions, executor.call)
-        let arrived = Set(transfer.result.arrived)
-        executor.withPartitions(partitions.all) {
-            call.database = database
-            for (index, keyCopy) in transfer.keyCopies.enumerated() {
-                keyCopy.key.withBytes { bytes in
-                    let key = partitions.key(bytes)
-                    if arrived.contains(index) { executor.preserve(key, in: database) }
-                    if arrived.contains(index), call.keyspace(of: key).remove(key, in: database, lazily: true) {
-                        call.didChange(key, .deleted)
-                        call.propagate("DEL", key)
-                    }
-                    executor.endTransit(of: [key])
-                }
+    /// A transfer whose keys leave this node.
+    private struct Departure {
+        let transfer: Transfer
+        let database: Int
+        let wasReplica: Bool
+    }
+
+    /// Ends a transfer as soon as the data may change, and passes the reply to `answer`.
+    private static func finish(
+        _ departure: Departure,
+        _ executor: Executor,
+        answer: @escaping @Sendable (Executor, [UInt8]) -> Void
+    ) {
+        var result: [UInt8]?
+        executor.withPartitions(executor.core.partitions.all) {
+            let conditions = executor.core.conditions.current
+            let arrived = Set(departure.transfer.result.arrived)
+            if conditions.isReplica, !departure.wasReplica {
+                // The new primary still has the keys, so its replica must keep them.
+                handOver(departure, removing: [], executor)
+                result = Array("-READONLY You can't write against a read only replica.\r\n".utf8)
+            } else if arrived.isEmpty || Array(conditions.pauses.keys) != [.client] {
+                // A failover or a shutdown waits for keys in transit, so their pauses must not delay the removal.
+                handOver(departure, removing: arrived, executor)
+                result = reply(departure.transfer.result.failure)
             }
-            executor.resumeDeferred()
         }
+        guard let result else { return executor.worker.afterNextTick { finish(departure, $0, answer: answer) } }
+        answer(executor, result)
+    }
+
+    /// Removes the keys with these indices, and lets commands use the others again. All partitions must be locked.
+    private static func handOver(_ departure: Departure, removing removed: Set<Int>, _ executor: Executor) {
+        let (call, database) = (executor.call, departure.database)
+        call.database = database
+        for (index, keyCopy) in departure.transfer.keyCopies.enumerated() {
+            keyCopy.key.withBytes { bytes in
+                let key = executor.core.partitions.key(bytes)
+                if removed.contains(index) { executor.preserve(key, in: database) }
+                if removed.contains(index), call.keyspace(of: key).remove(key, in: database, lazily: true) {
+                    call.didChange(key, .deleted)
+                    call.propagate("DEL", key)
+                }
+                executor.endTransit(of: [key])
+            }
+        }
+        executor.resumeDeferred()
     }
 
     private static func reply(_ failure: Transfer.Failure?) -> [UInt8] {

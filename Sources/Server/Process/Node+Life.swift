@@ -20,11 +20,11 @@ extension Node {
 
         logStart(configuration, warnings)
         adjustFileLimit(&configuration)
-        do throws(SystemError) {
-            try listenAtStart(configuration)
-        } catch {
-            giveUpListening(on: configuration.port)
+        guard configureTLS(configuration.tls) else {
+            log.warning("Failed to configure TLS. Check logs for more info.")
+            exit(1)
         }
+        listenAtStart(configuration)
         apus_refresh_allocator_statistics()
         core.memory.noteBase(unsafe Int(apus_allocator_statistic("stats.allocated")), isFirst: true)
         workers[0].executor.withPartitions(core.partitions.all) { beginLoading(workers[0].executor) }
@@ -38,8 +38,9 @@ extension Node {
     /// Writes the lines that tools wait for before they connect.
     func reportReadiness(_ configuration: Configuration) {
         if configuration.port != 0 { log.notice("Ready to accept connections tcp") }
+        if configuration.tls.port != 0 { log.notice("Ready to accept connections tls") }
         if !configuration.unixSocket.isEmpty { log.notice("Ready to accept connections unix") }
-        if configuration.port == 0, configuration.unixSocket.isEmpty { log.notice("Ready to accept connections") }
+        if configuration.shownPort == 0, configuration.unixSocket.isEmpty { log.notice("Ready to accept connections") }
     }
 
     private static func handledSignals() -> sigset_t {
@@ -77,9 +78,11 @@ extension Node {
         )
         let mode = core.isClusterEnabled ? "cluster" : "standalone"
         if configuration.alwaysShowsLogo || log.goesToTerminal {
-            log.picture(Logo(mode: mode, port: configuration.port, workerCount: workers.count).text)
+            log.picture(Logo(mode: mode, port: configuration.shownPort, workerCount: workers.count).text)
         } else {
-            log.notice("Running mode=\(mode), port=\(configuration.port), workers=\(workers.count). PID: \(getpid())")
+            log.notice(
+                "Running mode=\(mode), port=\(configuration.shownPort), workers=\(workers.count). PID: \(getpid())"
+            )
         }
         for warning in warnings { log.warning(warning) }
     }
@@ -121,21 +124,30 @@ extension Node {
 
     // MARK: Listening
 
-    private func giveUpListening(on port: Int) -> Never {
-        log.warning("Failed listening on port \(port) (tcp), aborting.")
+    private func giveUpListening(on port: Int, _ kind: Listeners.Kind = .tcp) -> Never {
+        log.warning("Failed listening on port \(port) (\(kind)), aborting.")
         exit(1)
     }
 
-    private func listenAtStart(_ configuration: Configuration) throws(SystemError) {
-        if configuration.port != 0 { listeners.add(try tcpListeners(configuration)) }
-        if !configuration.unixSocket.isEmpty {
-            let file = try Socket.listen(
-                path: configuration.unixSocket,
-                permissions: UInt32(configuration.unixSocketMode),
-                backlog: configuration.tcpBacklog
-            )
-            listeners.add([file], isUnixSocket: true)
+    private func listenOnUnixSocket(_ configuration: Configuration) {
+        let (path, group) = (configuration.unixSocket, configuration.unixSocketGroup)
+        do throws(SystemError) {
+            let mode = UInt32(configuration.unixSocketMode)
+            let file = try Socket.listen(path: path, permissions: mode, backlog: configuration.tcpBacklog)
+            if !group.isEmpty { try Files.setGroup(of: path, to: group) }
+            listeners.add([file], kind: .unix)
+        } catch {
+            log.warning("Failed opening Unix socket: \(error)")
+            exit(1)
         }
+    }
+
+    private func listenAtStart(_ configuration: Configuration) {
+        for (port, kind) in configuration.clientPorts {
+            guard let files = try? tcpListeners(on: port, configuration) else { giveUpListening(on: port, kind) }
+            listeners.add(files, kind: kind)
+        }
+        if !configuration.unixSocket.isEmpty { listenOnUnixSocket(configuration) }
         if configuration.isClusterEnabled {
             let thread = makeClusterThread(configuration)
             cluster = thread.port
@@ -147,7 +159,7 @@ extension Node {
                 exit(1)
             }
             do throws(SystemError) {
-                try thread.open(hosts: configuration.binds, port: bus, backlog: configuration.tcpBacklog)
+                try thread.open(hosts: configuration.binds, port: bus, ListeningOptions(configuration))
             } catch {
                 giveUpListening(on: bus)
             }
@@ -157,7 +169,7 @@ extension Node {
 
     /// Opens a listening socket for each address of `bind`. An address with a minus sign may be missing on this
     /// machine.
-    private func tcpListeners(_ configuration: Configuration) throws(SystemError) -> [Int32] {
+    private func tcpListeners(on port: Int, _ configuration: Configuration) throws(SystemError) -> [Int32] {
         var files: [Int32] = []
         do throws(SystemError) {
             for bind in configuration.binds {
@@ -165,12 +177,12 @@ extension Node {
                 let host = isOptional ? String(bind.dropFirst()) : bind
                 do throws(SystemError) {
                     files.append(
-                        try Socket.listen(host: host, port: configuration.port, backlog: configuration.tcpBacklog)
+                        try Socket.listen(host: host, port: port, ListeningOptions(configuration))
                     )
                 } catch {
                     guard isOptional, error.isAboutMissingAddress else {
                         log.warning(
-                            "Warning: Could not create server TCP listening socket \(host):\(configuration.port): "
+                            "Warning: Could not create server TCP listening socket \(host):\(port): "
                                 + error.description
                         )
                         throw error
@@ -189,9 +201,10 @@ extension Node {
         // Both may have the same addresses, so the old sockets are closed first. They are opened again after a failure.
         listeners.close(keepingUnixSocket: true)
         do throws(SystemError) {
-            if new.port != 0 { listeners.add(try tcpListeners(new)) }
+            for (port, kind) in new.clientPorts { listeners.add(try tcpListeners(on: port, new), kind: kind) }
         } catch {
-            if old.port != 0, let files = try? tcpListeners(old) { listeners.add(files) }
+            listeners.close(keepingUnixSocket: true)
+            for (port, kind) in old.clientPorts { listeners.add((try? tcpListeners(on: port, old)) ?? [], kind: kind) }
             throw error
         }
     }
@@ -206,6 +219,13 @@ extension Node {
         } catch {
             log.warning("Failed to write PID file: \(error.reason)")
         }
+    }
+}
+
+extension Configuration {
+    /// The TCP ports on which the node listens for clients.
+    fileprivate var clientPorts: [(port: Int, kind: Listeners.Kind)] {
+        [(port: port, kind: .tcp), (port: tls.port, kind: .tls)].filter { $0.port != 0 }
     }
 }
 

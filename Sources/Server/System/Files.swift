@@ -60,6 +60,14 @@ enum Files {
 
     static func remove(_ path: String) { unsafe unlink(path) }
 
+    /// Gives a file to a group. Call this before other threads start.
+    static func setGroup(of path: String, to name: String) throws(SystemError) {
+        guard let group = unsafe getgrnam(name)?.pointee.gr_gid else {
+            throw SystemError("group \(name)", code: EINVAL)
+        }
+        guard unsafe chown(path, .max, group) == 0 else { throw SystemError("chown \(path)") }
+    }
+
     /// Returns the size of a file; 0 if it does not exist.
     static func size(_ path: String) -> Int {
         var status = stat()

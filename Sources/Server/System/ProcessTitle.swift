@@ -44,9 +44,9 @@ extension Configuration {
     ///
     /// - Parameter program: the name that the server was started with.
     func processTitle(program: String, configurationPath: String?) -> String {
-        let address = port == 0 && !unixSocket.isEmpty ? unixSocket : "\(binds.first ?? "*"):\(port)"
+        let address = shownPort == 0 && !unixSocket.isEmpty ? unixSocket : "\(binds.first ?? "*"):\(shownPort)"
         let values = [
-            "title": program, "config-file": configurationPath ?? "", "port": "\(port)", "tls-port": "0",
+            "title": program, "config-file": configurationPath ?? "", "port": "\(port)", "tls-port": "\(tls.port)",
             "unixsocket": unixSocket, "listen-addr": address, "server-mode": isClusterEnabled ? "[cluster]" : "",
         ]
         var title = ""

@@ -2,7 +2,6 @@
 
 internal import CSystem
 internal import Glibc
-internal import Protocol
 
 /// A failed system call, with its error code.
 struct SystemError: Error, CustomStringConvertible {
@@ -29,11 +28,24 @@ struct SocketAddress: Equatable, Sendable {
     var isLoopback: Bool { host.hasPrefix("127.") || host == "::1" || host.hasPrefix("::ffff:127.") }
 }
 
+/// The settings of a listening TCP socket.
+struct ListeningOptions {
+    var backlog: Int
+    var usesMultipath = false
+    /// The mark for routing and filtering, which accepted connections inherit; 0: none.
+    var mark: UInt32 = 0
+}
+
 enum Socket {
     /// Listens on `port` of `host`, which is an address, `*` (all IPv4 addresses) or `::*` (all IPv6 addresses).
-    static func listen(host: String, port: Int, backlog: Int) throws(SystemError) -> Int32 {
+    static func listen(host: String, port: Int, _ options: ListeningOptions) throws(SystemError) -> Int32 {
         let node = host == "*" ? "0.0.0.0" : host == "::*" ? "::" : host
-        let (file, address, length) = try resolved(node, port, passive: true)
+        let (file, address, length) = try resolved(node, port, passive: true, multipath: options.usesMultipath)
+        var mark = options.mark
+        if mark != 0, unsafe setsockopt(file, SOL_SOCKET, SO_MARK, &mark, 4) != 0 {
+            defer { close(file) }
+            throw SystemError("socket-mark-id")
+        }
         var (one, storage): (Int32, sockaddr_storage) = (1, address)
         unsafe setsockopt(file, SOL_SOCKET, SO_REUSEADDR, &one, 4)
         if storage.ss_family == UInt16(AF_INET6) {
@@ -42,7 +54,7 @@ enum Socket {
         let bound = unsafe withUnsafePointer(to: &storage) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { unsafe bind(file, $0, length) }
         }
-        guard bound == 0, Glibc.listen(file, Int32(clamping: backlog)) == 0 else {
+        guard bound == 0, Glibc.listen(file, Int32(clamping: options.backlog)) == 0 else {
             defer { close(file) }
             throw SystemError("bind")
         }
@@ -80,10 +92,10 @@ enum Socket {
 
     /// Starts to connect to the address `host`. The descriptor becomes writable when the attempt has succeeded or
     /// failed.
-    static func connect(host: String, port: Int, from source: String? = nil) throws(SystemError) -> Int32 {
-        let (file, address, length) = try resolved(host, port, passive: false)
+    static func connect(host: String, port: Int, from source: String, multipath: Bool) throws(SystemError) -> Int32 {
+        let (file, address, length) = try resolved(host, port, passive: false, multipath: multipath)
         var storage = address
-        if let source, !source.isEmpty { bindSource(file, source) }
+        if !source.isEmpty { bindSource(file, source) }
         let status = unsafe withUnsafePointer(to: &storage) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { unsafe Glibc.connect(file, $0, length) }
         }
@@ -119,26 +131,17 @@ enum Socket {
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPCNT, &count, 4)
     }
 
+    /// Lets the kernel join small packets, which saves bandwidth and adds a delay.
+    static func joinSmallPackets(_ file: Int32) {
+        var zero: Int32 = 0
+        unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_NODELAY, &zero, 4)
+    }
+
     /// Selects the simplest congestion control. There is no congestion between two processes of one machine, and the
     /// system's default may cost time for every packet (BBR uses a pacing timer).
     static func expectNoCongestion(_ file: Int32) {
         let name: StaticString = "reno"  // Every kernel has it, and allows it to all users.
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_CONGESTION, name.utf8Start, UInt32(name.utf8CodeUnitCount))
-    }
-
-    /// Sends all of `bytes`. Fails if the peer takes nothing for `milliseconds`.
-    static func sendAll(_ bytes: Bytes, to file: Int32, milliseconds: Int32) throws(SystemError) {
-        var offset = 0
-        while offset < bytes.count {
-            let count = unsafe send(file, bytes.base + offset, bytes.count - offset, Int32(MSG_NOSIGNAL))
-            if count > 0 {
-                offset += count
-            } else if errno == EAGAIN {
-                try wait(for: POLLOUT, of: file, milliseconds: milliseconds)
-            } else if errno != EINTR {
-                throw SystemError("send")
-            }
-        }
     }
 
     /// Blocks until `event` occurs. Fails with ETIMEDOUT if this takes longer than `milliseconds`.
@@ -213,7 +216,8 @@ enum Socket {
     private static func resolved(
         _ host: String,
         _ port: Int,
-        passive: Bool
+        passive: Bool,
+        multipath: Bool = false
     ) throws(SystemError) -> (file: Int32, address: sockaddr_storage, length: socklen_t) {
         var hints = unsafe addrinfo()
         unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
@@ -229,7 +233,9 @@ enum Socket {
             unsafe room.copyMemory(from: UnsafeRawBufferPointer(start: info.ai_addr, count: Int(info.ai_addrlen)))
         }
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
-        let file = unsafe socket(info.ai_family, kind, 0)
+        var file = unsafe socket(info.ai_family, kind, multipath ? Int32(IPPROTO_MPTCP) : 0)
+        // A kernel without Multipath TCP uses plain TCP, as it does with a peer that lacks it.
+        if file < 0, multipath { file = unsafe socket(info.ai_family, kind, 0) }
         guard file >= 0 else { throw SystemError("creating socket") }
         return unsafe (file, storage, info.ai_addrlen)
     }

@@ -62,14 +62,14 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     // MARK: The loop
 
     /// Listens on the bus port, and carries out the first effects. Call this before the thread runs.
-    func open(hosts: [String], port: Int, backlog: Int) throws(SystemError) {
+    func open(hosts: [String], port: Int, _ options: ListeningOptions) throws(SystemError) {
         for host in hosts {
             let listener: Int32
             do throws(SystemError) {
                 listener = try Socket.listen(
                     host: host.hasPrefix("-") ? String(host.dropFirst()) : host,
                     port: port,
-                    backlog: backlog
+                    options
                 )
             } catch {
                 if host.hasPrefix("-"), error.isAboutMissingAddress { continue }
@@ -173,7 +173,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .dropKeys(let slots): node.dropKeys(of: slots)
         case .dropAllKeys: node.dropAllKeys()
         case .deliver(let publication, let sharded): node.core.deliver(publication, sharded: sharded)
-        case .becomeReplica(let source): node.follow(SocketAddress(host: source.ip, port: Int(source.port)))
+        case .becomeReplica(let source):
+            let port = configuration.tls.encryptsReplication ? source.tlsPort : source.port
+            node.follow(SocketAddress(host: source.ip, port: Int(port)))
         case .startPromotion: node.follow(nil)
         case .pauseWrites(let until): node.pauseWrites(milliseconds: (until - now) / .milliseconds(1), port)
         case .resumeWrites: node.resumeWrites()
@@ -204,10 +206,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
 
     private func open(_ link: LinkID, _ ip: String, _ port: Int) {
         do throws(SystemError) {
-            let file = try Socket.connect(host: ip, port: port)
-            Socket.tune(file, keepAlive: 0)
-            sockets[link] = BusSocket(file: file, isConnecting: true)
-            _ = poller.watch(file, token: link.rawValue + Self.firstLinkToken)
+            let transport = try node.clusterConnector(configuration).connect(host: ip, port: port)
+            sockets[link] = BusSocket(transport, isConnecting: true)
+            _ = poller.watch(transport.file, token: link.rawValue + Self.firstLinkToken)
         } catch {
             node.log.debug("Unable to connect to Cluster Node [\(ip)]:\(port) -> \(error.reason)")
             state.handle(.linkClosed(link), at: now)
@@ -217,40 +218,48 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private func acceptLinks(_ listener: Int32) {
         do throws(SystemError) {
             while let file = try Socket.accept(listener) {
-                guard let peer = Socket.peer(of: file), let local = Socket.local(of: file) else {
-                    Glibc.close(file)
-                    continue
+                if configuration.tls.encryptsCluster {
+                    node.secureLink(file) { transport in self.port.tell { _ in self.adopt(transport) } }
+                } else {
+                    adopt(Transport(file: file))
                 }
-                let keepAlive = max(2, configuration.clusterNodeTimeoutMilliseconds / 500)
-                Socket.tune(file, keepAlive: keepAlive)
-                let link = state.acceptLink(peerIP: peer.host, localIP: local.host, at: now)
-                sockets[link] = BusSocket(file: file, isConnecting: false)
-                _ = poller.watch(file, token: link.rawValue + Self.firstLinkToken)
             }
         } catch {
             isAcceptingLate = true
         }
     }
 
+    private func adopt(_ transport: Transport) {
+        let file = transport.file
+        guard let peer = Socket.peer(of: file), let local = Socket.local(of: file) else { return transport.close() }
+        Socket.tune(file, keepAlive: max(2, configuration.clusterNodeTimeoutMilliseconds / 500))
+        let link = state.acceptLink(peerIP: peer.host, localIP: local.host, at: now)
+        sockets[link] = BusSocket(transport, isConnecting: false)
+        _ = poller.watch(file, token: link.rawValue + Self.firstLinkToken)
+        if transport.tls != nil { handle(link, .readable) }
+    }
+
     private func handle(_ link: LinkID, _ readiness: Poller.Readiness) {
         guard let socket = sockets[link] else { return }
         if socket.isConnecting {
             guard readiness.contains(.writable) || readiness.contains(.failed) else { return }
-            let code = Socket.pendingError(socket.file)
+            let code = Socket.pendingError(socket.transport.file)
             guard code == 0 else { return drop(link) }
             socket.isConnecting = false
-            let local = Socket.local(of: socket.file)?.host ?? ""
+            let local = Socket.local(of: socket.transport.file)?.host ?? ""
             state.handle(.linkConnected(link, localIP: local), at: now)
         }
         if readiness.contains(.writable), !socket.flush() { return drop(link) }
         if readiness.contains(.readable) || readiness.contains(.peerClosed) || readiness.contains(.failed) {
             receive(link, socket)
+            // Packets may have waited for the end of the handshake.
+            if socket.transport.tls != nil, sockets[link] === socket, !socket.flush() { drop(link) }
         }
     }
 
     private func receive(_ link: LinkID, _ socket: BusSocket) {
         while sockets[link] === socket {
-            let count = unsafe received.withUnsafeMutableBytes { unsafe read(socket.file, $0.baseAddress, $0.count) }
+            let count = socket.transport.receive(into: &received)
             if count < 0, errno == EINTR { continue }
             if count < 0, errno == EAGAIN { return }
             guard count > 0 else { return drop(link) }
@@ -260,6 +269,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     }
 
     private func drop(_ link: LinkID) {
+        if let error = sockets[link]?.transport.tls?.error { node.log.verbose("Cluster bus: \(error)") }
         sockets.removeValue(forKey: link)?.close(poller)
         state.handle(.linkClosed(link), at: now)
     }
@@ -282,13 +292,13 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
 
 /// The socket of one link. Thread: the cluster's.
 final class BusSocket {
-    let file: Int32
+    let transport: Transport
     var isConnecting: Bool
     /// Bytes that the socket did not take at once. The buffer exists only while it is needed.
     private var pending: ReplyBuffer?
 
-    init(file: Int32, isConnecting: Bool) {
-        self.file = file
+    init(_ transport: Transport, isConnecting: Bool) {
+        self.transport = transport
         self.isConnecting = isConnecting
     }
 
@@ -306,8 +316,7 @@ final class BusSocket {
     func flush() -> Bool {
         guard let pending else { return true }
         while !pending.isEmpty {
-            let bytes = pending.unsent
-            let count = unsafe write(file, bytes.base, bytes.count)
+            let count = transport.send(pending.unsent)
             if count < 0 {
                 if errno == EINTR { continue }
                 return errno == EAGAIN
@@ -319,7 +328,7 @@ final class BusSocket {
     }
 
     func close(_ poller: Poller) {
-        poller.unwatch(file)
-        Glibc.close(file)
+        poller.unwatch(transport.file)
+        transport.close()
     }
 }

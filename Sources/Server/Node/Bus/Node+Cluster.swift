@@ -120,7 +120,7 @@ extension Node {
             let random = SeededGenerator(seed: seed)
             var state: ClusterState
             if let bytes = file.bytes, !bytes.isEmpty {
-                let saved = try NodesConfiguration(parsing: bytes, busUsesTLS: false)
+                let saved = try NodesConfiguration(parsing: bytes, busUsesTLS: clusterConfiguration.usesTLS)
                 state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
                 log.notice("Node configuration loaded, I'm \(state.myself.id)")
                 if !configuration.savesEachChange { state.yieldAfterRestart() }

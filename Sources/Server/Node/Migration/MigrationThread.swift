@@ -13,6 +13,7 @@ internal import Synchronization
 final class MigrationThread: @unchecked Sendable {
     private struct Order: Sendable {
         let transfer: Transfer
+        let connector: Connector
         let done: @Sendable () -> Void
     }
 
@@ -37,8 +38,8 @@ final class MigrationThread: @unchecked Sendable {
     var connectionCount: Int { connectionCounter.load(ordering: .relaxed) }
 
     /// Sends the keys of `transfer`, and calls `done` on the migration thread when the result is complete.
-    func send(_ transfer: Transfer, done: @escaping @Sendable () -> Void) {
-        mailbox.post(Order(transfer: transfer, done: done))
+    func send(_ transfer: Transfer, with connector: Connector, done: @escaping @Sendable () -> Void) {
+        mailbox.post(Order(transfer: transfer, connector: connector, done: done))
     }
 
     // MARK: The loop
@@ -85,7 +86,8 @@ final class MigrationThread: @unchecked Sendable {
 
     private func begin(_ order: Order) {
         let target = order.transfer.target
-        let free = connections.values.filter { $0.job == nil && $0.target == target }
+        let isEncrypted = order.connector.tls != nil
+        let free = connections.values.filter { $0.job == nil && $0.target == target && $0.isEncrypted == isEncrypted }
         if let connection = free.min(by: { $0.token < $1.token }) {
             start(order, on: connection, isSecondTry: false)
         } else {
@@ -95,18 +97,17 @@ final class MigrationThread: @unchecked Sendable {
 
     private func connect(for order: Order) {
         let target = order.transfer.target
-        let file: Int32
+        let transport: Transport
         do throws(SystemError) {
             // An invalid port fails like a port on which nothing listens.
-            file = try Socket.connect(host: target.host, port: Int(UInt16(target.port) ?? 0))
+            transport = try order.connector.connect(host: target.host, port: Int(UInt16(target.port) ?? 0))
         } catch {
             return finish(order, .init(failure: error.operation == "connect" ? .writing : .connecting))
         }
-        Socket.tune(file, keepAlive: 0)
         lastToken += 1
-        let connection = TargetConnection(token: lastToken, file: file, target: target)
-        guard poller.watch(file, token: connection.token) else {
-            close(file)
+        let connection = TargetConnection(token: lastToken, transport: transport, target: target)
+        guard poller.watch(transport.file, token: connection.token) else {
+            transport.close()
             return finish(order, .init(failure: .connecting))
         }
         if connections.count >= Self.mostConnections { closeLongestIdle() }
@@ -123,6 +124,7 @@ final class MigrationThread: @unchecked Sendable {
         )
         connection.job = TargetConnection.Job(
             transfer: order.transfer,
+            connector: order.connector,
             done: order.done,
             conversation: conversation,
             mayTryAgain: !isSecondTry
@@ -144,7 +146,7 @@ final class MigrationThread: @unchecked Sendable {
         } else {
             discard(connection)
         }
-        finish(Order(transfer: job.transfer, done: job.done), job.conversation.result)
+        finish(Order(transfer: job.transfer, connector: job.connector, done: job.done), job.conversation.result)
     }
 
     private func finish(_ order: Order, _ result: Transfer.Result) {
@@ -158,7 +160,7 @@ final class MigrationThread: @unchecked Sendable {
         discard(connection)
         guard let job = connection.job else { return }
         connection.job = nil
-        let order = Order(transfer: job.transfer, done: job.done)
+        let order = Order(transfer: job.transfer, connector: job.connector, done: job.done)
         if job.mayTryAgain, !isTimeout, !job.conversation.isAnswered { return connect(for: order) }
         var result = job.conversation.result
         if result.failure == nil { result.failure = failure }
@@ -170,7 +172,7 @@ final class MigrationThread: @unchecked Sendable {
     private func handle(_ connection: TargetConnection, _ readiness: Poller.Readiness) {
         if !connection.isConnected {
             guard readiness.contains(.writable) || readiness.contains(.failed) else { return }
-            guard Socket.pendingError(connection.file) == 0 else {
+            guard Socket.pendingError(connection.transport.file) == 0 else {
                 return fail(connection, .writing, isTimeout: false)
             }
             connection.isConnected = true
@@ -182,6 +184,8 @@ final class MigrationThread: @unchecked Sendable {
         }
         if readiness.contains(.readable) || readiness.contains(.peerClosed) || readiness.contains(.failed) {
             receive(connection)
+            // Commands may have waited for the end of the handshake.
+            if connection.isEncrypted, connections[connection.token] != nil { continueTransfer(connection) }
         }
     }
 
@@ -192,9 +196,7 @@ final class MigrationThread: @unchecked Sendable {
 
     private func receive(_ connection: TargetConnection) {
         while connections[connection.token] != nil {
-            let count = unsafe received.withUnsafeMutableBytes {
-                unsafe read(connection.file, $0.baseAddress, $0.count)
-            }
+            let count = connection.transport.receive(into: &received)
             if count < 0, errno == EINTR { continue }
             if count < 0, errno == EAGAIN { return }
             guard count > 0, connection.job != nil else {
@@ -219,8 +221,8 @@ final class MigrationThread: @unchecked Sendable {
 
     private func discard(_ connection: TargetConnection) {
         guard connections.removeValue(forKey: connection.token) != nil else { return }
-        poller.unwatch(connection.file)
-        close(connection.file)
+        poller.unwatch(connection.transport.file)
+        connection.transport.close()
         countConnections()
     }
 
@@ -231,13 +233,14 @@ final class MigrationThread: @unchecked Sendable {
 private final class TargetConnection {
     struct Job {
         let transfer: Transfer
+        let connector: Connector
         let done: @Sendable () -> Void
         var conversation: TransferConversation
         let mayTryAgain: Bool
     }
 
     let token: Poller.Token
-    let file: Int32
+    let transport: Transport
     let target: TransferTarget
     var isConnected = false
     /// The selected database.
@@ -249,9 +252,11 @@ private final class TargetConnection {
     /// The number of bytes of the first block that have been sent.
     private var sentByteCount = 0
 
-    init(token: Poller.Token, file: Int32, target: TransferTarget) {
-        (self.token, self.file, self.target) = (token, file, target)
+    init(token: Poller.Token, transport: Transport, target: TransferTarget) {
+        (self.token, self.transport, self.target) = (token, transport, target)
     }
+
+    var isEncrypted: Bool { transport.tls != nil }
 
     /// The failure to report if the target does not respond now.
     var stage: Transfer.Failure { !isConnected ? .connecting : unsent.isEmpty ? .reading : .writing }
@@ -261,9 +266,7 @@ private final class TargetConnection {
     /// Writes until everything is sent or the socket is full. Returns false if the connection is broken.
     func send() -> Bool {
         while let block = unsent.first {
-            let count = unsafe block.withUnsafeBytes { bytes in
-                unsafe write(file, bytes.baseAddress.unsafelyUnwrapped + sentByteCount, bytes.count - sentByteCount)
-            }
+            let count = block.withBytes { transport.send($0[sentByteCount..<$0.count]) }
             guard count >= 0 else {
                 if errno == EINTR { continue }
                 return errno == EAGAIN

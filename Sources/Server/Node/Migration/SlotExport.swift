@@ -60,10 +60,17 @@ final class SlotExport: Sendable {
     /// Connects to the target, and names the slots.
     private func connect() throws(SlotMigrationFailure) -> SlotExportConnection {
         let configuration = node.configuration.withLock { $0 }
-        let address = SocketAddress(host: request.host, port: request.port)
+        let port = configuration.tls.encryptsReplication ? request.tlsPort : request.port
+        let address = SocketAddress(host: request.host, port: port)
         let connection: PrimaryConnection
         do throws(PrimaryLinkError) {
-            connection = try PrimaryConnection(address, timeoutSeconds: configuration.replicationTimeoutSeconds)
+            connection = try PrimaryConnection(
+                address,
+                node.replicationConnector(configuration),
+                timeoutSeconds: configuration.replicationTimeoutSeconds
+            )
+        } catch .tls(let error) {
+            throw SlotMigrationFailure("Unable to connect to target node: \(error)")
         } catch {
             let reason = if case .system(let error) = error { error.reason } else { "Connection timed out" }
             throw SlotMigrationFailure("Unable to connect to target node: \(reason)")
@@ -80,8 +87,8 @@ final class SlotExport: Sendable {
         guard reply == "+OK" else {
             throw SlotMigrationFailure("Received error during handshake to target: \(reply)")
         }
-        let (file, received) = connection.release()
-        return SlotExportConnection(file: file, received: received)
+        let (transport, received) = connection.release()
+        return SlotExportConnection(transport, received: received)
     }
 
     private func ask(

@@ -36,19 +36,19 @@ extension SlotMigrationMessage {
 
 /// Memory: owns its descriptor. Thread: one.
 final class SlotExportConnection {
-    let file: Int32
+    let transport: Transport
     private let input = InputBuffer()
     private let output = ReplyBuffer()
     private let requests = RequestBatch()
     private var partial = PartialRequest()
     private(set) var isClosed = false
 
-    init(file: Int32, received: [UInt8]) {
-        self.file = file
+    init(_ transport: Transport, received: [UInt8]) {
+        self.transport = transport
         received.withBytes { input.append($0) }
     }
 
-    deinit { close(file) }
+    deinit { transport.close() }
 
     var unsentByteCount: Int { output.count }
 
@@ -59,7 +59,7 @@ final class SlotExportConnection {
     func flush() {
         while !output.isEmpty, !isClosed {
             let bytes = output.unsent
-            let count = unsafe send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL))
+            let count = transport.send(bytes)
             if count > 0 {
                 output.didSend(count)
             } else if errno == EAGAIN {
@@ -74,7 +74,7 @@ final class SlotExportConnection {
     /// Returns the messages that have arrived.
     func receive() throws(SlotMigrationFailure) -> [SlotMigrationMessage] {
         while !isClosed {
-            let count = unsafe input.fill(atMost: 4096) { unsafe recv(file, $0, $1, 0) }
+            let count = unsafe input.fill(atMost: 4096) { unsafe transport.receive(into: $0, capacity: $1) }
             if count == 0 || count < 0 && errno != EAGAIN && errno != EINTR { isClosed = true }
             if count < 0, errno == EAGAIN { break }
         }
@@ -98,25 +98,25 @@ final class SlotExportConnection {
 
 /// Sends the snapshot of the slots. Thread: that of the snapshot. The thread of the export sends nothing meanwhile.
 final class SlotSnapshotOutput: SnapshotDestination {
-    private let file: Int32
+    private let transport: Transport
     private let timeoutMilliseconds: Int32
     private(set) var byteCount = 0
     private(set) var failure: SystemError?
 
     /// - Parameter connection: its descriptor is duplicated, so that it stays valid if the export ends first.
-    init(_ connection: Int32, timeoutSeconds: Int) {
-        file = fcntl(connection, F_DUPFD_CLOEXEC, 0)
+    init(_ connection: Transport, timeoutSeconds: Int) {
+        transport = connection.duplicate()
         timeoutMilliseconds = Int32(clamping: timeoutSeconds * 1000)
-        if file < 0 { failure = SystemError("dup") }
+        if transport.file < 0 { failure = SystemError("dup") }
     }
 
-    deinit { if file >= 0 { close(file) } }
+    deinit { if transport.file >= 0 { close(transport.file) } }
 
     func write(_ bytes: Bytes) {
         guard failure == nil else { return }
         byteCount += bytes.count
         do throws(SystemError) {
-            try Socket.sendAll(bytes, to: file, milliseconds: timeoutMilliseconds)
+            try transport.sendAll(bytes, milliseconds: timeoutMilliseconds)
         } catch {
             failure = error
         }

@@ -36,7 +36,7 @@ final class SlotExportConversation {
 
     /// Returns when the migration has ended, whether or not it succeeded.
     func run(_ events: Mailbox<SlotExport.Event>, _ poller: Poller) throws(SlotMigrationFailure) {
-        _ = poller.watch(connection.file, token: 1)
+        _ = poller.watch(connection.transport.file, token: 1)
         migration.move(to: .waitsForSnapshot)
         var batch: [SlotExport.Event] = []
         while !migration.current.isFinal {
@@ -118,10 +118,10 @@ final class SlotExportConversation {
 
     /// Sends all keys of the slots. From this moment on, their changes are kept.
     private func sendSnapshot() {
-        let (export, node, file) = (export, node, connection.file)
+        let (export, node, transport) = (export, node, connection.transport)
         let timeout = configuration.replicationTimeoutSeconds
         let thread = SnapshotThread(node, configuration, slots: migration.slots) {
-            SlotSnapshotOutput(file, timeoutSeconds: timeout)
+            SlotSnapshotOutput(transport, timeoutSeconds: timeout)
         }
         snapshot = thread
         thread.start(

@@ -211,7 +211,7 @@ extension Node {
 
 extension Bytes {
     /// The first line that is an error reply.
-    fileprivate var firstError: String {
+    var firstError: String {
         var start = 0
         while start < count {
             var end = start

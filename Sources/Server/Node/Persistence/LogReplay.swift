@@ -52,7 +52,9 @@ final class LogReplay: @unchecked Sendable {
         try batch.withBytes { (commands) throws(LoadingFailure) in
             var offset = 0
             while offset < commands.count {
+                let errorCount = executor.errorCount
                 let (consumed, interruption) = executor.run(session, commands[offset..<commands.count])
+                if executor.errorCount > errorCount { executor.worker.changeDidFail(isFromPrimary: false) }
                 executor.reply.clear()
                 offset += consumed
                 switch interruption {

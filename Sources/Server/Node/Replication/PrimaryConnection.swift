@@ -7,36 +7,48 @@ internal import Protocol
 
 /// Memory: owns its descriptor until `release`. Thread: one.
 final class PrimaryConnection {
-    private var file: Int32
+    private let transport: Transport
+    private var isReleased = false
     private let timeoutMilliseconds: Int32
     /// Received bytes that were not used yet.
     private var received: [UInt8] = []
     private var lastKeepAlive: Int64 = 0
 
-    init(_ address: SocketAddress, timeoutSeconds: Int) throws(PrimaryLinkError) {
+    init(_ address: SocketAddress, _ connector: Connector, timeoutSeconds: Int) throws(PrimaryLinkError) {
         timeoutMilliseconds = Int32(clamping: timeoutSeconds * 1000)
         do throws(SystemError) {
-            file = try Socket.connect(host: address.host, port: address.port)
+            transport = try connector.connect(host: address.host, port: address.port)
         } catch {
             throw PrimaryLinkError(error)
         }
         try wait(for: POLLOUT)
-        let code = Socket.pendingError(file)
+        let code = Socket.pendingError(transport.file)
         guard code == 0 else { throw PrimaryLinkError(SystemError("connect", code: code)) }
-        Socket.tune(file, keepAlive: 0)
+        if let tls = transport.tls { try shakeHands(tls) }
     }
 
-    deinit { if file >= 0 { close(file) } }
+    deinit { if !isReleased { transport.close() } }
 
     /// Passes the descriptor to the caller, with the bytes that were received but not used.
-    func release() -> (file: Int32, received: [UInt8]) {
-        defer { file = -1 }
-        return (file, received)
+    func release() -> (transport: Transport, received: [UInt8]) {
+        isReleased = true
+        return (transport, received)
+    }
+
+    private func shakeHands(_ tls: TLSConnection) throws(PrimaryLinkError) {
+        while true {
+            do throws(TLSError) {
+                if try tls.shakeHands(on: transport.file) { return }
+            } catch {
+                throw .tls(error)
+            }
+            try wait(for: tls.waitsForRoom ? POLLOUT : POLLIN)
+        }
     }
 
     private func wait(for event: Int32) throws(PrimaryLinkError) {
         do throws(SystemError) {
-            try Socket.wait(for: event, of: file, milliseconds: timeoutMilliseconds)
+            try Socket.wait(for: event, of: transport.file, milliseconds: timeoutMilliseconds)
         } catch {
             throw PrimaryLinkError(error)
         }
@@ -47,7 +59,7 @@ final class PrimaryConnection {
         let now = Clock.coarseMonotonicMilliseconds()
         guard now - lastKeepAlive >= 1000 else { return }
         lastKeepAlive = now
-        _ = unsafe send(file, "\n", 1, Int32(MSG_NOSIGNAL))
+        transport.offer("\n")
     }
 
     // MARK: Lines
@@ -59,7 +71,7 @@ final class PrimaryConnection {
     func ask(_ words: [[UInt8]]) throws(PrimaryLinkError) -> String {
         do throws(SystemError) {
             try ChangeGroup.command(words).withBytes { (command) throws(SystemError) in
-                try Socket.sendAll(command, to: file, milliseconds: timeoutMilliseconds)
+                try transport.sendAll(command, milliseconds: timeoutMilliseconds)
             }
         } catch {
             throw PrimaryLinkError(error)
@@ -84,9 +96,9 @@ final class PrimaryConnection {
     private func receive() throws(PrimaryLinkError) {
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
         while true {
-            let count = unsafe buffer.withUnsafeMutableBytes { unsafe recv(file, $0.baseAddress, $0.count, 0) }
+            let count = transport.receive(into: &buffer)
             if count > 0 { return received += buffer[..<count] }
-            if count == 0 { throw .closed }
+            if count == 0 { throw transport.tls?.error.map(PrimaryLinkError.tls) ?? .closed }
             switch errno {
             case EAGAIN: try wait(for: POLLIN)
             case EINTR: continue

@@ -63,7 +63,7 @@ extension PrimaryLink {
             node.beginLoading(executor)
             node.core.scripts.removeLibraries()
             for keyspace in executor.call.keyspaces {
-                keyspace.flushAll(lazily: true)
+                keyspace.flushAll(lazily: executor.worker.configuration.replicaFlushesLazily)
                 keyspace.revealAll()
             }
         }

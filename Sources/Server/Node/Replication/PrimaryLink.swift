@@ -12,6 +12,7 @@ internal import Synchronization
 
 enum PrimaryLinkError: Error, CustomStringConvertible {
     case system(SystemError)
+    case tls(TLSError)
     case timeout
     case closed
     case refused(String)
@@ -26,6 +27,7 @@ enum PrimaryLinkError: Error, CustomStringConvertible {
     var description: String {
         switch self {
         case .system(let error): error.description
+        case .tls(let error): error.description
         case .timeout: "Timeout connecting to the MASTER... It does not answer"
         case .closed: "the primary has closed the connection"
         case .refused(let reply): "the primary refuses: \(reply)"
@@ -97,7 +99,11 @@ final class PrimaryLink: Sendable {
     private func connect() throws(PrimaryLinkError) {
         let configuration = node.configuration.withLock { $0 }
         node.replication.changeStatus(self) { $0.phase = .connecting }
-        let connection = try PrimaryConnection(address, timeoutSeconds: configuration.replicationTimeoutSeconds)
+        let connection = try PrimaryConnection(
+            address,
+            node.replicationConnector(configuration),
+            timeoutSeconds: configuration.replicationTimeoutSeconds
+        )
         node.replication.changeStatus(self) { $0.phase = .handshake }
         try introduce(on: connection, configuration)
         // Long commands that began before this node became a replica may still add changes. No other node has these
@@ -162,8 +168,7 @@ final class PrimaryLink: Sendable {
             let reply = try connection.ask(authentication)
             guard reply == "+OK" else { throw .authentication(reply) }
         }
-        let port = configuration.replicaAnnouncedPort != 0 ? configuration.replicaAnnouncedPort : configuration.port
-        _ = try connection.ask("REPLCONF", "listening-port", "\(port)")
+        _ = try connection.ask("REPLCONF", "listening-port", "\(configuration.replicaPort)")
         if !configuration.replicaAnnouncedHost.isEmpty {
             _ = try connection.ask("REPLCONF", "ip-address", configuration.replicaAnnouncedHost)
         }
@@ -211,10 +216,10 @@ final class PrimaryLink: Sendable {
     /// - Parameter isNew: whether all data came from a snapshot.
     private func handOver(_ connection: PrimaryConnection, history: String, at offset: Int64, isNew: Bool = false) {
         isHandedOver.store(true, ordering: .sequentiallyConsistent)
-        let (file, received) = connection.release()
+        let (transport, received) = connection.release()
         let stream = PrimaryStream(
             link: self,
-            file: file,
+            transport: transport,
             received: received,
             history: history,
             offset: offset,

@@ -19,21 +19,21 @@ final class SnapshotReceiver: Sendable {
     let wantsOnlySnapshot: Bool
     /// Whether the connection has failed, so that the replica has only a part of the snapshot.
     let isLost = Atomic<Bool>(false)
-    private let file: Int32
+    private let transport: Transport
     /// Whether the snapshot has begun.
     private let isTaken = Mutex(false)
 
     init(_ client: Client, _ replica: Replica, wantsPosition: Bool) {
         (clientID, worker, self.wantsPosition) = (client.id, client.worker, wantsPosition)
         (understandsEndMark, wantsOnlySnapshot) = (replica.understandsEndMark, replica.wantsOnlySnapshot)
-        file = fcntl(client.file, F_DUPFD_CLOEXEC, 0)
+        transport = client.transport.duplicate()
     }
 
-    deinit { if file >= 0 { close(file) } }
+    deinit { if transport.file >= 0 { close(transport.file) } }
 
     /// Sends an empty line, unless the snapshot has begun. The replica would otherwise give up after a minute.
     func keepAlive() {
-        isTaken.withLock { if !$0 { _ = unsafe Glibc.send(file, "\n", 1, Int32(MSG_NOSIGNAL)) } }
+        isTaken.withLock { if !$0 { transport.offer("\n") } }
     }
 
     func take() { isTaken.withLock { $0 = true } }
@@ -41,7 +41,7 @@ final class SnapshotReceiver: Sendable {
     /// Sends all of `bytes`. The replica is lost if it has gone, or if it takes nothing for `seconds`.
     func send(_ bytes: Bytes, seconds: Int) {
         do throws(SystemError) {
-            try Socket.sendAll(bytes, to: file, milliseconds: Int32(clamping: seconds * 1000))
+            try transport.sendAll(bytes, milliseconds: Int32(clamping: seconds * 1000))
         } catch {
             isLost.store(true, ordering: .relaxed)
         }

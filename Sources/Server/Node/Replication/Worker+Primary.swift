@@ -12,7 +12,7 @@ internal import Synchronization
 /// The connection to the primary after both nodes have agreed on a history.
 struct PrimaryStream: Sendable {
     let link: PrimaryLink
-    let file: Int32
+    let transport: Transport
     /// The first bytes of the stream, which came with the last reply.
     let received: [UInt8]
     /// The primary's history.
@@ -27,7 +27,7 @@ extension Worker {
     /// Takes over the connection to the primary.
     func adopt(_ stream: PrimaryStream) {
         guard node.replication.isCurrent(stream.link), let client = adoptPrimary(stream) else {
-            Glibc.close(stream.file)
+            stream.transport.close()
             return stream.link.didClose()
         }
         let former = node.changeLog.history.id
@@ -61,14 +61,14 @@ extension Worker {
         let client = Client(
             id: node.nextClientID(),
             worker: index,
-            file: stream.file,
+            transport: stream.transport,
             peer: stream.link.address,
-            local: Socket.local(of: stream.file) ?? SocketAddress(host: "", port: 0),
+            local: Socket.local(of: stream.transport.file) ?? SocketAddress(host: "", port: 0),
             isUnixSocket: false,
             now: executor.now,
             isAuthenticated: true
         )
-        guard poller.watch(stream.file, token: client.token) else { return nil }
+        guard poller.watch(stream.transport.file, token: client.token) else { return nil }
         node.clientDidOpen()
         client.primaryLink = stream.link
         stream.received.withBytes { client.input.append($0) }
@@ -84,11 +84,15 @@ extension Worker {
         executor.isFollowing = true
         defer { executor.isFollowing = false }
         var (offset, interruption): (Int, Interruption?) = (0, nil)
+        var hasWritten = false
         while interruption == nil {
             let rest = input[offset..<input.count]
             let count = client.streamScanner.nextPart(of: rest, isInTransaction: client.transaction != nil)
             guard count > 0 else { break }
+            let errorCount = executor.errorCount
             let result = executor.run(client, rest[0..<count])
+            if executor.errorCount > errorCount { changeDidFail(isFromPrimary: true) }
+            hasWritten = hasWritten || executor.hasRecordedInRun
             executor.reply.clear()
             interruption = result.interruption
             if case .closes = interruption {
@@ -101,6 +105,7 @@ extension Worker {
             // The end of the line has not arrived yet.
             if result.consumed == 0 { break }
         }
+        if hasWritten { endIfDiskFails() }
         let waitingByteCount = client.unloggedChanges.count + input.count - offset
         node.replication.receivedOffset.store(
             node.changeLog.endOffset + Int64(waitingByteCount),

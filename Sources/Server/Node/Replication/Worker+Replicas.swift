@@ -30,7 +30,7 @@ extension Worker {
             case .lost: return giveUp(client)
             case .part(let block, let range):
                 let bytes = block.bytes(range)
-                let count = unsafe send(client.file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL))
+                let count = client.send(bytes)
                 guard count > 0 else {
                     if count < 0, errno == EINTR { continue }
                     if count < 0, errno == EAGAIN { return replica.isSocketFull = true }
@@ -68,6 +68,7 @@ extension Worker {
     /// Lists a client as a replica. From now on, it must not use keys.
     func register(_ client: Client) {
         guard let replica = client.replica else { return }
+        if configuration.delaysReplicationPackets { Socket.joinSmallPackets(client.file) }
         // Replies would be mixed with the changes.
         client.replyMode = .off
         client.obstacles.formUnion([.onlyListens, .repliesOff])

@@ -3,13 +3,16 @@
 internal import Cluster
 internal import Commands
 internal import Engine
+internal import Glibc
 internal import Protocol
 
 /// One connected client.
 ///
 /// Thread: its worker's, which is always the same.
 final class Client: Session {
-    let file: Int32
+    let transport: Transport
+    /// Whether `transport` has TLS. Plain connections test only this flag, which needs no reference counting.
+    let isEncrypted: Bool
     let peer: SocketAddress
     let local: SocketAddress
     let isUnixSocket: Bool
@@ -69,14 +72,15 @@ final class Client: Session {
     init(
         id: Int64,
         worker: Int,
-        file: Int32,
+        transport: Transport,
         peer: SocketAddress,
         local: SocketAddress,
         isUnixSocket: Bool,
         now: Int64,
         isAuthenticated: Bool
     ) {
-        self.file = file
+        self.transport = transport
+        isEncrypted = transport.tls != nil
         self.peer = peer
         self.local = local
         self.isUnixSocket = isUnixSocket
@@ -84,7 +88,7 @@ final class Client: Session {
         super.init(
             id: id,
             worker: worker,
-            view: ClientView(isIPv6: local.host.contains(":")),
+            view: ClientView(usesTLS: transport.tls != nil, isIPv6: local.host.contains(":")),
             now: now,
             isAuthenticated: isAuthenticated
         )
@@ -121,6 +125,18 @@ final class Client: Session {
         guard case .parts = suspension, let command = lastCommand else { return false }
         // As in Redis, WAIT and SHUTDOWN lack the flag `blocking`.
         return command.flags.contains(.blocking) || ["wait", "shutdown"].contains(command.name)
+    }
+
+    var file: Int32 { transport.file }
+
+    @inline(__always)
+    func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
+        unsafe isEncrypted ? transport.receive(into: room, capacity: capacity) : recv(file, room, capacity, 0)
+    }
+
+    @inline(__always)
+    func send(_ bytes: Bytes) -> Int {
+        unsafe isEncrypted ? transport.send(bytes) : Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL))
     }
 
     /// Takes all bytes out of `reply` and keeps them until the socket takes more. Many bytes are not copied.

@@ -6,6 +6,8 @@ internal import Configuration
 extension ClusterConfiguration {
     init(_ configuration: Configuration) {
         self.init(port: UInt16(clamping: configuration.port))
+        tlsPort = UInt16(clamping: configuration.tls.port)
+        usesTLS = configuration.tls.encryptsCluster
         busPort = UInt16(clamping: configuration.clusterPort)
         announcedIP = configuration.clusterAnnounceIP
         announcedPort = UInt16(clamping: configuration.clusterAnnouncePort)

@@ -22,6 +22,8 @@ final class Node: @unchecked Sendable {
     let core: Core
     private(set) var workers: [Worker] = []
     let listeners: Listeners
+    let credentials = CredentialStore()
+    let handshakeThreads = Mutex(HandshakeThreads())
     let migrationThread = MigrationThread()
     let saver = Saver(now: Clock.unixMilliseconds())
     let isSnapshotRunning = Atomic<Bool>(false)
@@ -164,6 +166,8 @@ final class Node: @unchecked Sendable {
         }
         return nil
     }
+
+    var connectedClientCount: Int { clientCount.load(ordering: .relaxed) }
 
     func clientDidOpen() { clientCount.add(1, ordering: .relaxed) }
     func clientDidClose() { clientCount.subtract(1, ordering: .relaxed) }

@@ -11,18 +11,13 @@ extension Worker {
     /// Accepts waiting connections, and distributes them to the workers. Only the first worker gets these events.
     func acceptClients(from token: Poller.Token) {
         isAcceptingLate = false
-        for _ in 0..<1000 {
+        guard !busyListeners.contains(token) else { return }
+        for count in 1... {
             do {
-                guard let (file, isUnixSocket) = try node.listeners.accept(token) else { return }
-                let target = node.workers[node.nextWorker()]
-                if target === self {
-                    adopt(file, isUnixSocket: isUnixSocket)
-                } else {
-                    core.post(
-                        .performWithoutKeys { $0.worker.adopt(file, isUnixSocket: isUnixSocket) },
-                        to: target.index
-                    )
-                }
+                guard let (file, kind) = try node.listeners.accept(token) else { return }
+                distribute(file, kind)
+                let limit = kind == .tls ? configuration.tlsConnectionsPerTurn : configuration.connectionsPerTurn
+                if count >= limit { break }
             } catch {
                 // The poller reports only new connections. The waiting ones are accepted later by `tick`, when
                 // descriptors are free again.
@@ -31,10 +26,34 @@ extension Worker {
             }
         }
         // More may wait, and the poller reports them only once.
-        core.post(.performWithoutKeys { $0.worker.acceptClients(from: token) }, to: index)
+        busyListeners.insert(token)
+        core.post(.performWithoutKeys { $0.worker.continueAccepting(from: token) }, to: index)
     }
 
-    func adopt(_ file: Int32, isUnixSocket: Bool) {
+    private func continueAccepting(from token: Poller.Token) {
+        busyListeners.remove(token)
+        acceptClients(from: token)
+    }
+
+    /// Passes a new connection to the next worker.
+    private func distribute(_ file: Int32, _ kind: Listeners.Kind) {
+        let target = node.nextWorker()
+        if kind == .tls {
+            node.secureClient(file, of: target, maxClients: configuration.maxClients) { [core] transport in
+                core.post(.performWithoutKeys { $0.worker.adopt(transport, isUnixSocket: false) }, to: target)
+            }
+        } else if target == index {
+            adopt(Transport(file: file), isUnixSocket: kind == .unix)
+        } else {
+            core.post(
+                .performWithoutKeys { $0.worker.adopt(Transport(file: file), isUnixSocket: kind == .unix) },
+                to: target
+            )
+        }
+    }
+
+    private func adopt(_ transport: Transport, isUnixSocket: Bool) {
+        let file = transport.file
         let unixAddress = SocketAddress(host: configuration.unixSocket, port: 0)
         guard let peer = isUnixSocket ? unixAddress : Socket.peer(of: file),
             let local = isUnixSocket ? unixAddress : Socket.local(of: file)
@@ -44,9 +63,8 @@ extension Worker {
         }
         if let refusal = node.refusal(of: peer, isUnixSocket: isUnixSocket, configuration) {
             counters.refused += 1
-            _ = unsafe Array(refusal.utf8).withUnsafeBytes { unsafe write(file, $0.baseAddress, $0.count) }
-            Glibc.close(file)
-            return
+            transport.offer(refusal)
+            return transport.close()
         }
         if !isUnixSocket {
             Socket.tune(file, keepAlive: configuration.tcpKeepAliveSeconds)
@@ -55,7 +73,7 @@ extension Worker {
         let client = Client(
             id: node.nextClientID(),
             worker: index,
-            file: file,
+            transport: transport,
             peer: peer,
             local: local,
             isUnixSocket: isUnixSocket,
@@ -71,6 +89,10 @@ extension Worker {
             return
         }
         clients[client.id] = client
+        if transport.tls != nil {
+            client.isReadable = true
+            makeReady(client)
+        }
         noteMemory(of: client)
     }
 
@@ -126,11 +148,11 @@ extension Worker {
             ? Self.readByteCount : client.partial.readSize(having: client.input.count, usual: Self.readByteCount)
         let count: Int
         if client.input.isEmpty {
-            count = unsafe recv(client.file, readBuffer, wanted, 0)
+            count = unsafe client.receive(into: readBuffer, capacity: wanted)
             if count > 0 { received(client, count, wanted: wanted) }
             if count > 0 { runFresh(client, unsafe Bytes(base: readBuffer, count: count)) }
         } else {
-            count = unsafe client.input.fill(atMost: wanted) { unsafe recv(client.file, $0, $1, 0) }
+            count = unsafe client.input.fill(atMost: wanted) { unsafe client.receive(into: $0, capacity: $1) }
             if count > 0 { received(client, count, wanted: wanted) }
             // The memory is counted now, because the bytes are removed after they have run.
             if count > 0 { noteMemory(of: client) }
@@ -139,6 +161,7 @@ extension Worker {
         guard !client.isClosed else { return }
         if count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR) { return close(client) }
         if count < 0 { client.isReadable = false }
+        if client.isEncrypted, client.transport.tls?.hasMoreInput == true { client.isReadable = true }
         if client.isReadable, !isHeld(client) { makeReady(client) }
     }
 
@@ -238,7 +261,10 @@ extension Worker {
     func close(_ client: Client) {
         guard !client.isClosed else { return }
         guard !mustOutliveStall(client) else {
-            return core.post(.perform { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }, to: index)
+            return core.post(
+                .performWithoutKeys { [id = client.id] in $0.worker.clients[id].map($0.worker.close) },
+                to: index
+            )
         }
         client.isClosed = true
         if client.waitsForConfirmation { node.confirmationWaits.remove(client.id) }
@@ -259,7 +285,7 @@ extension Worker {
             blocked.removeAll { $0 === client }
         }
         poller.unwatch(client.file)
-        Glibc.close(client.file)
+        client.transport.close()
         node.clientDidClose()
     }
 

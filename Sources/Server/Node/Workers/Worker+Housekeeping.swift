@@ -46,6 +46,7 @@ extension Worker {
         executor.sweepScripts()
         if index == 0 {
             endPauses()
+            node.credentials.reloadIfDue(configuration.tls, log: node.log)
             maintainWorkspaces()
             node.confirmationWaits.answer(now: executor.now)
             if !node.isLoading {

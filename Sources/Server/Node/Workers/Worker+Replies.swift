@@ -70,7 +70,7 @@ extension Worker {
     @inline(__always)
     func transmit(_ bytes: Bytes, to client: Client) -> Int? {
         while true {
-            let count = unsafe Glibc.send(client.file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL))
+            let count = client.send(bytes)
             guard count > 0 else {
                 if count < 0, errno == EINTR { continue }
                 return count < 0 && errno == EAGAIN ? 0 : nil

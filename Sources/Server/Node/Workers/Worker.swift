@@ -43,6 +43,8 @@ final class Worker: @unchecked Sendable {
     var primary: Client?
     /// Whether the primary has asked for this node's offset.
     var mustConfirmOffset = false
+    /// When the log last reported a failed change, in Unix seconds.
+    var failedChangeSecond: Int64 = 0
     /// Clients of this worker that are replicas.
     var replicas: [Client] = []
     /// Clients of this worker that get a notice when slots move.
@@ -55,6 +57,8 @@ final class Worker: @unchecked Sendable {
     var closed: [Client] = []
     /// Whether connections wait that could not be accepted because no descriptor was free.
     var isAcceptingLate = false
+    /// Listening sockets that have reached their limit for this turn. They continue in the next one.
+    var busyListeners: Set<Poller.Token> = []
 
     var counters = ConnectionCounters()
     var rates = Rates()

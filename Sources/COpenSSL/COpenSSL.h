@@ -1,0 +1,26 @@
+// OpenSSL 3 for Swift. Swift cannot import macros with arguments, so those that Apus needs are repeated here.
+
+#pragma once
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+
+static const uint64_t APUS_NO_TLS_1_0 = SSL_OP_NO_TLSv1;
+static const uint64_t APUS_NO_TLS_1_1 = SSL_OP_NO_TLSv1_1;
+static const uint64_t APUS_NO_TLS_1_2 = SSL_OP_NO_TLSv1_2;
+static const uint64_t APUS_NO_TLS_1_3 = SSL_OP_NO_TLSv1_3;
+static const uint64_t APUS_NO_TICKETS = SSL_OP_NO_TICKET;
+static const uint64_t APUS_PREFER_SERVER_CIPHERS = SSL_OP_CIPHER_SERVER_PREFERENCE;
+
+/// The options of all connections. Many clients close without a TLS alert. This is harmless, because an incomplete
+/// command never runs.
+static const uint64_t APUS_COMMON_TLS_OPTIONS =
+    SSL_OP_NO_SSLv3 | SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF;
+
+/// Returns the name at `index` if it is a URI, else NULL.
+static inline const ASN1_STRING *apus_uri_at(const GENERAL_NAMES *names, int index) {
+    const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, index);
+    return name->type == GEN_URI ? name->d.uniformResourceIdentifier : NULL;
+}

@@ -1,0 +1,112 @@
+// Runs the TLS handshakes of incoming connections.
+//
+// A handshake takes about a millisecond of CPU, and anybody can ask for one. So workers and the cluster's thread get a
+// connection only when its handshake is complete.
+
+internal import Configuration
+internal import Engine
+internal import Glibc
+
+/// Memory: owns each descriptor until its handshake is complete. Thread: its own, except for `accept`.
+final class HandshakeThread: @unchecked Sendable {
+    private struct Handshake: Sendable {
+        let file: Int32
+        let tls: TLSConnection
+        /// Monotonic milliseconds.
+        let deadline: Int64
+        let limit: Int
+        let done: @Sendable (Transport) -> Void
+    }
+
+    private static let timeoutMilliseconds: Int64 = 10_000
+
+    private let credentials: CredentialStore
+    private let log: Log
+    private let poller = Poller()
+    private let mailbox: Mailbox<Handshake>
+    /// Tokens increase, so the smallest one belongs to the oldest handshake.
+    private var handshakes: [Poller.Token: Handshake] = [:]
+    private var oldestToken: Poller.Token = 1
+    private var nextToken: Poller.Token = 1
+    /// The most handshakes that may be incomplete.
+    private var limit = 0
+
+    /// Starts the thread.
+    init(_ credentials: CredentialStore, log: Log) {
+        (self.credentials, self.log) = (credentials, log)
+        let poller = poller
+        mailbox = Mailbox { poller.wake() }
+        Thread.start("tls-handshake") { [self] in run() }
+    }
+
+    /// Calls `done` on this thread after a successful handshake, and closes `file` otherwise. The receiver must read
+    /// once without an event, because the first data may have come with the handshake.
+    ///
+    /// - Parameter limit: the most handshakes that may be incomplete. The oldest ones make room for new ones.
+    func accept(
+        _ file: Int32,
+        _ authentication: TLSSettings.Authentication,
+        limit: Int,
+        done: @escaping @Sendable (Transport) -> Void
+    ) {
+        guard let context = credentials.current?.server,
+            let tls = try? TLSConnection(context, as: .server(authentication))
+        else { return _ = close(file) }
+        let deadline = Clock.coarseMonotonicMilliseconds() + Self.timeoutMilliseconds
+        mailbox.post(Handshake(file: file, tls: tls, deadline: deadline, limit: limit, done: done))
+    }
+
+    private func run() {
+        var mail: [Handshake] = []
+        while true {
+            mailbox.takeAll(swapping: &mail)
+            mail.forEach(begin)
+            mail.removeAll(keepingCapacity: true)
+            dropOldest()
+            let count = poller.wait(milliseconds: !mailbox.prepareToSleep() ? 0 : handshakes.isEmpty ? -1 : 500)
+            mailbox.didWake()
+            for index in 0..<count {
+                if let event = poller.event(at: index) { advance(event.token) }
+            }
+        }
+    }
+
+    private func begin(_ handshake: Handshake) {
+        guard poller.watch(handshake.file, token: nextToken) else { return _ = close(handshake.file) }
+        Socket.tune(handshake.file, keepAlive: 0)
+        handshakes[nextToken] = handshake
+        nextToken += 1
+        limit = handshake.limit
+    }
+
+    private func advance(_ token: Poller.Token) {
+        guard let handshake = handshakes[token] else { return }
+        do throws(TLSError) {
+            if try handshake.tls.shakeHands(on: handshake.file) {
+                handshakes[token] = nil
+                poller.unwatch(handshake.file)
+                handshake.done(Transport(file: handshake.file, tls: handshake.tls))
+            } else if handshake.tls.hasMoreInput {
+                drop(token, because: "TLS handshake is too large")
+            }
+        } catch {
+            drop(token, because: error.description)
+        }
+    }
+
+    /// Ends the handshakes that take too long or exceed the limit.
+    private func dropOldest() {
+        let now = Clock.coarseMonotonicMilliseconds()
+        while oldestToken < nextToken {
+            if let oldest = handshakes[oldestToken], oldest.deadline > now, handshakes.count <= limit { return }
+            drop(oldestToken, because: "TLS handshake is too slow")
+            oldestToken += 1
+        }
+    }
+
+    private func drop(_ token: Poller.Token, because reason: String) {
+        guard let file = handshakes.removeValue(forKey: token)?.file else { return }
+        log.verbose("Error accepting a connection from \(Socket.peer(of: file)?.description ?? "?"): \(reason)")
+        close(file)
+    }
+}

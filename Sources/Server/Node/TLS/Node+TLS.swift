@@ -1,0 +1,89 @@
+// Applies the TLS settings to the node, and decides which connections are encrypted.
+
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Synchronization
+
+/// The threads for the handshakes of incoming connections. The bus has its own, so that clients cannot delay it.
+struct HandshakeThreads: Sendable {
+    /// One for each worker; none before `tls-port` is set.
+    var clients: [HandshakeThread] = []
+    var bus: HandshakeThread?
+}
+
+extension Node {
+    /// Loads the certificates and starts the threads that `settings` need. Logs the reason if it returns false.
+    func configureTLS(_ settings: TLSSettings) -> Bool {
+        do throws(TLSError) { try credentials.load(settings) } catch {
+            log.warning(error.description)
+            return false
+        }
+        handshakeThreads.withLock { threads in
+            if settings.port != 0, threads.clients.isEmpty {
+                threads.clients = workers.map { _ in HandshakeThread(credentials, log: log) }
+            }
+            if settings.encryptsCluster, core.isClusterEnabled, threads.bus == nil {
+                threads.bus = HandshakeThread(credentials, log: log)
+            }
+        }
+        return true
+    }
+
+    // MARK: Incoming connections
+
+    /// Runs the handshake of a client of `worker`.
+    func secureClient(_ file: Int32, of worker: Int, maxClients: Int, done: @escaping @Sendable (Transport) -> Void) {
+        let threads = handshakeThreads.withLock { $0.clients }
+        guard let settings = credentials.current?.settings, !threads.isEmpty else { return _ = close(file) }
+        // Handshakes use the descriptors that clients leave. A few more let a full server send its error.
+        let limit = (max(0, maxClients - connectedClientCount) + 8) / threads.count + 1
+        threads[worker].accept(file, settings.clientAuthentication, limit: limit, done: done)
+    }
+
+    /// Runs the handshake of a bus link. Nodes always need a certificate.
+    func secureLink(_ file: Int32, done: @escaping @Sendable (Transport) -> Void) {
+        guard let thread = handshakeThreads.withLock({ $0.bus }) else { return _ = close(file) }
+        thread.accept(file, .yes, limit: 1024, done: done)
+    }
+
+    // MARK: Outgoing connections
+
+    /// The connector for bus links and MIGRATE.
+    func clusterConnector(_ configuration: Configuration) -> Connector {
+        let tls = configuration.tls.encryptsCluster ? outgoingContext : nil
+        return Connector(source: configuration.sourceAddress, usesMultipath: false, tls: tls)
+    }
+
+    /// The connector for the link to the primary, and for atomic slot migrations.
+    func replicationConnector(_ configuration: Configuration) -> Connector {
+        let tls = configuration.tls.encryptsReplication ? outgoingContext : nil
+        return Connector(
+            source: configuration.sourceAddress,
+            usesMultipath: configuration.replicatesMultipath,
+            tls: tls
+        )
+    }
+
+    private var outgoingContext: TLSContext {
+        guard let current = credentials.current else { preconditionFailure("TLS is used before it is configured") }
+        return current.client ?? current.server
+    }
+
+    // MARK: INFO
+
+    /// The section TLS of INFO, with the fields of Valkey 9.1.
+    func certificateFields(_ settings: TLSSettings) -> [(name: String, value: String)] {
+        let current = settings.isUsed ? credentials.current : nil
+        let now = Int(Clock.unixMilliseconds() / 1000)
+        func fields(_ role: String, _ certificate: Certificate?) -> [(name: String, value: String)] {
+            let seconds = max(0, (certificate?.expiry ?? 0) - now)
+            return [
+                ("tls_\(role)_cert_serial", certificate?.serial ?? "none"),
+                ("tls_\(role)_cert_expires_in_seconds", "\(seconds)"),
+            ]
+        }
+        return fields("server", current?.server.certificate) + fields("client", current?.client?.certificate)
+            + fields("ca", current?.authority)
+    }
+}

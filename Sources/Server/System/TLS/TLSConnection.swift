@@ -1,0 +1,181 @@
+// The encryption of one connection. Reads and writes behave like those of a non-blocking socket.
+
+internal import COpenSSL
+internal import Configuration
+internal import Glibc
+internal import Protocol
+internal import Synchronization
+
+/// Memory: owns OpenSSL's state, but no descriptor. Thread: any. A lock guards the state, because the thread of a
+/// snapshot writes while another thread reads. No operation waits for the network.
+@safe
+final class TLSConnection: @unchecked Sendable {
+    enum Role {
+        case client
+        case server(TLSSettings.Authentication)
+    }
+
+    private let handle: OpaquePointer
+    private let stream = RecordStream()
+    private let lock = Mutex(())
+    private var isEstablished = false
+    private var failure: TLSError?
+    /// Whether the last byte that was encrypted has not been reported as sent.
+    private var owesByte = false
+    /// Whether the last read or step of the handshake has stopped early. The poller will not report the rest. Thread:
+    /// the one that reads.
+    private(set) var hasMoreInput = false
+
+    private static let recordByteCount = 16 << 10
+    /// The most bytes that are encrypted for one system call.
+    private static let batchByteCount = 4 * recordByteCount
+
+    init(_ context: TLSContext, as role: Role) throws(TLSError) {
+        guard let handle = unsafe SSL_new(context.handle) else { throw TLSError("Failed to create a TLS connection") }
+        unsafe self.handle = handle
+        guard let bio = unsafe stream.makeBIO() else { throw TLSError("Failed to create a TLS connection") }
+        unsafe SSL_set_bio(handle, bio, bio)
+        switch role {
+        case .client:
+            unsafe SSL_set_verify(handle, SSL_VERIFY_PEER, nil)
+            unsafe SSL_set_connect_state(handle)
+        case .server(let authentication):
+            require(authentication)
+            unsafe SSL_set_accept_state(handle)
+        }
+    }
+
+    deinit { unsafe SSL_free(handle) }
+
+    /// The peer's certificate, if an authority has confirmed it.
+    var peerCertificate: Certificate? {
+        lock.withLock { _ in
+            guard unsafe SSL_get_verify_result(handle) == Int(X509_V_OK) else { return nil }
+            return unsafe Certificate(SSL_get0_peer_certificate(handle))
+        }
+    }
+
+    /// The reason why the connection has failed; nil if it has not.
+    var error: TLSError? { lock.withLock { _ in failure } }
+
+    /// Whether encrypted bytes wait for room in the socket.
+    var waitsForRoom: Bool { lock.withLock { _ in stream.hasUnsentBytes } }
+
+    /// Continues the handshake, and returns whether it is complete. Reads and writes also continue it.
+    func shakeHands(on file: Int32) throws(TLSError) -> Bool {
+        if lock.withLock({ _ in establish(on: file) }) { return true }
+        if let error { throw error }
+        return false
+    }
+
+    /// Like `recv`. Fewer bytes than `capacity` mean that no more have arrived, unless `hasMoreInput` is set.
+    func receive(from file: Int32, into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
+        let count = lock.withLock { _ in
+            guard establish(on: file) else { return failure == nil ? -1 : 0 }
+            return unsafe decrypt(from: file, into: room, capacity: capacity)
+        }
+        if count < 0 { errno = hasMoreInput ? EINTR : EAGAIN }
+        return count
+    }
+
+    /// Like `send`. The next call must begin with the first byte that this one has not taken.
+    func send(_ bytes: Bytes, to file: Int32) -> Int {
+        let (count, isBroken) = lock.withLock { _ in
+            (establish(on: file) ? encrypt(bytes, to: file) : 0, failure != nil || stream.isBroken)
+        }
+        if !isBroken, count > 0 || bytes.isEmpty { return count }
+        errno = isBroken ? EPIPE : EAGAIN
+        return -1
+    }
+
+    /// Sends a few bytes unless the socket is full. The caller need not try again.
+    func offer(_ bytes: Bytes, to file: Int32) {
+        lock.withLock { _ in
+            guard !owesByte, establish(on: file) else { return }
+            _ = encrypt(bytes, to: file)
+            owesByte = false
+        }
+    }
+
+    /// Tells the peer that nothing follows. Does not wait for its answer.
+    func end(on file: Int32) {
+        lock.withLock { _ in
+            guard isEstablished, failure == nil else { return }
+            stream.begin(on: file)
+            if unsafe SSL_shutdown(handle) < 0 { ERR_clear_error() }
+        }
+    }
+
+    private func require(_ authentication: TLSSettings.Authentication) {
+        let mode =
+            switch authentication {
+            case .no: SSL_VERIFY_NONE
+            case .optional: SSL_VERIFY_PEER
+            case .yes: SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
+            }
+        unsafe SSL_set_verify(handle, mode, nil)
+        // A resumed session shows no certificate. So a session that needed none must not be valid on the cluster bus.
+        unsafe SSL_set_session_id_context(handle, [UInt8(mode)], 1)
+    }
+
+    /// Returns whether data can be exchanged.
+    private func establish(on file: Int32) -> Bool {
+        guard failure == nil else { return false }
+        guard !isEstablished else { return true }
+        stream.begin(on: file, gathers: true)
+        let status = unsafe SSL_do_handshake(handle)
+        let hasFailed = unsafe status != 1 && SSL_get_error(handle, status) != SSL_ERROR_WANT_READ
+        let isSent = stream.flush()
+        if hasFailed || stream.isBroken && status != 1 { failure = TLSError("TLS handshake failed") }
+        ERR_clear_error()
+        hasMoreInput = stream.wasInterrupted
+        // A peer may send its commands and leave at once. They can still be read.
+        isEstablished = status == 1 && (isSent || stream.isBroken)
+        return isEstablished
+    }
+
+    private func decrypt(from file: Int32, into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
+        stream.begin(on: file)
+        defer { hasMoreInput = stream.wasInterrupted }
+        var total = 0
+        while total < capacity {
+            let count = unsafe SSL_read(handle, room + total, Int32(clamping: capacity - total))
+            guard count > 0 else {
+                let reason = unsafe SSL_get_error(handle, count)
+                if reason == SSL_ERROR_WANT_READ { return total > 0 ? total : -1 }
+                if reason != SSL_ERROR_ZERO_RETURN { failure = TLSError("TLS read failed") }
+                // The caller gets the last bytes now. This makes the poller report the end, too.
+                if total > 0 { shutdown(file, Int32(SHUT_RD)) }
+                break
+            }
+            total += Int(count)
+            if stream.isDrained, unsafe SSL_has_pending(handle) == 0 { break }
+        }
+        return total
+    }
+
+    /// Returns the number of bytes that count as sent.
+    ///
+    /// Encryption cannot be undone if the socket is full. The last byte then counts only when all records have left. So
+    /// the caller still has something to send: it calls again when there is room, and does not close the connection.
+    private func encrypt(_ bytes: Bytes, to file: Int32) -> Int {
+        stream.begin(on: file, gathers: bytes.count > Self.recordByteCount)
+        guard stream.flush(), !bytes.isEmpty else { return 0 }
+        var total = owesByte ? 1 : 0
+        owesByte = false
+        while total < bytes.count, !owesByte {
+            let count = unsafe SSL_write(
+                handle,
+                bytes.base + total,
+                Int32(min(bytes.count - total, Self.batchByteCount))
+            )
+            guard count > 0 else {
+                failure = TLSError("TLS write failed")
+                break
+            }
+            total += Int(count)
+            owesByte = !stream.flush()
+        }
+        return owesByte ? total - 1 : total
+    }
+}

@@ -1,0 +1,83 @@
+// A connected socket, with or without TLS.
+
+internal import Glibc
+internal import Protocol
+
+/// Memory: the holder closes the descriptor. Thread: one that reads and one that writes at a time.
+struct Transport: Sendable {
+    let file: Int32
+    var tls: TLSConnection?
+
+    /// Like `recv`: returns 0 at the end, and −1 with `errno` if nothing was read.
+    func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
+        guard let tls else { return unsafe recv(file, room, capacity, 0) }
+        return unsafe tls.receive(from: file, into: room, capacity: capacity)
+    }
+
+    /// Receives into the beginning of `buffer`, which must not be empty.
+    func receive(into buffer: inout [UInt8]) -> Int {
+        unsafe buffer.withUnsafeMutableBytes {
+            unsafe receive(into: $0.baseAddress.unsafelyUnwrapped, capacity: $0.count)
+        }
+    }
+
+    /// Like `send`. The next call must begin with the first byte that this one has not taken.
+    ///
+    /// During a TLS handshake nothing is taken, so the caller must also try again after it has received.
+    func send(_ bytes: Bytes) -> Int {
+        guard let tls else { return unsafe Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL)) }
+        return tls.send(bytes, to: file)
+    }
+
+    /// Sends a short text unless the socket is full.
+    func offer(_ text: String) {
+        Array(text.utf8).withBytes { bytes in
+            if let tls { tls.offer(bytes, to: file) } else { _ = send(bytes) }
+        }
+    }
+
+    /// Sends all of `bytes`. Fails if the peer takes nothing for `milliseconds`.
+    func sendAll(_ bytes: Bytes, milliseconds: Int32) throws(SystemError) {
+        var offset = 0
+        while offset < bytes.count {
+            let count = send(bytes[offset..<bytes.count])
+            if count > 0 {
+                offset += count
+            } else if errno == EAGAIN {
+                try Socket.wait(for: POLLOUT, of: file, milliseconds: milliseconds)
+            } else if errno != EINTR {
+                throw SystemError("send")
+            }
+        }
+    }
+
+    /// Returns the same connection with a descriptor of its own, which is negative if none is free.
+    func duplicate() -> Transport { Transport(file: fcntl(file, F_DUPFD_CLOEXEC, 0), tls: tls) }
+
+    /// Ends the connection. The holder of a duplicate only closes its descriptor.
+    func close() {
+        tls?.end(on: file)
+        Glibc.close(file)
+    }
+}
+
+/// The way in which this node connects to another one.
+struct Connector: Sendable {
+    /// The local address; empty if the kernel chooses it.
+    let source: String
+    let usesMultipath: Bool
+    let tls: TLSContext?
+
+    /// Starts to connect. The descriptor becomes writable when the attempt has succeeded or failed.
+    func connect(host: String, port: Int) throws(SystemError) -> Transport {
+        var encryption: TLSConnection?
+        do throws(TLSError) {
+            if let tls { encryption = try TLSConnection(tls, as: .client) }
+        } catch {
+            throw SystemError(error.description, code: ENOMEM)
+        }
+        let file = try Socket.connect(host: host, port: port, from: source, multipath: usesMultipath)
+        Socket.tune(file, keepAlive: 0)
+        return Transport(file: file, tls: encryption)
+    }
+}

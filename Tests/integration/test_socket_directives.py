@@ -1,0 +1,88 @@
+"""The directives that set options of sockets."""
+
+import grp
+import os
+import socket
+import subprocess
+
+import pytest
+
+from replicas import connected_nodes, info
+
+pytestmark = pytest.mark.apus_only
+
+
+def sockets(*arguments):
+    return subprocess.run(["ss", "-Hn", *arguments], capture_output=True, text=True, check=True).stdout
+
+
+def test_a_replica_connects_from_its_source_address(start):
+    primary, _ = connected_nodes(start, 1, "--bind-source-addr", "127.0.0.5")
+
+    assert info(primary)["slave0"].startswith("ip=127.0.0.5,")
+
+
+def test_a_bus_link_comes_from_the_source_address(start):
+    node = start("apus", "--bind-source-addr", "127.0.0.5", cluster=True)
+    with socket.create_server(("127.0.0.1", 0)) as bus:
+        bus.settimeout(20)
+        node.call("CLUSTER", "MEET", "127.0.0.1", 1, bus.getsockname()[1])
+
+        assert bus.accept()[1][0] == "127.0.0.5"
+
+
+def test_waiting_connections_are_accepted_in_later_turns(start, workers):
+    node = start("apus", "--max-new-connections-per-cycle", 1, workers=workers)
+    node.pause()
+    wires = [node.wire() for _ in range(50)]
+    node.resume()
+
+    assert [wire.call("PING") for wire in wires] == ["PONG"] * 50
+
+
+def test_the_unix_socket_gets_its_group(start):
+    group = grp.getgrgid(1 if os.getuid() == 0 else max([os.getgid(), *os.getgroups()]))
+    node = start("apus", "--unixsocket", "socket", "--unixsocketgroup", group.gr_name)
+
+    assert (node.folder / "socket").stat().st_gid == group.gr_gid
+
+
+def test_an_unknown_group_ends_the_start(start):
+    node = start("apus", "--unixsocket", "socket", "--unixsocketgroup", "no-such-group", start=False).launch()
+
+    assert node.wait() == 1
+    assert "Failed opening Unix socket: group no-such-group" in node.log()
+
+
+def test_listening_sockets_get_the_mark(start):
+    with socket.socket() as probe:
+        try:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, 1)
+        except PermissionError:
+            pytest.skip("this user may not mark sockets")
+    node = start("apus", "--socket-mark-id", 42)
+
+    assert "fwmark:0x2a" in sockets("-lte", f"sport = {node.port}")
+
+
+def test_replication_uses_multipath_tcp(start):
+    try:
+        socket.socket(proto=socket.IPPROTO_MPTCP).close()
+    except OSError:
+        pytest.skip("the kernel has no Multipath TCP")
+    primary, replica = connected_nodes(start, 1, "--mptcp", "yes", "--repl-mptcp", "yes")
+
+    assert b"MPTCP\0" in protocols(primary)
+    replica.call("CONFIG", "SET", "port", 0)
+    assert b"MPTCP\0" in protocols(replica), "only the link to the primary is left"
+
+
+def protocols(node):
+    """Returns the names of the protocols of a server's sockets."""
+    found = set()
+    for entry in os.scandir(f"/proc/{node.process.pid}/fd"):
+        try:
+            found.add(os.getxattr(entry.path, "system.sockprotoname"))
+        except OSError:
+            pass  # This is no socket, or it was closed meanwhile.
+    return found
