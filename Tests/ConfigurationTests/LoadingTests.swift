@@ -270,12 +270,12 @@ import Testing
     }
 
     @Test func `causes a warning with all directives that have no effect yet`() throws {
-        let file = bytes("user a\nport 1\nsave 3 4\nslave-lazy-flush no\nuser b\nlua-replicate-commands yes")
+        let file = bytes("user a\nport 1\nsave 3 4\nbgsave-cpulist 1\nuser b\nlua-replicate-commands yes")
 
         let warnings = try Configuration.load(file, in: environment()).warnings
 
         #expect(warnings.count == 1)
-        #expect(warnings.first?.hasSuffix(": replica-lazy-flush, lua-replicate-commands") == true)
+        #expect(warnings.first?.hasSuffix(": bgsave_cpulist, lua-replicate-commands") == true)
     }
 
     @Test(arguments: [("shards 2", 1), ("io-threads 2", 0)])

@@ -141,6 +141,8 @@ FILES = {
 DEFAULT_LIMIT = 240
 # This file has tests only if the suite uses TLS.
 TLS_FILE = "unit/tls"
+# With TLS, the first file expects that a full server sends no error, and the second that a node announces the port 0.
+PLAIN_FILES = ["unit/limits", "unit/cluster/announced-endpoints"]
 
 # The files that ./test runs without arguments, because they check the most per second.
 QUICK = [
@@ -271,7 +273,7 @@ def run_file(name, limit, port, left_out=(), tls=False):
     """Returns the result of each test in a file by name, and how the whole file ended."""
     is_cluster = name.startswith("cluster/")
     command = cluster_command(name, port) if is_cluster else unit_command(name, limit, port)
-    if tls or name == TLS_FILE:
+    if tls and name not in PLAIN_FILES or name == TLS_FILE:
         make_certificates()
         command.append("--tls")
     log = ROOT / ".cache" / "conformance" / (name.replace("/", "-") + ".log")

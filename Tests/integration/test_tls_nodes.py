@@ -110,3 +110,10 @@ def test_the_bus_needs_a_certificate_even_with_the_session_of_a_client(start, au
         for session in (None, client.socket.session):
             with pytest.raises((ssl.SSLError, ConnectionError)):
                 secure_wire((node.host, node.port + 10000), context, session)
+
+
+@pytest.mark.parametrize("kind", ["apus", "redis"])
+def test_the_only_announced_port_is_that_for_tls(start, authority, kind):
+    node = authority.start(start, kind, "--cluster-announce-port", 1234, cluster=True)
+
+    assert b":1234@" in node.call("CLUSTER", "NODES")

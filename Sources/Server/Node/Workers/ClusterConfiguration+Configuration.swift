@@ -13,6 +13,8 @@ extension ClusterConfiguration {
         announcedPort = UInt16(clamping: configuration.clusterAnnouncePort)
         announcedBusPort = UInt16(clamping: configuration.clusterAnnounceBusPort)
         announcedTLSPort = UInt16(clamping: configuration.clusterAnnounceTLSPort)
+        // As redis.conf documents it, `cluster-announce-port` alone means the TLS port in a cluster with TLS.
+        if usesTLS, announcedTLSPort == 0 { (announcedTLSPort, announcedPort) = (announcedPort, 0) }
         announcement.hostname = configuration.clusterAnnounceHostname
         announcement.nodename = configuration.clusterAnnounceNodename
         announcement.clientIPv4 = configuration.clusterAnnounceClientIPv4
