@@ -89,7 +89,9 @@ extension Worker {
             return
         }
         clients[client.id] = client
-        if transport.tls != nil {
+        if let tls = transport.tls {
+            authenticate(client, byCertificateOf: tls)
+            // The first request may have come with the handshake. No event reports it.
             client.isReadable = true
             makeReady(client)
         }

@@ -1,0 +1,21 @@
+// Logs a new client in as the user that its certificate names (`tls-auth-clients-user`).
+
+internal import Configuration
+internal import Engine
+
+extension Worker {
+    /// A client without such a user keeps the default user. ACL LOG then shows the last name, as in Valkey 9.1.
+    func authenticate(_ client: Client, byCertificateOf tls: TLSConnection) {
+        let names: [[UInt8]] =
+            switch configuration.tls.userField {
+            case .off: []
+            case .commonName: tls.peerCertificate?.commonName.map { [$0] } ?? []
+            case .uri: tls.peerCertificate?.uris ?? []
+            }
+        if let user = names.compactMap(node.user(named:)).first(where: \.isEnabled) {
+            client.setUser(user, isAuthenticated: true)
+        } else if let name = names.last {
+            executor.logDenial("tls-cert", of: [], userName: name, client)
+        }
+    }
+}
