@@ -1,9 +1,7 @@
 """Load for the benchmark: fills a server with keys, runs redis-benchmark, or sends requests at a fixed rate."""
 
 import contextlib
-import csv
 import dataclasses
-import io
 import selectors
 import socket
 import subprocess
@@ -50,10 +48,11 @@ def closed_loop(port, arguments, requests, clients, pipeline, keyspace):
     done = subprocess.run(
         [str(part) for part in command] + arguments, capture_output=True, text=True, timeout=600, check=True
     )
-    rows = list(csv.DictReader(line for line in io.StringIO(done.stdout) if line.startswith('"')))
-    if not rows or "error" in done.stderr.lower():
+    lines = done.stdout.splitlines()
+    if len(lines) < 2 or "error" in done.stderr.lower():
         raise RuntimeError(f"redis-benchmark on port {port}: {done.stdout[-500:]}{done.stderr[-500:]}")
-    row = rows[-1]
+    # The first column is the command, which may contain quotes and line breaks. So the columns count from the end.
+    row = dict(zip(*(reversed(line.strip('"').split('","')) for line in (lines[0], lines[-1]))))
     return ClosedLoop(float(row["rps"]), float(row["p50_latency_ms"]) * 1000, float(row["p99_latency_ms"]) * 1000)
 
 

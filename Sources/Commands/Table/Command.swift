@@ -100,6 +100,8 @@ public final class Command: Sendable {
     public let summary: String
     public let arity: Arity
     public let keys: [KeySpecification]
+    /// The position of the key that is prefetched, or 0. For a script, this is its first key if it has one.
+    let prefetchedKey: Int
     /// The position of the first argument that names an element of the value at the first key, or 0. It is prefetched.
     let element: Int
     public let flags: CommandFlags
@@ -183,6 +185,7 @@ public final class Command: Sendable {
         subcommands = []
         self.body = body
         keyRange = KeyRange(of: keys)
+        prefetchedKey = flags.contains(.runsScript) ? 3 : keyRange.first
         self.isQuick = !keys.isEmpty && !flags.contains(.blocking) && (flags.contains(.fast) || isQuick)
     }
 
@@ -242,6 +245,7 @@ public final class Command: Sendable {
             try body(call)
         }
         keyRange = .none
+        prefetchedKey = 0
         isQuick = false
     }
 

@@ -46,7 +46,7 @@ public final class PreparedRequests {
         for index in 0..<requests.count {
             let arguments = requests[index]
             let command = unsafe table.find(arguments)
-            let first = unsafe command?._withUnsafeGuaranteedRef { $0.keyRange.first } ?? 0
+            let first = unsafe command?._withUnsafeGuaranteedRef { $0.prefetchedKey } ?? 0
             var place = KeyBatch.Index.none
             if first > 0, first < arguments.count {
                 place = keys.append(arguments[first])

@@ -28,7 +28,7 @@ extension Executor {
             return refuse(command, session, refusal)
         }
         if case .script(let naming) = command.scope {
-            session.script = try? core.scripts.script(arguments[1], as: naming)
+            session.script = try? recentScripts.script(arguments[1], as: naming, in: core.scripts)
         }
         if obstacles.contains(.besideScript), let hindrance = hindrance(for: command, arguments, session) {
             return execute(command, arguments, session, despite: hindrance)

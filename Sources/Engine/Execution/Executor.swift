@@ -168,6 +168,7 @@ public final class Executor {
     var isTransactionPaused = false
 
     lazy var scriptRunner = ScriptRunner(self)
+    var recentScripts = RecentScripts()
     public internal(set) var isInScript = false
     var slowScripts: [SlowScript] = []
     /// Whether the worker serves others while its present work waits (`Executor+Stalls`).

@@ -11,6 +11,7 @@ internal import Synchronization
 extension ScriptRunner: ScriptHost {
     func runForScript(_ arguments: Arguments, version: UInt8) -> Bytes {
         guard let run else { preconditionFailure("the sandbox offers commands only to running scripts") }
+        let executor = executor
         let reply = executor.reply
         reply.clear()
         reply.version = version
@@ -22,14 +23,14 @@ extension ScriptRunner: ScriptHost {
             return refuse(refusal)
         }
         if executor.isInSnapshot { _ = executor.preserveKeys(of: command, arguments, nil) }
-        executor.performInside(command, arguments, run.session)
+        executor.performInside(command, arguments, session)
         if let late = executor.lateReply, !complete(late) { return refuse("ERR The command has not replied in time") }
         return reply.hasOverflowed ? refuse("ERR The reply exceeds 'script-memory-limit'") : reply.unsent
     }
 
     func permitsForScript(_ arguments: Arguments) -> Bool? {
         guard let command = command(for: arguments), command.arity.allows(arguments.count) else { return nil }
-        return run.map { executor.isAllowed(command, arguments, $0.session) }
+        return executor.isAllowed(command, arguments, session)
     }
 
     func recordScript(inFile: Bool, forReplicas: Bool) {
@@ -37,6 +38,8 @@ extension ScriptRunner: ScriptHost {
     }
 
     func logForScript(_ text: String, level: Int) { executor.host.logForScript(text, level: level) }
+
+    private var session: Session { executor.call.session }
 
     private func command(for arguments: Arguments) -> Command? {
         guard let command = executor.core.table.command(for: arguments) else { return nil }
@@ -58,12 +61,12 @@ extension ScriptRunner: ScriptHost {
         guard command.arity.allows(arguments.count) else {
             return "ERR Wrong number of args calling Redis command from script"
         }
-        guard isAllowed(command, run) else { return "ERR This Redis command is not allowed from script" }
+        guard isAllowed(command) else { return "ERR This Redis command is not allowed from script" }
         if executor.obstacles.contains(.stale), !command.flags.contains(.stale) {
             return "ERR Can not execute the command on a stale replica"
         }
-        if run.session.obstacles.contains(.restricted),
-            let refusal = executor.accessRefusal(of: command, arguments, run.session, in: .lua)
+        if session.obstacles.contains(.restricted),
+            let refusal = executor.accessRefusal(of: command, arguments, session, in: .lua)
         {
             return refusal
         }
@@ -72,24 +75,24 @@ extension ScriptRunner: ScriptHost {
         }
         // A script that has begun to write must not fail half way.
         guard command.flags.contains(.write), !run.hasWritten else { return nil }
-        if let refusal = executor.refusalForState(of: command, run.session) { return refusal }
+        if let refusal = executor.refusalForState(of: command, session) { return refusal }
         return run.isOutOfMemory && command.flags.contains(.denyoom)
             ? CommandError.outOfMemory.message?.description : nil
     }
 
-    private func isAllowed(_ command: Command, _ run: Run) -> Bool {
+    private func isAllowed(_ command: Command) -> Bool {
         // MIGRATE completes after its partitions were unlocked.
         if command.flags.contains(.movableKeys), command.name == "migrate" { return false }
         guard command.flags.contains(.noscript) else { return true }
         // Since Redis 7.2, commands that could wait are allowed, and reply at once.
-        if command.flags.contains(.blocking) || command.name.hasPrefix("wait") { return true }
-        return executor.core.scripts.allowsDebugging && run.session.mayDebug && command.isForDebuggingScripts
+        if command.flags.contains(.blocking) || command.name.hasPrefix("wait") { return !executor.followsRedis70 }
+        return executor.core.scripts.allowsDebugging && session.mayDebug && command.isForDebuggingScripts
     }
 
     /// Returns an error if the script was killed just now.
     private func noteWrite(_ command: Command, _ present: Run) -> String? {
         guard command.flags.contains(.write), !present.hasWritten else { return nil }
-        guard present.slow?.beginWriting() ?? true else { return "ERR " + Self.killedText }
+        guard slow?.beginWriting() ?? true else { return "ERR " + Self.killedText }
         run?.hasWritten = true
         return nil
     }
@@ -106,18 +109,18 @@ extension ScriptRunner: ScriptHost {
             (slot, isOneSlot) = (next, isOneSlot && (slot ?? next) == next)
         }
         let isOwnSlot = slot != nil && slot == present.slot && isOneSlot
-        if !isOwnSlot, let refusal = lockMore(for: command, arguments, present) { return refusal }
+        if !isOwnSlot, let refusal = lockMore(for: command, arguments) { return refusal }
         if let refusal = transitRefusal(of: command, arguments) { return refusal }
         guard let slot, let map = executor.slotMap else { return nil }
         // The script was admitted for its own slot. But keys of a migrating slot may have left, and a cluster that is
         // down allows only reads.
         let isAdmitted =
             isOwnSlot && (map.servesHere(slot) || !map.isMine(slot) || present.hasWritten && map.health == .fail)
-        if !isAdmitted, let redirection = executor.redirection(of: command, arguments, present.session, by: map) {
+        if !isAdmitted, let redirection = executor.redirection(of: command, arguments, session, by: map) {
             return Self.refusal(for: redirection)
         }
         if present.slot == nil { run?.slot = slot }
-        guard present.script.flags?.contains(.allowCrossSlotKeys) == false, slot != run?.slot else { return nil }
+        guard present.flags?.contains(.allowCrossSlotKeys) == false, slot != run?.slot else { return nil }
         return "ERR Script attempted to access keys that do not hash to the same slot"
     }
 
@@ -131,14 +134,14 @@ extension ScriptRunner: ScriptHost {
     }
 
     /// Locks partitions that the script has not declared. This ignores the order of locks, so it may have to give up.
-    private func lockMore(for command: Command, _ arguments: Arguments, _ run: Run) -> String? {
+    private func lockMore(for command: Command, _ arguments: Arguments) -> String? {
         let call = executor.call
         var needed = executor.partitions(of: command, arguments)
         if case .cursor = command.scope { needed = executor.core.partitions.all }
         guard !call.hold.set.isSuperset(of: needed) else { return nil }
-        run.script.program.needsAllPartitions.store(true, ordering: .relaxed)
+        script?.program.needsAllPartitions.store(true, ordering: .relaxed)
         guard wait(until: { call.hold.tryExtend(to: needed, at: call.now) }) else { return Self.keysInUseText }
-        run.slow?.partitions = call.hold.set
+        slow?.partitions = call.hold.set
         executor.didTake()
         return nil
     }

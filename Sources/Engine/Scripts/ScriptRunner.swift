@@ -12,10 +12,9 @@ internal import Synchronization
 
 /// Thread: the worker's.
 final class ScriptRunner {
-    /// The state of a running script.
+    /// The state of a running script. It has no references, so that each command can copy it for free.
     struct Run {
-        let script: Script
-        let session: Session
+        let flags: ScriptFlags?
         /// The arguments of the command that has started the script.
         let arguments: Arguments
         let isReadOnly: Bool
@@ -24,11 +23,13 @@ final class ScriptRunner {
         /// In a cluster, the slot of the declared keys. Without them, that of the first key that a command has used.
         var slot: Int?
         var hasWritten = false
-        var slow: SlowScript?
     }
 
     @safe unowned(unsafe) let executor: Executor
     var run: Run?
+    private(set) var script: Script?
+    /// The running script, once it has exceeded `busy-reply-threshold`.
+    private(set) var slow: SlowScript?
     /// Changes places with the executor's buffer while a script runs, so that the replies to its commands stay apart.
     private let clientReply = ReplyBuffer(capacity: 1024)
     private var scripts: CompiledPrograms?
@@ -91,14 +92,15 @@ final class ScriptRunner {
 
     /// Runs a script for the executor's command, whose keys begin at the third argument.
     func run(_ script: Script, keyCount: Int) throws(ScriptError) {
+        let executor = executor
         let call = executor.call
         let (command, arguments, session) = (call.command, call.arguments, call.session)
         let (environment, code) = try compile(script)
         if script.isNew { executor.core.scripts.add(script.program, isEvictable: true) }
         try admit(script, for: command)
+        self.script = script
         run = Run(
-            script: script,
-            session: session,
+            flags: script.flags,
             arguments: arguments,
             isReadOnly: command.flags.contains(.readonly) || script.flags?.contains(.noWrites) == true,
             isOutOfMemory: script.flags == nil && executor.isOutOfMemory,
@@ -108,8 +110,8 @@ final class ScriptRunner {
         let isCounted = withCommandSetAside(call, session) {
             environment.run(code, name: script.name, arguments.from(3), keyCount: keyCount, to: clientReply)
         }
-        if let slow = run?.slow { end(slow) }
-        run = nil
+        if let slow { end(slow) }
+        (run, self.script, slow) = (nil, nil, nil)
         if isCounted {
             executor.statistics.countFailure(command.index)
             executor.reply.hasNewError = false
@@ -132,6 +134,7 @@ final class ScriptRunner {
 
     /// Runs `body`, whose commands must not change the client's reply or its selected database.
     private func withCommandSetAside(_ call: Call, _ session: Session, _ body: () -> Bool) -> Bool {
+        let executor = executor
         let (command, arguments, database) = (call.command, call.arguments, call.database)
         let former = (executor.isInTransaction, executor.lateReply, executor.replyStart)
         (executor.isInTransaction, executor.lateReply, executor.replyStart) = (true, nil, 0)
@@ -156,9 +159,9 @@ final class ScriptRunner {
 
     func pollScript() -> String? {
         guard apus_ticks() >= deadline else { return nil }
-        guard let present = run else { return "FUNCTION LOAD timeout" }
-        let slow = present.slow ?? announce(present)
-        run?.slow = slow
+        guard let run, let script else { return "FUNCTION LOAD timeout" }
+        let slow = slow ?? announce(script, run)
+        self.slow = slow
         executor.serveOthers(sleeps: false)
         guard !slow.isKilled else { return Self.killedText }
         deadline = ticks(inMilliseconds: Self.turnMilliseconds)
@@ -170,9 +173,9 @@ final class ScriptRunner {
     }
 
     /// Tells all workers that the script is slow.
-    private func announce(_ run: Run) -> SlowScript {
+    private func announce(_ script: Script, _ run: Run) -> SlowScript {
         let slow = SlowScript(
-            run.script,
+            script,
             arguments: run.arguments.arrays,
             startTime: executor.call.now,
             partitions: executor.call.hold.set,
@@ -181,7 +184,7 @@ final class ScriptRunner {
         let milliseconds = executor.host.unixMicroseconds / 1000 - slow.startTime
         executor.report(
             "Slow script detected: still in execution after \(milliseconds) milliseconds. You can try killing the script "
-                + "using the \(slow.killCommand) command. Script name is: \(run.script.name)."
+                + "using the \(slow.killCommand) command. Script name is: \(script.name)."
         )
         executor.core.conditions.change { $0.slowScripts.append(slow) }
         executor.core.scripts.stalledCount.add(1, ordering: .relaxed)

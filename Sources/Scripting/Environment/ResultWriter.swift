@@ -63,6 +63,7 @@ struct ResultWriter {
 
     /// Writes a table that stands for another type, such as `{ok = 'fine'}`. Returns false if it does not.
     private func writeSpecial(_ table: Int, depth: Int) throws(LuaError) -> Bool {
+        if try isShortArray(table) { return false }
         if let text = stack.pushString("err", of: table) {
             reply.error("", quoting: text)
         } else if let text = stack.pushString("ok", of: table) {
@@ -84,6 +85,17 @@ struct ResultWriter {
             return false
         }
         return true
+    }
+
+    /// Visiting a few keys is faster than looking up the seven special fields.
+    private func isShortArray(_ table: Int) throws(LuaError) -> Bool {
+        var (count, isShort) = (0, true)
+        try stack.forEachPair(of: table) { key, _ in
+            count += 1
+            isShort = count <= 6 && stack.kind(at: key) == .number
+            return isShort
+        }
+        return isShort
     }
 
     private func writePairs(_ table: Int, isSet: Bool, depth: Int) throws(LuaError) {
