@@ -12,10 +12,11 @@ internal import Synchronization
 
 /// Thread: the worker's.
 final class ScriptRunner {
-    /// The state of a running script. It has no references, so that each command can copy it for free.
+    /// The state of a running script. It retains nothing, so that each command can copy it for free.
     struct Run {
         let flags: ScriptFlags?
-        /// The arguments of the command that has started the script.
+        /// The command that has started the script. The command table keeps it alive.
+        @safe unowned(unsafe) let command: Command
         let arguments: Arguments
         let isReadOnly: Bool
         /// Whether commands that need memory are refused until the first write.
@@ -101,6 +102,7 @@ final class ScriptRunner {
         self.script = script
         run = Run(
             flags: script.flags,
+            command: command,
             arguments: arguments,
             isReadOnly: command.flags.contains(.readonly) || script.flags?.contains(.noWrites) == true,
             isOutOfMemory: script.flags == nil && executor.isOutOfMemory,
@@ -205,7 +207,7 @@ extension Executor {
     /// Frees the code of removed scripts and libraries. Called at each tick.
     public func sweepScripts() { scriptRunner.sweep() }
 
-    /// Adds a library of a file that is being loaded.
+    /// Adds a library of a file that is being loaded, or replaces the one with its name.
     ///
     /// - Parameter isStaged: whether the file is loaded beside the present data.
     /// - Returns: the reason why the library is refused; nil if it was added.
@@ -215,7 +217,6 @@ extension Executor {
                 try scriptRunner.loadLibrary(source, isKnown: true)
             }
             try core.scripts.changeLibraries(isStaged: isStaged) { all throws(ScriptError) in
-                guard all[library.name] == nil else { throw ScriptError("Library '\(library.name)' already exists") }
                 try all.insert(library)
             }
             return nil

@@ -38,6 +38,9 @@ extension Executor {
         guard let tracking = session.tracking else { return }
         if tracking.remembersKeys, command.flags.contains(.readonly), !command.flags.contains(.runsScript) {
             let address = session.sessionAddress
+            // If a script reads anything, Redis 7.0 remembers its declared keys.
+            let script = isInScript && followsRedis70 ? scriptRunner.run : nil
+            let (command, arguments) = (script?.command ?? command, script?.arguments ?? arguments)
             for index in command.allKeyPositions(in: arguments) {
                 let key = core.partitions.key(arguments[index])
                 let observers = observers(of: key)
