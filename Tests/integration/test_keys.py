@@ -106,8 +106,16 @@ def idle_times(server, peer):
         node.call("CONFIG", "SET", "maxmemory", "0", "maxmemory-policy", "noeviction")
 
 
+@pytest.fixture
+def old_replies(server):
+    """Makes Apus accept the same cursors as Redis 7.0."""
+    server.call("CONFIG", "SET", "compatible-version", "7.0")
+    yield
+    server.call("CONFIG", "SET", "compatible-version", "7.2")
+
+
 @pytest.mark.parametrize("version", [2, 3])
-def test_random_commands_have_the_same_replies_as_in_redis(server, peer, idle_times, version):
+def test_random_commands_have_the_same_replies_as_in_redis(server, peer, idle_times, old_replies, version):
     makers = COMMANDS * 5 + FLUSHES
     compare(server, peer, makers, KEYS, version=version, same=same, epilogue=reads_of)
 

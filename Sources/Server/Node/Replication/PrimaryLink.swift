@@ -115,7 +115,7 @@ final class PrimaryLink: Sendable {
         let reply = try connection.ask(["PSYNC"] + position + (isFailover ? ["FAILOVER"] : []))
         if isFailover {
             guard reply.hasPrefix("+CONTINUE") || reply.hasPrefix("+FULLRESYNC") else {
-                node.log.warning("The failover target refuses: \(reply)")
+                node.log.warning("Failover target rejected psync request: \(reply)")
                 node.replication.endFailover(node, returnsToPrimary: true)
                 throw .refused(reply)
             }
