@@ -3,15 +3,28 @@
 #include "CSystem.h"
 
 #include <pthread.h>
+#include <sched.h>
 #include <stdbool.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <syslog.h>
 #include <unistd.h>
 
 int apus_accept(int listener) { return accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC); }
 
 void apus_name_thread(const char *name) { pthread_setname_np(pthread_self(), name); }
+
+bool apus_bind_thread(const int *processors, size_t count) {
+    cpu_set_t set;
+    CPU_ZERO(&set);
+    for (size_t index = 0; index < count; index++) CPU_SET(processors[index], &set);
+    return sched_setaffinity(0, sizeof set, &set) == 0;
+}
+
+void apus_open_syslog(const char *name, int facility) { openlog(strdup(name), LOG_PID | LOG_NDELAY, facility << 3); }
+
+void apus_syslog(int severity, const char *message) { syslog(severity, "%s", message); }
 
 void apus_refuse_huge_pages(void) { prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0); }
 
@@ -42,12 +55,11 @@ int apus_allocator_act(const char *name) { return mallctl(name, NULL, NULL, NULL
 
 void apus_purge_allocator(void) { mallctl("arena.4096.purge", NULL, NULL, NULL, 0); }
 
-void apus_allocate_in_background(void) {
+void apus_allocate_in_background(bool wanted) {
 #if defined(__has_feature)
 #if __has_feature(thread_sanitizer)
     return;  // ThreadSanitizer only knows threads that the program itself starts.
 #endif
 #endif
-    bool wanted = true;
     mallctl("background_thread", NULL, NULL, &wanted, sizeof wanted);
 }

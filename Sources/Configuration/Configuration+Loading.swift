@@ -93,12 +93,7 @@ private struct Loader {
     var warnings: [String] {
         var warnings: [String] = []
         if usesOldName { warnings.append("The directive 'shards' is now called 'io-threads'; please use the new name") }
-        if !withoutEffect.isEmpty {
-            warnings.append(
-                "These directives are accepted, but have no effect: " + withoutEffect.joined(separator: ", ")
-            )
-        }
-        return warnings
+        return warnings + withoutEffect.map(Directive.warning(withoutEffect:))
     }
 
     mutating func load(_ text: [UInt8]) throws(LoadingError) {

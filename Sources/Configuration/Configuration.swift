@@ -33,6 +33,24 @@ public struct Configuration: Sendable {
     public var directory = ""
     public var logLevel = LogLevel.notice
     public var logFile = ""
+    public var logFormat = LogFormat.legacy
+    public var logTimeFormat = LogTimeFormat.legacy
+    public var hidesUserDataFromLog = true
+    public var isSyslogOn = false
+    public var syslogName = "apus"
+    public var syslogFacility = SyslogFacility.local0
+    public var reportsCrashes = true
+    public var supervision = Supervision.no
+    public var oomScoreMode = OOMScoreMode.no
+    /// For a primary, a replica, and a child process. Apus has no child processes.
+    public var oomScores = [0, 200, 800]
+    /// Lists of processors, such as `0-7:2,9`.
+    public var serverProcessors = ""
+    public var diskProcessors = ""
+    public var rewriteProcessors = ""
+    public var saveProcessors = ""
+    /// Whether jemalloc has a thread that returns free pages to the kernel.
+    public var purgesInBackground = true
     public var alwaysShowsLogo = false
     public var setsProcessTitle = true
     public var processTitleTemplate = "{title} {listen-addr} {server-mode}"
@@ -57,6 +75,9 @@ public struct Configuration: Sendable {
 
     // Keyspace
     public var databases = 16
+    /// Empty for a random seed.
+    public var hashSeed: [UInt8] = []
+    public var isImportModeOn = false
     public var activeExpireEffort = 1
     public var avoidsHugePages = true
     public var isActiveRehashingOn = true
@@ -94,6 +115,15 @@ public struct Configuration: Sendable {
     // Observation
     public var slowlogLogSlowerThanMicroseconds = 10_000
     public var slowlogMaxLength = 128
+    /// COMMANDLOG keeps requests and replies above these sizes; −1 means none.
+    public var largeRequestByteCount = 1 << 20
+    public var largeReplyByteCount = 1 << 20
+    public var largeRequestLogLength = 128
+    public var largeReplyLogLength = 128
+    public var hotKeyCount = 0
+    public var hotKeySamplingPercent = 1
+    public var hotKeyWindowSeconds = 1
+    public var watchdogMilliseconds = 0
     public var latencyMonitorThresholdMilliseconds = 0
     public var isLatencyTrackingOn = true
     public var trackingTableMaxKeys = 1_000_000
@@ -113,6 +143,7 @@ public struct Configuration: Sendable {
 
     // Cluster
     public var isClusterEnabled = false
+    public var clusterDatabases = 1
     public var clusterConfigFile = "nodes.conf"
     public var clusterNodeTimeoutMilliseconds = 15_000
     /// The port of the cluster bus; 0 means `port` + 10000.

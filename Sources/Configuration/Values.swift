@@ -19,7 +19,7 @@ public protocol Choice: RawRepresentable<String>, CaseIterable, Sendable, Equata
 
 /// The levels of log messages, from the most to the least verbose.
 public enum LogLevel: String, Choice, Comparable {
-    case debug, verbose, notice, warning
+    case debug, verbose, notice, warning, nothing
 
     public static func < (one: LogLevel, other: LogLevel) -> Bool { one.rank < other.rank }
 
@@ -29,6 +29,7 @@ public enum LogLevel: String, Choice, Comparable {
         case .verbose: 1
         case .notice: 2
         case .warning: 3
+        case .nothing: 4
         }
     }
 }

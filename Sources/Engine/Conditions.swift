@@ -53,6 +53,10 @@ public struct Conditions: Sendable {
     public var writeRefusal: String?
     /// Whether this node copies the data of a primary.
     public var isReplica = false
+    /// The primary as `host:port`; nil if this node is not a replica.
+    public var primaryAddress: String?
+    /// Whether another program decides when keys are removed (`import-mode`).
+    public var isImporting = false
     /// Whether clients cannot write, because this node is a replica.
     public var isReadOnly = false
     /// Whether clients cannot read, because this replica has no connection to its primary.
@@ -71,7 +75,9 @@ public struct Conditions: Sendable {
 
     /// How lookups treat expired keys. When a log is loaded, its commands may use keys that have expired in the
     /// meantime. During a pause, the data must not change. On a replica, the primary decides when a key is removed.
-    public var lazyExpiry: LazyExpiry { isLoading ? .ignore : !pauses.isEmpty || isReplica ? .hide : .remove }
+    public var lazyExpiry: LazyExpiry {
+        isLoading ? .ignore : !pauses.isEmpty || isReplica || isImporting ? .hide : .remove
+    }
 }
 
 extension Conditions {

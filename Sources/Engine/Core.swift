@@ -31,6 +31,7 @@ public final class Core: @unchecked Sendable {
     public let conditions: ConditionBoard
     public let memory = MemoryBudget()
     public let denials = Mutex(DenialLog())
+    public let hotKeys = HotKeys()
     public let channels: ChannelRegistry
     public let broadcasts = Broadcasts()
     public let trackingTotals = TrackingTotals()
@@ -39,7 +40,7 @@ public final class Core: @unchecked Sendable {
     /// The messages for each worker.
     public let inboxes: [Mailbox<Message>]
 
-    private let lastSlowlogNumber = Atomic<Int64>(-1)
+    private let commandLogCounts = Mutex<[CommandLog.Kind: Int64]>([:])
     private let changeCounter = Atomic<Int>(0)
 
     /// - Parameters:
@@ -49,6 +50,7 @@ public final class Core: @unchecked Sendable {
         table: CommandTable,
         ticks: Ticks,
         databaseCount: Int,
+        clusterDatabaseCount: Int = 1,
         isClusterEnabled: Bool,
         seed: UInt64,
         hugePages: Bool = false,
@@ -65,7 +67,7 @@ public final class Core: @unchecked Sendable {
         partitions = Partitions(
             count: Self.partitionCount(workers: wakeups.count),
             isShared: wakeups.count > 1,
-            databaseCount: isClusterEnabled ? 1 : databaseCount,
+            databaseCount: isClusterEnabled ? clusterDatabaseCount : databaseCount,
             usesHashSlots: isClusterEnabled,
             seed: seed,
             hugePages: hugePages
@@ -112,7 +114,12 @@ public final class Core: @unchecked Sendable {
     public var changeCount: Int { changeCounter.load(ordering: .relaxed) }
     func addChanges(_ count: Int) { changeCounter.add(count, ordering: .relaxed) }
 
-    func nextSlowlogNumber() -> Int64 { lastSlowlogNumber.add(1, ordering: .relaxed).newValue }
+    func nextNumber(in log: CommandLog.Kind) -> Int64 {
+        commandLogCounts.withLock { counts in
+            defer { counts[log, default: 0] += 1 }
+            return counts[log] ?? 0
+        }
+    }
 }
 
 /// A message from another thread to a worker.

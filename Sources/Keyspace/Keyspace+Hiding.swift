@@ -8,13 +8,13 @@ extension Keyspace {
     public func isHidden(_ slot: Int) -> Bool { self[0][slot].isHidden }
 
     /// The number of keys in hidden slots.
-    public var hiddenCount: Int { self[0].hiddenKeyCount }
+    public var hiddenCount: Int { (0..<databaseCount).reduce(0) { $0 + self[$1].hiddenKeyCount } }
 
     /// Hides the present and future keys of a slot.
     public func hide(_ slot: Int) {
         guard !self[0][slot].isHidden else { return }
-        if self[0].volatileHashes != nil {
-            unlistVolatileHashes(ofSlot: slot, in: 0)
+        for database in 0..<databaseCount where self[database].volatileHashes != nil {
+            unlistVolatileHashes(ofSlot: slot, in: database)
             slotsWithUnlistedHashes.insert(slot)
         }
         setHidden(true, slot)
@@ -27,22 +27,26 @@ extension Keyspace {
         guard self[0][slot].isHidden else { return }
         setHidden(false, slot)
         guard slotsWithUnlistedHashes.remove(slot) != nil else { return }
-        self[0][slot].forEachEntry { entry in
-            guard entry.type == .hash else { return }
-            listIfVolatile(
-                entry,
-                Key(bytes: entry.key, hash: environment.hasher.hash(of: entry.key), slot: slot),
-                in: 0
-            )
+        for database in 0..<databaseCount {
+            self[database][slot].forEachEntry { entry in
+                guard entry.type == .hash else { return }
+                listIfVolatile(
+                    entry,
+                    Key(bytes: entry.key, hash: environment.hasher.hash(of: entry.key), slot: slot),
+                    in: database
+                )
+            }
         }
     }
 
     public func revealAll() { for slot in self[0].slots { reveal(slot) } }
 
     private func setHidden(_ isHidden: Bool, _ slot: Int) {
-        let (count, volatileCount) = (self[0][slot].count, self[0][slot].volatileCount)
-        self[0].adjust(slot: slot, keys: -count, volatile: -volatileCount)
-        self[0][slot].isHidden = isHidden
-        self[0].adjust(slot: slot, keys: count, volatile: volatileCount)
+        for database in 0..<databaseCount {
+            let (count, volatileCount) = (self[database][slot].count, self[database][slot].volatileCount)
+            self[database].adjust(slot: slot, keys: -count, volatile: -volatileCount)
+            self[database][slot].isHidden = isHidden
+            self[database].adjust(slot: slot, keys: count, volatile: volatileCount)
+        }
     }
 }

@@ -38,6 +38,20 @@ extension Keyspace {
         return 0
     }
 
+    /// Visits the keys of a slot at one position of a scan. Returns the next position, or 0 at the end of the slot.
+    public func scan(slot: Int, of database: Int, at position: UInt64, _ body: (Entry) -> Void) -> UInt64 {
+        let table = self[database][slot]
+        guard table.count > 0, !table.isHidden else { return 0 }
+        let next = table.scan(from: position) { chain in
+            visit(chain, slot: slot, in: database) { entry in
+                body(entry)
+                return true
+            }
+        }
+        if next == 0 { finishPass(slot: slot, in: database) }
+        return next
+    }
+
     /// Visits every key of a database once. `body` must not change the keyspace.
     public func forEachKey(in database: Int, includingHidden: Bool = false, _ body: (Entry) -> Void) {
         var start = 0

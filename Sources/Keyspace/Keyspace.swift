@@ -354,6 +354,9 @@ public final class Keyspace {
         return self[database][slot].count
     }
 
+    /// The number of keys of a slot in all databases.
+    public func count(inSlot slot: Int) -> Int { (0..<databaseCount).reduce(0) { $0 + count(inSlot: slot, of: $1) } }
+
     // MARK: Whole databases
 
     /// Exchanges the contents of two databases.

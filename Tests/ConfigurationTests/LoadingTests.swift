@@ -11,7 +11,7 @@ import Testing
         (#"port "a""#, "argument couldn't be parsed into an integer"),
         (#"timeout 1""#, "Unbalanced quotes in configuration line"),
         (#"timeout "1"2"#, "Unbalanced quotes in configuration line"),
-        ("loglevel --bla", "argument(s) must be one of the following: debug, verbose, notice, warning"),
+        ("loglevel --bla", "argument(s) must be one of the following: debug, verbose, notice, warning, nothing"),
         ("maxmemory 1x", "argument must be a memory value"),
         ("save a", "Invalid save parameters"),
         ("save 900", "Invalid save parameters"),
@@ -269,13 +269,14 @@ import Testing
         ) { try load("include /a", files: ["/a": "include /a"]) }
     }
 
-    @Test func `causes a warning with all directives that have no effect yet`() throws {
-        let file = bytes("user a\nport 1\nsave 3 4\nbgsave-cpulist 1\nuser b\nlua-replicate-commands yes")
+    @Test func `causes a warning for each directive that has no effect`() throws {
+        let file = bytes("user a\nport 1\nsave 3 4\nrdma-port 1\nuser b\nlua-replicate-commands yes")
 
         let warnings = try Configuration.load(file, in: environment()).warnings
 
-        #expect(warnings.count == 1)
-        #expect(warnings.first?.hasSuffix(": bgsave_cpulist, lua-replicate-commands") == true)
+        #expect(warnings.count == 2)
+        #expect(warnings.first == "The directive 'rdma-port' has no effect: Apus does not support RDMA")
+        #expect(warnings.last?.hasPrefix("The directive 'lua-replicate-commands' has no effect: ") == true)
     }
 
     @Test(arguments: [("shards 2", 1), ("io-threads 2", 0)])

@@ -79,6 +79,7 @@ FILES = {
     "integration/rdb": 240,
     "integration/shutdown": 120,
     "integration/logging": 60,
+    "unit/oom-score-adj": 60,
     "integration/dismiss-mem": 120,
     "integration/convert-zipmap-hash-on-load": 60,
     "integration/convert-ziplist-hash-on-load": 60,
@@ -369,7 +370,8 @@ def server_command(workers):
         sys.exit(f"conformance: there is no server {command[0]}")
     command[0] = os.path.abspath(found)
     # Redis 7.0 has neither listpacks for sets nor these directives.
-    options = ["--set-max-listpack-entries", "0", "--compatible-version", "7.0"] if "apus" in os.path.basename(command[0]) else []
+    like_redis = ["--set-max-listpack-entries", "0", "--compatible-version", "7.0", "--hide-user-data-from-log", "no"]
+    options = like_redis if "apus" in os.path.basename(command[0]) else []
     return command, options + ([f"--{WORKERS_DIRECTIVE}", str(workers)] if workers else [])
 
 

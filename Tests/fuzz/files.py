@@ -7,7 +7,7 @@ import re
 import values
 
 #: Directives that would make the process, its port or its files unreachable for the fuzzer.
-EXCLUDED = {b"daemonize", b"supervised", b"port", b"bind", b"dir", b"pidfile", b"logfile", b"unixsocket", b"include", b"save"}
+EXCLUDED = {b"daemonize", b"supervised", b"syslog-enabled", b"port", b"bind", b"dir", b"pidfile", b"logfile", b"unixsocket", b"include", b"save"}
 #: Directives whose values can need all memory.
 TOO_LARGE = {b"databases"}
 

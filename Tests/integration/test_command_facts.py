@@ -22,6 +22,8 @@ SAMPLES = [
 OWN = {"cluster|subscribe-topology", "cluster|unsubscribe-topology"}
 #: Commands that only Redis 8 has.
 NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himport", *(f"himport|{name}" for name in ("prepare", "set", "discard", "discardall", "help"))}
+#: Commands that Valkey has from 9.2 on.
+NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}
 #: Facts that differ from those of Valkey 9.1.0.
 DIFFERENT = {
     "cluster|forget": {"arity"},  # Apus accepts more arguments.
@@ -81,7 +83,7 @@ def test_facts_are_the_same_as_in_the_real_servers(server, peer, valkey):
             wire.call("HELLO", "3")
         found = []
         for name in sorted(name.decode() for info in ours.call("COMMAND") for name in names_of(info)):
-            if name in OWN | NEWER_IN_REDIS:
+            if name in OWN | NEWER_IN_REDIS | NEWER_IN_VALKEY:
                 continue
             our, their = all_facts(ours, name), None if name in WIDER_IN_VALKEY else all_facts(redis, name)
             forgiven = set()

@@ -52,8 +52,9 @@ class TestCommandLine:
 
         assert ours[0] == theirs[0] == 1
         assert "*** FATAL CONFIG FILE ERROR (" in ours[2]
-        # Apus also has the words of Valkey 9 for shutdowns.
-        assert after_title(ours[2]) == after_title(theirs[2].replace("now, force", "now, force, safe, failover"))
+        # Apus also has the words of Valkey 9 for shutdowns and log levels.
+        expected = theirs[2].replace("now, force", "now, force, safe, failover").replace("notice, warning", "notice, warning, nothing")
+        assert after_title(ours[2]) == after_title(expected)
 
     FILES = {
         "value": "timeout 5\n\n# comment\nport a\n",
@@ -122,7 +123,7 @@ class TestCommandLine:
             assert word in output + errors
 
     @pytest.mark.apus_only
-    def test_the_configuration_of_redis_is_accepted_with_one_warning(self, start, tmp_path):
+    def test_the_configuration_of_redis_is_accepted_with_warnings(self, start, tmp_path):
         stock = pathlib.Path("/etc/redis/redis.conf")
         if not stock.exists() or not os.access(stock, os.R_OK):
             pytest.skip("there is no stock redis.conf here")
@@ -133,9 +134,8 @@ class TestCommandLine:
 
         node.start()
 
-        named = [line for line in node.log().splitlines() if "have no effect" in line]
-        assert len(named) == 1
-        assert "rdb-del-sync-files" in named[0] and "timeout" not in re.findall(r"[\w-]+", named[0])
+        named = re.findall("'(.*)' has no effect: ", node.log())
+        assert named.count("rdb-del-sync-files") == 1 and "timeout" not in named
 
 
 def after_title(errors):

@@ -1,6 +1,7 @@
 // Functions that Swift cannot provide itself: jemalloc's interface, the time stamp counter, cache prefetch.
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/epoll.h>
@@ -50,6 +51,23 @@ int apus_accept(int listener);
 /// Names the calling thread. The name may have 15 bytes.
 void apus_name_thread(const char *name);
 
+/// Lets the calling thread run only on these processors. Returns false if the system refuses.
+bool apus_bind_thread(const int *processors, size_t count);
+
+/// Installs the handlers that write a stack trace after a crash, and when a thread gets SIGALRM. Call this once.
+/// `log_path` is empty for standard output.
+void apus_install_reports(const char *product, const char *log_path);
+
+/// Sets whether a crash is reported.
+void apus_report_crashes(bool wanted);
+
+/// Gives the calling thread a second stack, so that an overflow of the first can be reported. It is never freed.
+void apus_add_signal_stack(void);
+
+/// Connects to the system's log, and writes to it. Facilities and severities are the numbers of RFC 5424.
+void apus_open_syslog(const char *name, int facility);
+void apus_syslog(int severity, const char *message);
+
 /// Disables huge pages for this process, whatever the system's setting is.
 void apus_refuse_huge_pages(void);
 
@@ -70,6 +88,6 @@ int apus_allocator_act(const char *name);
 /// Returns the free pages of jemalloc to the kernel.
 void apus_purge_allocator(void);
 
-/// Starts a thread of jemalloc that returns free pages to the kernel. Without it, the thread that frees memory does
-/// this: clients waited 10 to 27 ms while millions of keys were removed. A forked child must call this again.
-void apus_allocate_in_background(void);
+/// Starts or ends a thread of jemalloc that returns free pages to the kernel. Without it, the thread that frees memory
+/// does this: clients waited 10 to 27 ms while millions of keys were removed. A forked child must call this again.
+void apus_allocate_in_background(bool wanted);

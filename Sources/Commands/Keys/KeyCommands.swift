@@ -177,7 +177,7 @@ public enum KeyCommands {
             }
             index += 1
         }
-        guard !call.isClusterEnabled || database == 0 else {
+        guard !call.hasOneClusterDatabase || database == 0 else {
             throw .text("ERR Copying to another database is not allowed in cluster mode")
         }
         let (source, target) = (call.key(1), call.key(2))
@@ -209,7 +209,7 @@ public enum KeyCommands {
         syntax: "<key:key> <db:integer>",
         usesOtherDatabases: true
     ) { call throws(CommandError) in
-        guard !call.isClusterEnabled else { throw .text("ERR MOVE is not allowed in cluster mode") }
+        guard !call.hasOneClusterDatabase else { throw .text("ERR MOVE is not allowed in cluster mode") }
         let database = try call.databaseNumber(2)
         guard database != call.database else { throw .sameObject }
         let key = call.key(1)
@@ -227,11 +227,11 @@ public enum KeyCommands {
 }
 
 extension Call {
-    /// Returns the argument at `index` as the number of a database. In a cluster, where nodes have only one database,
+    /// Returns the argument at `index` as the number of a database. In a cluster with only one database,
     /// any number that is not negative is accepted.
     func databaseNumber(_ index: Int) throws(CommandError) -> Int {
         let number = try integer32(index)
-        guard number >= 0, isClusterEnabled || number < keyspace.databaseCount else { throw .databaseOutOfRange }
+        guard number >= 0, hasOneClusterDatabase || number < keyspace.databaseCount else { throw .databaseOutOfRange }
         return number
     }
 }

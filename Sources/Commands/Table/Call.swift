@@ -197,6 +197,8 @@ public final class Call {
     public var keyspace: Keyspace { hold.any }
 
     public var databaseCount: Int { partitions.databaseCount }
+    /// Whether the node is in a cluster with one database. It then refuses other databases with the errors of Redis.
+    public var hasOneClusterDatabase: Bool { isClusterEnabled && databaseCount == 1 }
     public var partitionCount: Int { partitions.count }
 
     /// Returns the entry of `key` for a command that reads, and counts a hit or a miss.

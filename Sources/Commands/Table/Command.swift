@@ -184,7 +184,8 @@ public final class Command: Sendable {
         self.usesOtherDatabases = usesOtherDatabases
         subcommands = []
         self.body = body
-        keyRange = KeyRange(of: keys)
+        let locksEverything = if case .everything = scope { true } else { false }
+        keyRange = KeyRange(of: keys, locksMore: locksEverything)
         prefetchedKey = flags.contains(.runsScript) ? 3 : keyRange.first
         self.isQuick = !keys.isEmpty && !flags.contains(.blocking) && (flags.contains(.fast) || isQuick)
     }

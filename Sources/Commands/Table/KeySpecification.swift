@@ -153,21 +153,23 @@ public struct KeyRange: Sendable, Equatable {
     /// Whether the range contains all keys. If not, the key specifications must be evaluated.
     public let isComplete: Bool
 
-    /// Whether there is exactly one key, at a fixed position.
+    /// Whether there is exactly one key, at a fixed position, and only its partition is needed.
     public let isSingle: Bool
 
     public static let none = KeyRange(first: 0, last: 0, step: 0, isComplete: true)
 
-    init(first: Int, last: Int, step: Int, isComplete: Bool) {
+    init(first: Int, last: Int, step: Int, isComplete: Bool, locksMore: Bool = false) {
         self.first = first
         self.last = last
         self.step = step
         self.isComplete = isComplete
-        isSingle = isComplete && first > 0 && first == last
+        isSingle = isComplete && first > 0 && first == last && !locksMore
     }
 
     /// Joins adjacent ranges with fixed positions, as Redis does for the three old key numbers of COMMAND INFO.
-    init(of specifications: [KeySpecification]) {
+    ///
+    /// - Parameter locksMore: whether the command needs other partitions than those of its keys.
+    init(of specifications: [KeySpecification], locksMore: Bool = false) {
         var rows: [(first: Int, last: Int, step: Int)] = []
         var isComplete = true
         for specification in specifications {
@@ -191,7 +193,13 @@ public struct KeyRange: Sendable, Equatable {
                 isComplete = false
             }
         }
-        self = KeyRange(first: joined.first, last: joined.last, step: joined.step, isComplete: isComplete)
+        self = KeyRange(
+            first: joined.first,
+            last: joined.last,
+            step: joined.step,
+            isComplete: isComplete,
+            locksMore: locksMore
+        )
     }
 }
 

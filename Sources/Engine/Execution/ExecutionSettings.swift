@@ -39,6 +39,13 @@ public struct ExecutionSettings {
     let slowlogLength: Int
     let denialLogLength: Int
     let followsRedis70: Bool
+    /// Requests and replies above these sizes are logged; `Int.max` for none.
+    let largeRequestByteCount: Int
+    let largeReplyByteCount: Int
+    let largeRequestLogLength: Int
+    let largeReplyLogLength: Int
+    /// The share of accesses that HOTKEYS counts; 0 if it is off.
+    let hotKeyPercent: Int
     /// The maximum time for evicting keys before one command.
     let evictionTicks: UInt64
     /// The threshold of the latency monitor; 0 if it is off.
@@ -58,13 +65,19 @@ public struct ExecutionSettings {
         tracksLatency = configuration.isLatencyTrackingOn
         trackedKeyLimit = configuration.trackingTableMaxKeys
         notesUseOfData = configuration.replicaWriteQuorum > 0
-        mayEvict = configuration.maxMemory > 0 && configuration.maxMemoryPolicy != .noEviction
+        mayEvict =
+            configuration.maxMemory > 0 && configuration.maxMemoryPolicy != .noEviction && !configuration.isImportModeOn
         recordsChanges = configuration.maxMemoryPolicy.storesChangeTime
         slowlogMicroseconds = Int64(configuration.slowlogLogSlowerThanMicroseconds)
         slowlogLength = configuration.slowlogMaxLength
         denialLogLength = configuration.denialLogLength
         followsRedis70 = configuration.compatibleVersion == .redis70
         redisVersion = configuration.compatibleVersion.text
+        largeRequestByteCount = configuration.largeRequestByteCount < 0 ? .max : configuration.largeRequestByteCount
+        largeReplyByteCount = configuration.largeReplyByteCount < 0 ? .max : configuration.largeReplyByteCount
+        largeRequestLogLength = configuration.largeRequestLogLength
+        largeReplyLogLength = configuration.largeReplyLogLength
+        hotKeyPercent = configuration.hotKeyCount > 0 ? configuration.hotKeySamplingPercent : 0
         latencyMonitorMilliseconds = min(Int64(configuration.latencyMonitorThresholdMilliseconds), .max / 1000)
         evictionTicks =
             Self.evictionMicroseconds(tenacity: configuration.maxMemoryEvictionTenacity)
@@ -75,7 +88,9 @@ public struct ExecutionSettings {
         var thresholds: [Int64] = []
         if slowlogMicroseconds >= 0 { thresholds.append(slowlogMicroseconds) }
         if latencyMonitorMilliseconds > 0 { thresholds.append(latencyMonitorMilliseconds * 1000) }
-        timesTogether = thresholds.allSatisfy { $0 >= Self.leastExactMicroseconds }
+        timesTogether =
+            thresholds.allSatisfy { $0 >= Self.leastExactMicroseconds }
+            && largeReplyByteCount >= Executor.quickReplyByteCount
         slowTicks = thresholds.min().map { ticks.ticks(microseconds: $0) } ?? .max
     }
 

@@ -62,6 +62,13 @@ extension Executor {
                 return nil
             }
         }
+        if session.followsRedirections, let redirectionToPrimary, needsPrimary(command, session) {
+            // During FAILOVER, the other node may not be the primary yet.
+            if isHeldBack(.write) { return .postponed(.conditions) }
+            redirect(command, session, redirectionToPrimary)
+            mute(session, since: mark)
+            return nil
+        }
         if let refusal = refusalForState(of: command, session) { return refuse(command, session, refusal) }
         if obstacles.contains(.onlySubscribes), !command.isForSubscribers {
             return refuse(command, session, Self.refusalOfSubscriber(command))
@@ -77,6 +84,7 @@ extension Executor {
             return .postponed(.conditions)
         }
         if isQueued {
+            noteRequest(command, arguments, session)
             _ = countingForSlot(command, arguments, session) {
                 // An aborted transaction does not need the command, and must not be redirected because of its keys.
                 if session.transaction?.isAborted == false {
@@ -100,9 +108,15 @@ extension Executor {
         let wasAsking = obstacles.contains(.asking)
         let interruption = countingForSlot(command, arguments, session) {
             readCounter()
+            let showsExpiredKeys = obstacles.contains(.importSource) && showExpiredKeys()
+            defer { if showsExpiredKeys { restoreExpiryMode() } }
             return perform(command, arguments, firstKey, session)
         }
         if case .postponed = interruption { return interruption }
+        if self.obstacles.contains(.measured) {
+            noteRequest(command, arguments, session)
+            sampleKeys(of: command, arguments, session)
+        }
         if obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
         // ASKING applies to the next command, which can be another ASKING.
         if wasAsking, command.name != "asking" { endAsking(session) }
@@ -147,6 +161,11 @@ extension Executor {
             return Self.staleText
         }
         return nil
+    }
+
+    private func needsPrimary(_ command: Command, _ session: Session) -> Bool {
+        let flags = session.flags(of: command)
+        return flags.contains(.write) || flags.contains(.readonly) && !session.isReadOnly
     }
 
     private static func refusalOfSubscriber(_ command: Command) -> String {

@@ -57,25 +57,34 @@ extension Executor: CallHost {
         if isBroadcasting || core.trackingTotals.keyCount > 0 { invalidateEverything() }
     }
 
-    /// Removes all keys of a slot whose partition is locked. Transactions that watch one of them fail.
+    /// Removes all keys of a slot in all databases. Its partition must be locked. Transactions that watch one of the
+    /// keys fail.
     ///
     /// - Returns: the number of removed keys.
     @discardableResult
     public func flush(slot: Int, lazily: Bool) -> Int {
         let keyspace = call.hold.keyspace(ofSlot: slot)
-        core.observers[core.partitions.partition(ofSlot: slot)].watches.databaseDidChange(0) { watched in
+        core.observers[core.partitions.partition(ofSlot: slot)].watches.databaseDidChange(nil) { watched in
             watched.bytes.withBytes { bytes in
                 let key = keyspace.key(bytes)
-                return key.slot == slot && keyspace.contains(key, in: 0)
+                return key.slot == slot && keyspace.contains(key, in: watched.database)
             }
         }
         invalidate(slot: slot)
-        if call.isRecorded {
-            keyspace.forEachKey(inSlot: slot, of: 0) { entry in
-                call.propagate("DEL", entry.key)
-                return true
+        if settings.hotKeyPercent > 0 { core.hotKeys.remove { $0.bytes.withBytes { hashSlot(of: $0) } == slot } }
+        let selected = call.database
+        defer { call.database = selected }
+        var count = 0
+        for database in 0..<call.databaseCount {
+            call.database = database
+            if call.isRecorded {
+                keyspace.forEachKey(inSlot: slot, of: database) { entry in
+                    call.propagate("DEL", entry.key)
+                    return true
+                }
             }
+            count += keyspace.flush(slot: slot, of: database, lazily: lazily)
         }
-        return keyspace.flush(slot: slot, of: 0, lazily: lazily)
+        return count
     }
 }

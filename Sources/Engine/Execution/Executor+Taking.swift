@@ -285,6 +285,8 @@ extension Executor {
         set(.refusesWrites, writeRefusal != nil)
         set(.readOnly, conditions.isReadOnly && !isBeingPromoted)
         set(.stale, conditions.isStale && !isBeingPromoted)
+        redirectionToPrimary = isClusterEnabled ? nil : conditions.primaryAddress.map { "REDIRECT \($0)" }
+        set(.redirects, redirectionToPrimary != nil && !isReplaying)
         set(.loading, conditions.isLoading)
         set(.staging, conditions.isStaging)
         loadingStart = conditions.loadingStart
@@ -327,19 +329,9 @@ extension Executor {
         _ session: Session,
         by map: SlotMap
     ) -> String? {
-        var keys: [Key] = []
-        // In Redis, DEBUG has no keys, so that each node shows its own copy.
-        if command.flags.contains(.protected) { return nil }
-        if command.runsTransaction {
-            for queued in session.transaction?.queued ?? [] where !queued.command.flags.contains(.protected) {
-                let arguments = queued.arguments.arguments
-                queued.command.forEachKey(in: arguments) { keys.append(core.partitions.key(arguments[$0])) }
-            }
-        } else {
-            command.forEachKey(in: arguments) { keys.append(core.partitions.key(arguments[$0])) }
-        }
-        guard let slot = keys.first?.slot else { return nil }
-        guard keys.allSatisfy({ $0.slot == slot }) else { return SlotMap.crossSlotError }
+        let keys = routedKeys(of: command, arguments, session)
+        guard let slot = keys.first?.key.slot else { return nil }
+        guard keys.allSatisfy({ $0.key.slot == slot }) else { return SlotMap.crossSlotError }
 
         var traits: RequestTraits = []
         let flags = session.flags(of: command)
@@ -353,16 +345,11 @@ extension Executor {
         let route = map.route(slot, traits) {
             isQueued ? KeyPresence(distinctCount: keys.count, missingCount: 0) : presence(of: keys)
         }
-        return map.errorText(route, slot: slot, for: session.view)
-    }
-
-    private func presence(of keys: [Key]) -> KeyPresence {
-        var seen: Set<[UInt8]> = []
-        var missing = 0
-        for key in keys where seen.insert(key.bytes.array).inserted {
-            if !call.keyspace(of: key).contains(key, in: 0) { missing += 1 }
+        // While a slot moves, the key in the other database may be on either node.
+        if route == .here, !map.servesHere(slot), !isQueued, keys.contains(where: \.changesDatabase) {
+            return map.errorText(.tryAgain, slot: slot, for: session.view)
         }
-        return KeyPresence(distinctCount: seen.count, missingCount: missing)
+        return map.errorText(route, slot: slot, for: session.view)
     }
 
     /// Replies to a command whose keys this node does not serve.

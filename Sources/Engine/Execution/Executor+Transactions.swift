@@ -52,6 +52,7 @@ extension Executor {
         readCounter()
         _ = perform(command, arguments, .none, session)
         if session.obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
+        if obstacles.contains(.measured) { sampleKeys(of: command, arguments, session) }
         if obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }
     }
 

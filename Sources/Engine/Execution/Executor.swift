@@ -85,10 +85,15 @@ public final class Executor {
             latestSlowTicks = min(settings.slowTicks, core.ticks.ticks(microseconds: 1000))
             reply.limit = settings.outputByteLimit
             reply.writesAllDigits = settings.followsRedis70
+            setBatchLarge(isBatchLarge)
         }
     }
     public var statistics: CommandStatistics
-    public var slowlog = Slowlog()
+    public var commandLogs: [CommandLog.Kind: CommandLog] = [:]
+    /// Whether the batch of requests may contain a large one. Only then is each request measured.
+    private(set) var isBatchLarge = false
+    /// Chooses the accesses that HOTKEYS counts.
+    var sampler: SeededGenerator
     public var latency = LatencyMonitor()
     /// Nil while `cluster-slot-stats-enabled` is off.
     public internal(set) var slotStatistics: SlotStatistics?
@@ -130,6 +135,8 @@ public final class Executor {
     var loadingStart: Int64 = 0
     /// Whether clients are changing the data of a replica.
     var isWritableReplica = false
+    /// The error that sends clients to the primary; nil on a primary and in a cluster.
+    var redirectionToPrimary: String?
     /// The keys that clients have changed on this replica, and that may expire.
     var localKeys: Set<LocalKey> = []
     /// The error for all writes, because the data cannot be saved.
@@ -209,6 +216,7 @@ public final class Executor {
     public init(core: Core, index: Int, settings: ExecutionSettings) {
         self.core = core
         self.index = index
+        sampler = SeededGenerator(seed: UInt64(index))
         host = NoHost.only
         self.settings = settings
         mustTake = core.partitions.isShared || core.isClusterEnabled
@@ -252,6 +260,7 @@ public final class Executor {
                 partial: &session.partial,
                 atMost: RequestBatch.capacity
             )
+            if (end &- offset > settings.largeRequestByteCount) != isBatchLarge { setBatchLarge(!isBatchLarge) }
             prepared.prepare(requests, by: core.table, call.preparedKeys)
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
             if settings.notesUseOfData, !hasUsedData { hasUsedData = prepared.useData }
@@ -277,6 +286,12 @@ public final class Executor {
             }
         }
         return (offset, nil)
+    }
+
+    @inline(never)
+    private func setBatchLarge(_ isLarge: Bool) {
+        isBatchLarge = isLarge
+        if isLarge || settings.hotKeyPercent > 0 { obstacles.insert(.measured) } else { obstacles.remove(.measured) }
     }
 
     func begin(_ session: Session) {
@@ -382,6 +397,7 @@ public final class Executor {
     @inline(never)
     private func conclude(_ session: Session, since mark: Int) -> Interruption? {
         settle()
+        noteReply(call.command, call.arguments, session, byteCount: reply.mark - mark)
         if call.mustHandleWaits, attend(session, since: mark, ticks: 0) { return .suspended }
         if reply.hasNewError { noteOutcome(session, ticks: 0, since: mark) }
         return nil
@@ -409,7 +425,7 @@ public final class Executor {
     }
 
     /// A command with a larger reply is not quick.
-    private static let quickReplyByteCount = 4096
+    static let quickReplyByteCount = 4096
 
     /// Runs and counts `command`, which is admitted and whose partitions are locked.
     ///
@@ -434,6 +450,9 @@ public final class Executor {
         session.commandCount &+= 1
         statistics.count(command.index, ticks: elapsed, isTracked: settings.tracksLatency)
         if reply.hasNewError || elapsed >= latestSlowTicks { noteOutcome(session, ticks: elapsed, since: mark) }
+        if reply.mark &- mark > settings.largeReplyByteCount {
+            noteReply(call.command, call.arguments, session, byteCount: reply.mark &- mark)
+        }
         if session.suspension != nil { return .suspended }
         return session.obstacles.isDisjoint(with: [.closing, .killed]) ? nil : .closes
     }

@@ -84,6 +84,7 @@ extension Executor {
         session.commandCount &+= 1
         reply.exchange(with: long.call.reply)
         countFailure(of: long.command, since: 0)
+        noteReply(long.command, long.arguments, session, byteCount: reply.count)
         countForSlot(long.command, long.arguments, ticks: long.ticks, sentByteCount: reply.count)
         resume(session)
         reply.exchange(with: long.call.reply)

@@ -30,6 +30,8 @@ open class Session {
     public final var isReadOnly = false
     /// Whether the client's commands do not count as accesses (CLIENT NO-TOUCH).
     public final var isNoTouch = false
+    /// Whether the client has sent CLIENT CAPA redirect.
+    public final var followsRedirections = false
     public final var replyMode = ReplyMode.on
     /// The commands after MULTI.
     public final var transaction: Transaction?
@@ -98,6 +100,8 @@ open class Session {
         public static let killed = Obstacles(rawValue: 1 << 4)
         /// The next command is served in a slot that is being imported.
         public static let asking = Obstacles(rawValue: 1 << 5)
+        /// The client has sent CLIENT IMPORT-SOURCE ON.
+        public static let importSource = Obstacles(rawValue: 1 << 23)
         /// The client is a monitor or a replica, and must not use keys.
         public static let onlyListens = Obstacles(rawValue: 1 << 6)
         /// The client is a subscriber with RESP2, and may only send a few commands.
@@ -113,6 +117,10 @@ open class Session {
         static let paused = Obstacles(rawValue: 1 << 9)
         /// Keys are in transit.
         static let inTransit = Obstacles(rawValue: 1 << 10)
+        /// Requests are measured for COMMANDLOG, or their keys are counted for HOTKEYS.
+        static let measured = Obstacles(rawValue: 1 << 24)
+        /// Clients that follow redirections are sent to the primary.
+        static let redirects = Obstacles(rawValue: 1 << 25)
         /// Writes are refused, because the data cannot be saved.
         static let refusesWrites = Obstacles(rawValue: 1 << 13)
         /// Writes are refused, because this node copies the data of a primary.

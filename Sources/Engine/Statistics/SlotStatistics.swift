@@ -88,7 +88,7 @@ extension Executor {
     }
 
     /// The size of the request as the client has sent it.
-    private static func requestByteCount(_ arguments: Arguments) -> Int {
+    static func requestByteCount(_ arguments: Arguments) -> Int {
         var count = 1 + integerTextByteCount(Int64(arguments.count)) + 2
         for index in 0..<arguments.count {
             count += 1 + integerTextByteCount(Int64(arguments[index].count)) + 2 + arguments[index].count + 2

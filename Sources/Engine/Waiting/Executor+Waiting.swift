@@ -180,6 +180,7 @@ extension Executor {
         writingApart(version: session.version) {
             write(reply)
             countFailure(of: wait.command, since: 0)
+            noteReply(wait.command, wait.arguments, session, byteCount: reply.count)
             countForSlot(wait.command, wait.arguments, ticks: total, sentByteCount: reply.count)
             resume(session)
         }

@@ -1,6 +1,7 @@
 // CLIENT, which shows and controls the connections of the node.
 
 internal import Commands
+internal import Configuration
 internal import Engine
 internal import Keyspace
 internal import Protocol
@@ -18,6 +19,7 @@ enum ClientCommands {
         helpCategories: ["connection"],
         subcommands: [
             id, info, list, kill, setName, getName, setInfo, noEvict, noTouch, replies, pause, unpause, unblock,
+            importSource, capabilities,
         ] + trackingCommands
     )
 
@@ -143,6 +145,43 @@ enum ClientCommands {
     ) { call throws(CommandError) in
         call.client.isNoTouch = try isOn(call.arguments[2])
         call.notesAccess = !call.client.isNoTouch
+        call.reply.ok()
+    }
+
+    static let importSource = Command(
+        "client|import-source",
+        "Sets whether this connection sees expired keys in import mode.",
+        arity: .exactly(3),
+        flags: ordinary,
+        group: .connection,
+        since: "8.1.0",
+        scope: .nothing,
+        syntax: "enabled(ON | OFF)"
+    ) { call throws(CommandError) in
+        guard call.configuration.isImportModeOn || call.arguments[2].isWord("OFF") else {
+            throw .text("ERR Server is not in import mode")
+        }
+        if try isOn(call.arguments[2]) {
+            call.client.obstacles.insert(.importSource)
+        } else {
+            call.client.obstacles.remove(.importSource)
+        }
+        call.reply.ok()
+    }
+
+    static let capabilities = Command(
+        "client|capa",
+        "Declares what this client can do. With REDIRECT, a replica sends it to the primary.",
+        arity: .atLeast(3),
+        flags: ordinary.union(.allowBusy),
+        group: .connection,
+        since: "8.0.0",
+        scope: .nothing,
+        syntax: "<capability>..."
+    ) { call throws(CommandError) in
+        for index in 2..<call.arguments.count where call.arguments[index].isWord("REDIRECT") {
+            call.client.followsRedirections = true
+        }
         call.reply.ok()
     }
 

@@ -28,7 +28,7 @@ enum ClusterCommands {
         categories: ["connection"],
         scope: .nothing
     ) { call throws(CommandError) in
-        try call.requireCluster()
+        if !call.client.followsRedirections { try call.requireCluster() }
         call.client.isReadOnly = true
         call.reply.ok()
     }
@@ -43,7 +43,7 @@ enum ClusterCommands {
         categories: ["connection"],
         scope: .nothing
     ) { call throws(CommandError) in
-        try call.requireCluster()
+        if !call.client.followsRedirections { try call.requireCluster() }
         call.client.isReadOnly = false
         call.reply.ok()
     }

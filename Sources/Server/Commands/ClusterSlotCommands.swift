@@ -168,7 +168,7 @@ enum ClusterSlotCommands {
         }
         // The keys are counted here, because the cluster thread has no access to them. It needs to know whether there
         // are any.
-        let holdsKeys = call.keyspace(ofSlot: slot).count(inSlot: slot, of: 0) > 0
+        let holdsKeys = call.keyspace(ofSlot: slot).count(inSlot: slot) > 0
         let action = try slotAction(call, holdsKeys: holdsKeys)
         // Only NODE depends on the number of keys.
         let holdsWrites = if case .node = action { true } else { false }
@@ -265,7 +265,7 @@ enum ClusterSlotCommands {
         let slot = try call.integer(2, orThrow: .notAnInteger)
         guard slot >= 0, slot < Int64(slotCount) else { throw .text("ERR Invalid slot") }
         let keyspace = call.keyspace(ofSlot: Int(slot))
-        call.reply.integer(keyspace.isHidden(Int(slot)) ? 0 : keyspace.count(inSlot: Int(slot), of: 0))
+        call.reply.integer(keyspace.isHidden(Int(slot)) ? 0 : keyspace.count(inSlot: Int(slot), of: call.database))
     }
 
     static let getKeys = Command(
@@ -289,7 +289,7 @@ enum ClusterSlotCommands {
         var count = 0
         let keyspace = call.keyspace(ofSlot: Int(slot))
         if limit > 0, !keyspace.isHidden(Int(slot)) {
-            keyspace.forEachKey(inSlot: Int(slot), of: 0) { entry in
+            keyspace.forEachKey(inSlot: Int(slot), of: call.database) { entry in
                 call.reply.bulk(entry.key)
                 count += 1
                 return count < limit

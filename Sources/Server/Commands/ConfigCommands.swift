@@ -1,5 +1,6 @@
 // CONFIG, which reads and changes the configuration for all workers, and writes it to its file.
 
+internal import CSystem
 internal import Commands
 internal import Configuration
 internal import Engine
@@ -200,7 +201,14 @@ extension Node {
                         + "usage (\(used)). This will result in key eviction and/or the inability to accept new write "
                         + "commands depending on the maxmemory-policy."
                 )
-            default: break
+            case "oom-score-adj", "oom-score-adj-values":
+                guard oomScore.adopt(new) else {
+                    throw ApplyError(directive: name, reason: "Failed to set current oom_score_adj. Check server logs.")
+                }
+            case "watchdog-period", "hz": stallReporter.adopt(new, log)
+            case "jemalloc-bg-thread": apus_allocate_in_background(new.purgesInBackground)
+            default:
+                if Directive.named(name)?.isEffective == false { log.warning(Directive.warning(withoutEffect: name)) }
             }
         }
         if let name = changed.first(where: { $0.hasPrefix("tls-") }), !configureTLS(new.tls) {

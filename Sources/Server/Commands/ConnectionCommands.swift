@@ -70,7 +70,7 @@ enum ConnectionCommands {
         syntax: "<index:integer>"
     ) { call throws(CommandError) in
         let index = try call.integer32(1)
-        if call.isClusterEnabled, index != 0 { throw .text("ERR SELECT is not allowed in cluster mode") }
+        if call.hasOneClusterDatabase, index != 0 { throw .text("ERR SELECT is not allowed in cluster mode") }
         guard index >= 0, index < call.databaseCount else { throw .databaseOutOfRange }
         call.session.database = index
         call.database = index

@@ -115,6 +115,7 @@ struct InfoReport {
         Section(name: "Errorstats", isDefault: true) { $0.errors() },
         Section(name: "Latencystats", isDefault: false) { $0.latencies() },
         Section(name: "Cluster", isDefault: true) { [("cluster_enabled", $0.node.core.isClusterEnabled ? "1" : "0")] },
+        Section(name: "Hotkeys", isDefault: false) { $0.node.core.hotKeys.report(at: Clock.unixMilliseconds()).fields },
         Section(name: "Keyspace", isDefault: true) { $0.keyspace() },
     ]
 
@@ -144,7 +145,8 @@ struct InfoReport {
             ("os", "\(text(of: &system.sysname)) \(text(of: &system.release)) \(text(of: &system.machine))"),
             ("arch_bits", "64"),
             ("monotonic_clock", "processor counter, \(Int(node.core.ticks.perMicrosecond)) per us"),
-            ("multiplexing_api", "epoll"), ("process_id", "\(getpid())"), ("process_supervised", "no"),
+            ("multiplexing_api", "epoll"), ("process_id", "\(getpid())"),
+            ("process_supervised", node.supervisor.kind.rawValue),
             ("run_id", node.runID), ("tcp_port", "\(configuration.shownPort)"),
             ("server_time_usec", "\(Clock.unixMicroseconds())"), ("uptime_in_seconds", "\(uptime)"),
             ("uptime_in_days", "\(uptime / 86_400)"), ("hz", "\(configuration.hz)"),

@@ -56,26 +56,7 @@ enum ObservationCommands {
             limit = try call.integer(2)
             guard limit >= -1 else { throw .text("ERR count should be greater than or equal to -1") }
         }
-        let most = min(limit < 0 ? .max : Int(limit), call.configuration.slowlogMaxLength)
-        call.askWorkers {
-            $0.executor.slowlog.entries
-        } _: { entries, reply in
-            write(Array(entries.joined().sorted { $0.number > $1.number }.prefix(most)), to: reply)
-        }
-    }
-
-    private static func write(_ entries: [Slowlog.Entry], to reply: ReplyBuffer) {
-        reply.array(entries.count)
-        for entry in entries {
-            reply.array(6)
-            reply.integer(entry.number)
-            reply.integer(entry.unixSeconds)
-            reply.integer(entry.microseconds)
-            reply.array(entry.arguments.count)
-            for argument in entry.arguments { argument.withBytes { reply.bulk($0) } }
-            reply.bulk(entry.address)
-            entry.clientName.withBytes { reply.bulk($0) }
-        }
+        CommandLogCommands.show(.slow, limit: limit, call)
     }
 
     static let slowlogLength = Command(
@@ -88,12 +69,7 @@ enum ObservationCommands {
         tips: ["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        let most = call.configuration.slowlogMaxLength
-        call.askWorkers {
-            $0.executor.slowlog.entries.count
-        } _: { counts, reply in
-            reply.integer(min(counts.reduce(0, +), most))
-        }
+        CommandLogCommands.count(.slow, call)
     }
 
     static let slowlogReset = Command(
@@ -107,11 +83,7 @@ enum ObservationCommands {
         tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
         scope: .nothing
     ) { call throws(CommandError) in
-        call.askWorkers {
-            $0.executor.slowlog.clear()
-        } _: { _, reply in
-            reply.ok()
-        }
+        CommandLogCommands.clear(.slow, call)
     }
 
     // MARK: LATENCY

@@ -42,7 +42,7 @@ enum ReplicationCommands {
         guard node.replication.failover == nil else { throw .text("ERR REPLICAOF not allowed while failing over.") }
         if arguments[1].isWord("NO"), arguments[2].isWord("ONE") {
             guard node.replication.primary != nil else { return call.reply.ok() }
-            node.log.notice("MASTER MODE enabled (user request from '\(call.client.description)')")
+            node.log.notice("MASTER MODE enabled (user request from '\(call.client.description(for: node.log))')")
             node.replication.announce(nil)
             return answer(call) { node.follow(nil, then: $0) }
         }
@@ -52,7 +52,8 @@ enum ReplicationCommands {
         guard node.replication.primary != address else {
             return call.reply.simple("OK Already connected to specified master")
         }
-        node.log.notice("REPLICAOF \(address.description) enabled (user request from '\(call.client.description)')")
+        let client = call.client.description(for: node.log)
+        node.log.notice("REPLICAOF \(address.description) enabled (user request from '\(client)')")
         node.replication.announce(address)
         answer(call) { node.follow(address, then: $0) }
     }

@@ -48,7 +48,7 @@ enum SlotStatsCommand {
             )
         }
         let mine = slots.filter { call.executor.slotMap?.isMine($0) ?? false }
-        let keyCounts = mine.map { call.keyspace(ofSlot: $0).count(inSlot: $0, of: 0) }
+        let keyCounts = mine.map { call.keyspace(ofSlot: $0).count(inSlot: $0) }
         let ticks = call.executor.core.ticks
         call.askWorkers { worker in
             mine.map { worker.executor.slotStatistics?[$0] ?? SlotStatistics.Counts() }

@@ -41,13 +41,15 @@ public enum Launch {
             let text = try text(of: sources)
             var (configuration, warnings) = try Configuration.load(text, in: environment)
             if configuration.directory.isEmpty { configuration.directory = Files.workingDirectory() ?? "." }
-            if configuration.daemonizes { detach() }
+            if configuration.daemonizes, Supervisor(configuration.supervision).kind == .no { detach() }
             if configuration.avoidsHugePages { apus_refuse_huge_pages() }
-            apus_allocate_in_background()  // After the fork in `detach`, which does not copy threads.
+            // After the fork in `detach`, which does not copy threads.
+            apus_allocate_in_background(configuration.purgesInBackground)
             let log = Log()
-            log.level = Log.Level(configuration.logLevel)
-            log.setPath(configuration.logFile)
+            log.adopt(configuration)
             checkLogFile(configuration.logFile)
+            unsafe apus_install_reports("\(Product.name) \(Product.version)", configuration.logFile)
+            Thread.bind(to: configuration.serverProcessors, log)
             let title = configuration.setsProcessTitle ? ProcessTitle() : nil
             let node = Node(
                 configuration: configuration,

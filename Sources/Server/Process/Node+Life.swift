@@ -19,6 +19,9 @@ extension Node {
         signal(SIGHUP, SIG_IGN)
 
         logStart(configuration, warnings)
+        supervisor.reportStart(log)
+        oomScore.adopt(configuration)
+        stallReporter.adopt(configuration, log)
         adjustFileLimit(&configuration)
         guard configureTLS(configuration.tls) else {
             log.warning("Failed to configure TLS. Check logs for more info.")
@@ -37,6 +40,7 @@ extension Node {
 
     /// Writes the lines that tools wait for before they connect.
     func reportReadiness(_ configuration: Configuration) {
+        supervisor.reportReadiness(log)
         if configuration.port != 0 { log.notice("Ready to accept connections tcp") }
         if configuration.tls.port != 0 { log.notice("Ready to accept connections tls") }
         if !configuration.unixSocket.isEmpty { log.notice("Ready to accept connections unix") }
@@ -77,7 +81,7 @@ extension Node {
                 + "pid=\(getpid()), just started"
         )
         let mode = core.isClusterEnabled ? "cluster" : "standalone"
-        if configuration.alwaysShowsLogo || log.goesToTerminal {
+        if configuration.logFormat == .legacy, configuration.alwaysShowsLogo || log.goesToTerminal {
             log.picture(Logo(mode: mode, port: configuration.shownPort, workerCount: workers.count).text)
         } else {
             log.notice(

@@ -10,6 +10,7 @@ extension Log.Level {
             case .verbose: .verbose
             case .notice: .notice
             case .warning: .warning
+            case .nothing: .nothing
             }
     }
 }

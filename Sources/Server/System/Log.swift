@@ -1,6 +1,6 @@
-// The log, in Redis's line format and with its levels. Any thread may write.
+// The log, with the levels of Redis. Any thread may write.
 
-internal import CSystem
+internal import Configuration
 internal import Glibc
 internal import Synchronization
 
@@ -8,21 +8,19 @@ internal import Synchronization
 final class Log: Sendable {
     enum Level: Int, Sendable, Comparable {
         case debug, verbose, notice, warning
+        /// Only a threshold: no line has this level.
+        case nothing
 
-        fileprivate var mark: Character {
-            switch self {
-            case .debug: "."
-            case .verbose: "-"
-            case .notice: "*"
-            case .warning: "#"
-            }
-        }
         static func < (a: Level, b: Level) -> Bool { a.rawValue < b.rawValue }
     }
 
     private struct Settings {
         var path = ""
         var role: Character = "M"
+        var format = LogFormat.legacy
+        var timeFormat = LogTimeFormat.legacy
+        var hidesUserData = true
+        var usesSyslog = false
     }
 
     private let settings = Mutex(Settings())
@@ -34,9 +32,21 @@ final class Log: Sendable {
         set { threshold.store(newValue.rawValue, ordering: .relaxed) }
     }
 
-    /// Sets the file that lines are appended to; empty for standard output. It is opened for every line, so another
-    /// program may rename it at any time.
-    func setPath(_ path: String) { settings.withLock { $0.path = path } }
+    /// Applies the directives about the log. Its file is opened for every line, so another program may rename it at any
+    /// time.
+    func adopt(_ configuration: Configuration) {
+        level = Level(configuration.logLevel)
+        settings.withLock { settings in
+            if configuration.isSyslogOn, !settings.usesSyslog { Syslog.open(configuration) }
+            (settings.path, settings.usesSyslog) = (configuration.logFile, configuration.isSyslogOn)
+            (settings.format, settings.timeFormat) = (configuration.logFormat, configuration.logTimeFormat)
+            settings.hidesUserData = configuration.hidesUserDataFromLog
+        }
+    }
+
+    /// Returns a text that comes from a client, or a placeholder if `hide-user-data-from-log` is on.
+    func userData(_ text: String) -> String { settings.withLock { $0.hidesUserData } ? "*redacted*" : text }
+
     /// Sets the process's role in each line: M for a primary, S for a replica, C for a child, X for a sentinel.
     func setRole(_ role: Character) { settings.withLock { $0.role = role } }
 
@@ -47,8 +57,10 @@ final class Log: Sendable {
 
     func write(_ level: Level, _ text: () -> String) {
         guard level >= self.level else { return }
-        let role = settings.withLock { $0.role }
-        append("\(getpid()):\(role) \(Self.timestamp()) \(level.mark) \(text())\n")
+        let settings = settings.withLock { $0 }
+        let line = LogLine(role: settings.role, level: level, message: text())
+        append(line.text(settings.format, settings.timeFormat) + "\n")
+        if settings.usesSyslog { Syslog.write(line) }
     }
 
     /// Writes `text` without a time stamp if notices are logged.
@@ -65,17 +77,6 @@ final class Log: Sendable {
         // Lines of different threads do not mix, because each is written with one call.
         _ = unsafe Array(text.utf8).withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) }
         if !path.isEmpty { close(file) }
-    }
-
-    private static func timestamp() -> String {
-        var now = timespec()
-        unsafe clock_gettime(CLOCK_REALTIME, &now)
-        var (seconds, parts) = unsafe (now.tv_sec, tm())
-        unsafe localtime_r(&seconds, &parts)
-        let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
-        let time = unsafe [parts.tm_hour, parts.tm_min, parts.tm_sec].map { padded(Int($0), 2) }.joined(separator: ":")
-        let day = unsafe "\(padded(Int(parts.tm_mday), 2)) \(months[Int(parts.tm_mon)]) \(parts.tm_year + 1900)"
-        return "\(day) \(time).\(padded(now.tv_nsec / 1_000_000, 3))"
     }
 }
 

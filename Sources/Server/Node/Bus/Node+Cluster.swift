@@ -51,7 +51,7 @@ extension Node {
         onFirstWorker { executor in
             executor.withPartitions(executor.core.partitions.all) {
                 let call = executor.call
-                let slots = SlotSet((0..<slotCount).filter { call.keyspace(ofSlot: $0).count(inSlot: $0, of: 0) > 0 })
+                let slots = SlotSet((0..<slotCount).filter { call.keyspace(ofSlot: $0).count(inSlot: $0) > 0 })
                 if !slots.isEmpty { cluster.tell { $0.state.keysWereLoaded(of: slots, at: $0.now) } }
             }
         }

@@ -60,11 +60,11 @@ final class SlotChangeFeed: Sendable {
     func record(_ effects: Effects) -> Bool {
         state.withLock { state in
             var isFlushed = false
-            effects.forEach { _, command in
+            effects.forEach { database, command in
                 switch state.commands.subject(of: command) {
                 case .slot(let slot):
                     for export in state.exports where export.migration.slots.contains(slot) {
-                        export.events.post(.change(command.array))
+                        export.events.post(.change(command.array, database: database))
                     }
                 case .everything: isFlushed = true
                 case .nothing: break

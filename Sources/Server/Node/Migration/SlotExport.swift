@@ -13,7 +13,7 @@ internal import Synchronization
 final class SlotExport: Sendable {
     enum Event: Sendable {
         /// A command has changed a key of the slots.
-        case change([UInt8])
+        case change([UInt8], database: Int)
         case snapshotDidEnd(SystemError?)
         /// All changes before the pause were sent as events before this one.
         case writesArePaused(until: Int64)

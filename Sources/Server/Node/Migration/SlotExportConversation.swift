@@ -19,6 +19,8 @@ final class SlotExportConversation {
     private var isStreaming = false
     private var waitingChanges: [[UInt8]] = []
     private var waitingByteCount = 0
+    /// The database of the last change; nil before the first.
+    private var selectedDatabase: Int?
     /// Whether a worker was asked to pause all writes.
     private var hasAskedForPause = false
     /// When the pause ends, in Unix milliseconds.
@@ -188,7 +190,9 @@ final class SlotExportConversation {
 
     private func handle(_ event: SlotExport.Event) throws(SlotMigrationFailure) {
         switch event {
-        case .change(let command):
+        case .change(let change, let database):
+            let command = database == selectedDatabase ? change : ChangeGroup.select(database) + change
+            selectedDatabase = database
             if isStreaming {
                 connection.queue(command)
             } else {

@@ -34,7 +34,7 @@ extension Worker {
         executor.withPartitions(core.partitions.all) {
             for slot in migration.slots {
                 let keyspace = executor.call.keyspace(ofSlot: slot)
-                if keyspace.count(inSlot: slot, of: 0) > 0 { _ = executor.flush(slot: slot, lazily: true) }
+                if keyspace.count(inSlot: slot) > 0 { _ = executor.flush(slot: slot, lazily: true) }
                 keyspace.hide(slot)
             }
             node.changeLog.migrationsDidChange(by: 1, executor)
@@ -54,7 +54,7 @@ extension Worker {
         let result = executor.run(client, input)
         executor.importMap = nil
         if executor.errorCount != errorCount {
-            node.log.warning("\(current.migration.description): \(executor.reply.unsent.firstError)")
+            node.log.warning("\(current.migration.description): \(node.log.userData(executor.reply.unsent.firstError))")
             node.abandonImport(current.migration, .command)
         }
         executor.reply.clear()

@@ -188,7 +188,12 @@ final class AppendOnlyFile: @unchecked Sendable {
 
     /// Starts the disk thread, unless it is running.
     func startDiskThread() {
-        if !isDiskThreadStarted.exchange(true, ordering: .relaxed) { Thread.start("disk") { [self] in run() } }
+        if !isDiskThreadStarted.exchange(true, ordering: .relaxed) {
+            Thread.start("disk") { [self] in
+                Thread.bind(to: node.configuration.withLock { $0.diskProcessors }, node.log)
+                run()
+            }
+        }
     }
 
     // MARK: For the disk thread

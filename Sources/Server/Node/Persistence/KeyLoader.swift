@@ -181,6 +181,6 @@ extension Node {
 
     private func reportEmpty(_ key: RDBKey, _ count: Int) {
         guard loading.withLock({ $0.keys.emptyCount }) + count <= Self.loggedEmptyKeys else { return }
-        log.notice("skipping empty key: \(key.withName { $0.text })")
+        log.notice("skipping empty key: \(log.userData(key.withName { $0.text }))")
     }
 }

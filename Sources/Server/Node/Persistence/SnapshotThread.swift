@@ -60,6 +60,7 @@ final class SnapshotThread: Sendable {
     ) {
         let isStarted = Thread.tryStart("snapshot") { [self] in
             Thread.yieldToWorkers()
+            Thread.bind(to: isBase ? configuration.rewriteProcessors : configuration.saveProcessors, node.log)
             for _ in 0..<attemptLimit where !isCancelled.load(ordering: .relaxed) {
                 if let result = write(atStart) { return atEnd(result) }
                 usleep(1000)

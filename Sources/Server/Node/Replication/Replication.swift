@@ -252,11 +252,13 @@ final class Replication: Sendable {
         old?.stop()
         if let client = executor.worker.primary { executor.worker.close(client) }
         node.log.setRole(primary == nil ? "M" : "S")
+        node.oomScore.setRole(isReplica: primary != nil)
         if primary == nil {
             node.changeLog.lead()
             node.disconnectReplicas()
             node.core.post(.perform { node.endTracking($0) }, to: 0)
         }
+        node.core.conditions.change { $0.primaryAddress = primary.map { "\($0.host):\($0.port)" } }
         node.updateRole(executor.worker.configuration)
         executor.learnConditions()
         if primary != nil { node.endBlockedWrites() }

@@ -26,6 +26,7 @@ extension Client {
         if isReadOnly { text += "r" }
         if isNoEvict { text += "e" }
         if isNoTouch { text += "T" }
+        if obstacles.contains(.importSource) { text += "I" }
         return text.isEmpty ? "N" : text
     }
 
@@ -49,14 +50,20 @@ extension Client {
             // Fields that Redis 7.0 does not have come after those that it has.
             ("watch", "\(watches.reduce(0) { $0 + $1.keyCount })"), ("lib-name", libraryName.text),
             ("lib-ver", libraryVersion.text),
+            ("capa", followsRedirections ? "r" : ""),
             ("tot-net-in", "\(receivedByteCount)"), ("tot-net-out", "\(sentByteCount)"),
             ("tot-cmds", "\(commandCount)"),
         ]
         return fields.map { "\($0)=\($1)" }.joined(separator: " ")
     }
 
-    /// The line for the log.
-    var description: String { line(now: lastInteraction) }
+    /// Returns the line for the log, which may hide the names of the client and its user.
+    func description(for log: Log) -> String {
+        line(now: lastInteraction).split(separator: " ").map { field in
+            guard let label = ["name=", "user="].first(where: { field.hasPrefix($0) }) else { return String(field) }
+            return label + log.userData(String(field.dropFirst(label.count)))
+        }.joined(separator: " ")
+    }
 }
 
 extension Array<UInt8> {

@@ -123,7 +123,7 @@ struct ClientFilter: Sendable {
             guard text.allSatisfy({ $0 == "r" }) else {
                 throw ParsingError(text: "ERR Unknown capa found in \(place): \(text)")
             }
-            return { _ in text.isEmpty }  // Clients cannot declare capabilities here.
+            return { text.isEmpty || $0.followsRedirections }
         case "DB":
             let last = call.databaseCount - 1
             guard let number = parseInteger(value) else {

@@ -61,7 +61,7 @@ extension Worker {
             {
                 return core.post(.perform { $0.worker.checkClientMemory() }, to: other.index)
             }
-            node.log.notice("Evicting client: \(client.description)")
+            node.log.notice("Evicting client: \(client.description(for: node.log))")
             counters.evicted += 1
             kill(client)
         }

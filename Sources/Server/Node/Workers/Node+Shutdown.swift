@@ -153,6 +153,7 @@ extension Node {
     }
 
     private func endProcess(_ configuration: Configuration) -> Never {
+        supervisor.reportEnd(log)
         listeners.close()
         if !configuration.unixSocket.isEmpty { Files.remove(configuration.unixSocket) }
         if isPIDFileWritten.load(ordering: .relaxed) {

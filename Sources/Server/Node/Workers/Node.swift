@@ -1,5 +1,6 @@
 // The node: one process, its workers, and their shared state besides the keys.
 
+internal import CSystem
 internal import Commands
 internal import Configuration
 internal import Engine
@@ -15,6 +16,9 @@ final class Node: @unchecked Sendable {
     /// The absolute path of redis.conf; nil without one.
     let configurationPath: String?
     let log: Log
+    let supervisor: Supervisor
+    let oomScore: OOMScore
+    let stallReporter = StallReporter()
     private let title: ProcessTitle?
     let startedAt = Clock.unixMilliseconds()
     /// 40 hexadecimal digits, new at every start.
@@ -83,6 +87,8 @@ final class Node: @unchecked Sendable {
         self.configuration = Mutex(configuration)
         configurationPath = path
         self.log = log
+        supervisor = Supervisor(configuration.supervision)
+        oomScore = OOMScore(log: log)
         self.title = title
         runID = randomID()
 
@@ -92,8 +98,10 @@ final class Node: @unchecked Sendable {
             table: CommandTable(families: families, renamings: renamed),
             ticks: .calibrated(),
             databaseCount: configuration.databases,
+            clusterDatabaseCount: configuration.clusterDatabases,
             isClusterEnabled: configuration.isClusterEnabled,
-            seed: .random(in: 0 ... .max),
+            seed: configuration.hashSeed.isEmpty
+                ? .random(in: 0 ... .max) : configuration.hashSeed.withBytes { CRC64.checksum(of: $0) },
             hugePages: !configuration.avoidsHugePages,
             wakeups: pollers.map { poller in { poller.wake() } }
         )
@@ -111,8 +119,8 @@ final class Node: @unchecked Sendable {
     /// Applies `configuration` to the keys and the process. The workers adopt it themselves. All partitions must be
     /// locked.
     func apply(_ configuration: Configuration, _ executor: Executor) {
-        log.level = Log.Level(configuration.logLevel)
-        log.setPath(configuration.logFile)
+        log.adopt(configuration)
+        apus_report_crashes(configuration.reportsCrashes)
         title?.show(
             configuration.processTitle(program: CommandLine.arguments[0], configurationPath: configurationPath)
         )
@@ -122,6 +130,8 @@ final class Node: @unchecked Sendable {
         )
         for keyspace in executor.call.keyspaces { keyspace.apply(configuration) }
         executor.setKeyEvents(configuration.keyspaceEvents)
+        executor.setImportMode(configuration.isImportModeOn)
+        core.hotKeys.adopt(configuration, at: Clock.unixMilliseconds())
         executor.limitTracking(to: configuration.trackingTableMaxKeys)
         applyMemoryLimit(configuration, executor)
         cluster?.configurationDidChange(configuration)

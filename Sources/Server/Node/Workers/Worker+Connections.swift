@@ -243,8 +243,8 @@ extension Worker {
         guard client.input.count > executor.settings.queryBufferByteCount else { return }
         counters.queryLimitDisconnections += 1
         node.log.warning(
-            "Closing client that reached max query buffer length: \(client.description) (qbuf initial bytes: "
-                + "\(quoted(client.input.bytes, limit: 64)))"
+            "Closing client that reached max query buffer length: \(client.description(for: node.log)) (qbuf initial bytes: "
+                + "\(node.log.userData(quoted(client.input.bytes, limit: 64))))"
         )
         close(client)
     }

@@ -111,7 +111,7 @@ extension Worker {
     private func noteOutputLimit(_ client: Client) {
         counters.outputLimitDisconnections += 1
         node.log.warning(
-            "Client \(client.description) scheduled to be closed ASAP for overcoming of output buffer limits."
+            "Client \(client.description(for: node.log)) scheduled to be closed ASAP for overcoming of output buffer limits."
         )
     }
 

@@ -96,6 +96,7 @@ final class Worker: @unchecked Sendable {
 
     /// The event loop.
     func run() -> Never {
+        node.stallReporter.watchThisThread(pulse)
         updateClock()
         while true {
             handleMessages()

@@ -1,0 +1,39 @@
+// Explains why some directives have no effect. docs/compatibility.md has the same list.
+
+extension Directive {
+    /// Returns the warning for the log when a directive without an effect is set.
+    public static func warning(withoutEffect name: String) -> String {
+        "The directive '\(name)' has no effect" + (reasonForNoEffect(name).map { ": " + $0 } ?? "")
+    }
+
+    private static func reasonForNoEffect(_ name: String) -> String? {
+        switch name {
+        case "active-defrag-max-scan-fields": "active-defrag-cycle-us limits each slice of defragmentation"
+        case "aof-rewrite-incremental-fsync", "rdb-save-incremental-fsync":
+            "files are always synced while they are written"
+        case "client-default-resp", "debug-context", "enable-debug-assert", "use-exit-on-panic":
+            "it only serves the tests of other servers"
+        case "cluster-config-save-behavior": "a node that cannot save nodes.conf always ends, so it never votes twice"
+        case "cluster-message-gossip-perc": "gossip is chosen by its news, and cluster-heartbeat-bandwidth limits it"
+        case "crash-memcheck-enabled": "a crash report does not test the memory, which other threads still use"
+        case "dual-channel-replication-enabled": "a replica gets the snapshot and the changes over one connection"
+        case "dynamic-hz": "clients are checked once per second, whatever their number is"
+        case "enable-module-command", "loadmodule": "Apus cannot load modules"
+        case "events-per-io-thread", "io-threads-always-active", "io-threads-do-reads":
+            "each worker always reads, runs and answers the commands of its clients"
+        case "extended-redis-compatibility": "replies always name Redis where clients expect it"
+        case "ignore-warnings": "Apus does not fork, so no check of the kernel prevents its start"
+        case "list-max-ziplist-entries", "list-max-ziplist-value", "lua-replicate-commands": "Redis has removed it, too"
+        case "loading-process-events-interval-bytes": "clients are served at any time while data are loaded"
+        case "locale-collate": "texts are always compared by their bytes, so all nodes sort in the same way"
+        case "min-io-threads-avoid-copy-reply", "min-string-size-avoid-copy-reply",
+            "min-string-size-avoid-copy-reply-threaded":
+            "values are always copied into replies, because other workers may change them"
+        case "prefetch-batch-max-size": "the keys of up to 32 requests are always prefetched"
+        case "rdb-del-sync-files": "the files of a synchronization are always deleted"
+        case "rdma-bind", "rdma-completion-vector", "rdma-port", "rdma-rx-size": "Apus does not support RDMA"
+        case "sanitize-dump-payload": "each value is always checked completely"
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,60 @@
+// HOTKEYS, which shows the keys that clients use most often. It has the form of Valkey 9.2.
+
+internal import Commands
+internal import Engine
+internal import Protocol
+
+enum HotKeysCommands {
+    static let all = [
+        Command(
+            "hotkeys",
+            "A container for commands about the most used keys.",
+            group: .server,
+            since: "9.2.0",
+            subcommands: [get, reset]
+        )
+    ]
+
+    static let get = Command(
+        "hotkeys|get",
+        "Returns the most used keys of the last complete window of time.",
+        arity: .exactly(2),
+        flags: [.admin, .noscript, .loading, .stale],
+        group: .server,
+        since: "9.2.0",
+        complexity: "O(N) where N is the number of keys returned",
+        scope: .nothing
+    ) { call throws(CommandError) in
+        let keys = call.node.core.hotKeys.report(at: Clock.unixMilliseconds()).keys
+        call.reply.array(keys.count)
+        for key in keys {
+            call.reply.map(3)
+            call.reply.bulk("key")
+            key.name.withBytes { call.reply.bulk($0) }
+            call.reply.bulk("db")
+            call.reply.integer(key.database)
+            call.reply.bulk("qps")
+            call.reply.integer(key.perSecond)
+        }
+    }
+
+    static let reset = Command(
+        "hotkeys|reset",
+        "Deletes the counts of all keys.",
+        arity: .exactly(2),
+        flags: [.admin, .noscript, .loading, .stale],
+        group: .server,
+        since: "9.2.0",
+        scope: .nothing
+    ) { call throws(CommandError) in
+        call.node.core.hotKeys.reset(at: call.now)
+        call.reply.ok()
+    }
+}
+
+extension HotKeys.Report {
+    /// The fields for INFO.
+    var fields: [(name: String, value: String)] {
+        [("hotkeys_last_window_samples", "\(sampleCount)"), ("hotkeys_last_window_duration_ms", "\(milliseconds)")]
+    }
+}

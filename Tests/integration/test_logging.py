@@ -1,0 +1,95 @@
+"""The formats of the log, the system's log, crash reports and the watchdog."""
+
+import json
+import os
+import re
+import resource
+import signal
+import subprocess
+
+import pytest
+
+pytestmark = pytest.mark.apus_only
+DEBUG = ("--enable-debug-command", "yes")
+
+
+def test_lines_have_the_formats_of_valkey(start):
+    nodes = [start(kind, *DEBUG, start=False).start(env={**os.environ, "TZ": "XYZ3:30"}) for kind in ("apus", "valkey")]
+
+    def line(node, form, time):
+        node.call("CONFIG", "SET", "log-format", form, "log-timestamp-format", time)
+        node.call("DEBUG", "LOG", 'a"b\\c' if form == "legacy" else 'a"b\\c\nd\te')
+        text = node.log().splitlines()[-1].replace(str(node.process.pid), "1", 1)
+        assert time != "iso8601" or "-03:30" in text
+        return re.sub(r"\d", "1", str(json.loads(text)) if form == "json" else text)
+
+    for form in ("legacy", "logfmt", "json"):
+        for time in ("legacy", "iso8601", "milliseconds"):
+            assert line(nodes[0], form, time) == line(nodes[1], form, time)
+
+
+def test_the_level_nothing_hides_warnings(start):
+    node = start("apus", *DEBUG)
+
+    node.call("CONFIG", "SET", "loglevel", "nothing")
+    node.call("DEBUG", "LOG", "something")
+
+    assert "something" not in node.log()
+
+
+def test_lines_go_to_syslog(start, tmp_path):
+    """A library replaces the two functions of the C library, because the test must not write to the system's log."""
+    source = r"""
+        #include <stdio.h>
+        void openlog(const char *name, int options, int facility) { dprintf(1, "openlog %s %d\n", name, facility >> 3); }
+        void syslog(int severity, const char *format, const char *text) { dprintf(1, "<%d> %s\n", severity, text); }
+    """
+    subprocess.run(["clang", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "syslog.so"], input=source.encode(), check=True)
+    node = start("apus", *DEBUG, "--syslog-enabled", "yes", "--syslog-ident", "cache", "--syslog-facility", "local3", start=False)
+
+    node.start(env={**os.environ, "LD_PRELOAD": str(tmp_path / "syslog.so")}).call("DEBUG", "LOG", "%s%n")
+
+    assert {"openlog cache 19", "<5> Server initialized", "<4> DEBUG LOG: %s%n"} <= set(node.log().splitlines())
+
+
+@pytest.mark.parametrize("hides", ["yes", "no"])
+def test_data_of_clients_can_be_hidden(start, hides):
+    node = start("apus", "--hide-user-data-from-log", hides, "--client-query-buffer-limit", "1mb")
+
+    with node.wire() as wire:
+        wire.call("CLIENT", "SETNAME", "private")
+        wire.send(b"*3\r\n$3\r\nSET\r\n$7\r\nprivate\r\n$2000000\r\n".ljust(2**20 + 1, b"x"))
+        node.wait_for_log("max query buffer length")
+
+    assert node.log().count("private") == (0 if hides == "yes" else 2)
+
+
+def test_a_directive_without_effect_is_explained(start):
+    node = start("apus", "--rdma-port", "1")
+
+    node.call("CONFIG", "SET", "dynamic-hz", "no")
+
+    assert re.findall(r"'(.*)' has no effect: \w", node.log()) == ["rdma-port", "dynamic-hz"]
+
+
+@pytest.mark.parametrize("sign, reports", [(signal.SIGSEGV, "yes"), (signal.SIGILL, "yes"), (signal.SIGABRT, "no")])
+def test_a_crash_is_reported(start, sign, reports):
+    node = start("apus")
+    resource.prlimit(node.process.pid, resource.RLIMIT_CORE, (0, 0))
+    node.call("CONFIG", "SET", "crash-log-enabled", reports)
+
+    assert node.stop(sign) == -sign
+
+    report = rf"(?s)crashed by signal: {sign.value}\nKilled by PID: {os.getpid()}.*STACK TRACE.*\$s6Server.*REPORT END"
+    assert bool(re.search(report, node.log())) == (reports == "yes")
+
+
+def test_the_watchdog_shows_where_a_worker_is_stuck(start, workers):
+    node = start("apus", *DEBUG, workers=workers)
+    node.call("CONFIG", "SET", "watchdog-period", 200)
+
+    with node.wire() as wire:
+        wire.send(b"DEBUG SLEEP 100\r\n")
+        node.wait_for_log("DebugCommands")
+
+    assert "WATCHDOG TIMER EXPIRED" in node.log() and node.process.poll() is None
