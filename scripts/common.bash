@@ -29,10 +29,13 @@ need_swift() {
     command -v swift >/dev/null || fail "Swift 6.3 is missing. It is not a Debian package, see docs/dependencies.md"
 }
 
+# Installs the C libraries that the server is built with.
+need_libraries() { need_packages libjemalloc-dev libluajit-5.1-dev libssl-dev; }
+
 # Builds the release version, which ./run, ./bench and the tests use.
 build_release() {
     need_swift
-    need_packages libjemalloc-dev libluajit-5.1-dev libssl-dev
+    need_libraries
     say "building"
     (cd "$root" && swift build -c release --product apus)
 }
