@@ -142,7 +142,8 @@ DEFAULT_LIMIT = 240
 # This file has tests only if the suite uses TLS.
 TLS_FILE = "unit/tls"
 # With TLS, the first file expects that a full server sends no error, and the second that a node announces the port 0.
-PLAIN_FILES = ["unit/limits", "unit/cluster/announced-endpoints"]
+# The suite would skip the third.
+PLAIN_FILES = ["unit/limits", "unit/cluster/announced-endpoints", "unit/cluster"]
 
 # The files that ./test runs without arguments, because they check the most per second.
 QUICK = [

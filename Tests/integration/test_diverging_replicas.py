@@ -82,6 +82,14 @@ def test_a_command_of_the_append_only_file_fails(start, behavior, line):
     node.launch().wait_for_log(line)
 
 
+def test_an_error_that_a_script_catches_is_no_failure(start):
+    node = start("apus", "--appendonly", "yes", "--propagation-error-behavior", "panic", start=False)
+    script = command("EVAL", "redis.pcall('LPUSH', KEYS[1], 'element')", 1, "key")
+    (node.folder / "appendonly.aof").write_bytes(command("SET", "key", "string") + script)
+
+    assert node.start().call("GET", "key") == b"string"
+
+
 @pytest.mark.parametrize("ignores", ["yes", "no"])
 def test_a_replica_cannot_save(start, ignores):
     primary, replica = connected_nodes(start, 1, "--replica-ignore-disk-write-errors", ignores, "--save", "3600 1")

@@ -18,12 +18,13 @@ extension Node {
         signal(SIGPIPE, SIG_IGN)
         signal(SIGHUP, SIG_IGN)
 
-        logStart(configuration, warnings)
-        adjustFileLimit(&configuration)
+        // This comes first, because some tools connect as soon as the log shows the process id.
         guard configureTLS(configuration.tls) else {
             log.warning("Failed to configure TLS. Check logs for more info.")
             exit(1)
         }
+        logStart(configuration, warnings)
+        adjustFileLimit(&configuration)
         listenAtStart(configuration)
         apus_refresh_allocator_statistics()
         core.memory.noteBase(unsafe Int(apus_allocator_statistic("stats.allocated")), isFirst: true)

@@ -9,6 +9,9 @@ extension Worker {
     /// Applies `propagation-error-behavior` after a command of the primary or of the append-only file has failed. The
     /// error must still be in the executor's reply.
     func changeDidFail(isFromPrimary: Bool) {
+        // The executor also counts errors that a script catches, and those of other clients during a slow script.
+        let lines = executor.reply.unsent.array.split(separator: UInt8(ascii: "\n"))
+        guard lines.contains(where: { $0.first == UInt8(ascii: "-") }) else { return }
         let mustEnd =
             switch configuration.propagationErrorBehavior {
             case .ignore: false
