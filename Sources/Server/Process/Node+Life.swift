@@ -18,15 +18,16 @@ extension Node {
         signal(SIGPIPE, SIG_IGN)
         signal(SIGHUP, SIG_IGN)
 
+        // This comes first, because some tools connect as soon as the log shows the process id.
+        guard configureTLS(configuration.tls) else {
+            log.warning("Failed to configure TLS. Check logs for more info.")
+            exit(1)
+        }
         logStart(configuration, warnings)
         supervisor.reportStart(log)
         oomScore.adopt(configuration)
         stallReporter.adopt(configuration, log)
         adjustFileLimit(&configuration)
-        guard configureTLS(configuration.tls) else {
-            log.warning("Failed to configure TLS. Check logs for more info.")
-            exit(1)
-        }
         listenAtStart(configuration)
         apus_refresh_allocator_statistics()
         core.memory.noteBase(unsafe Int(apus_allocator_statistic("stats.allocated")), isFirst: true)
