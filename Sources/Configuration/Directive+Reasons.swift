@@ -26,6 +26,8 @@ extension Directive {
         case "list-max-ziplist-entries", "list-max-ziplist-value", "lua-replicate-commands": "Redis has removed it, too"
         case "loading-process-events-interval-bytes": "clients are served at any time while data are loaded"
         case "locale-collate": "texts are always compared by their bytes, so all nodes sort in the same way"
+        case "lua-enable-deprecated-api", "lua-enable-insecure-api":
+            "scripts never get getfenv, setfenv and newproxy, which can open the sandbox"
         case "min-io-threads-avoid-copy-reply", "min-string-size-avoid-copy-reply",
             "min-string-size-avoid-copy-reply-threaded":
             "values are always copied into replies, because other workers may change them"

@@ -60,7 +60,10 @@ def test_cursors_and_errors_of_a_scan(clusters):
         0 MATCH a; 0 MATCH *{a}; 0 MATCH {}*; 0 MATCH {a}* SLOT 1; 0-{b}-0 MATCH {a}*; 0-{c}-0 MATCH {b}*; 0-{a}-0; 0-{b}-0; 0-{b}-0 TYPE set;
         0-{b}-0 SLOT 3300; 0-{b}-0 SLOT 1; 0-{b}-x; 0-{b}-; {b}; other-{b}-77; 0-{b}-18446744073709551616
     """
-    assert_same(clusters, "SET b 1; SADD c 1;" + ";".join("CLUSTERSCAN " + call for call in calls.split(";")))
+    assert_same(clusters, "SET b 1; SADD c 1")
+    for call in calls.split(";"):
+        # Valkey 9.1.0 routes the cursor 0 like a key, to the second node. In Apus, each node can begin a scan.
+        assert_same([pair[::-1] for pair in clusters] if call.split()[0] == "0" else clusters, "CLUSTERSCAN " + call)
 
 
 def test_a_scan_finds_all_keys_of_all_nodes(clusters):

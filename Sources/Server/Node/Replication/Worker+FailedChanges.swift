@@ -36,6 +36,6 @@ extension Worker {
 
     private func end(because reason: String) -> Never {
         node.log.warning("The server ends, because \(reason).")
-        exit(1)
+        _exit(1)  // Not exit(): it would destroy objects that other threads still use.
     }
 }
