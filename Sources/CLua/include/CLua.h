@@ -55,7 +55,7 @@ int apus_lua_call(lua_State *_Nonnull state, int argument_count);
 /// Returns whether there is room for some more values on the Lua stack, and for another level of recursion.
 bool apus_lua_has_room(lua_State *_Nonnull state);
 
-/// Writes a number with at most 17 significant digits to 32 bytes. Returns the length.
+/// Writes a number to `text`, which must have 32 bytes. `digit_count` is at most 17. Returns the length.
 int apus_lua_format(char *_Nonnull text, double number, int digit_count);
 
 /// Returns the offset of `part` in `text`, or -1. Takes linear time. Swift does not import `memmem`.

@@ -1,7 +1,7 @@
 // Events of keys, which clients can subscribe to (`notify-keyspace-events`).
 //
-// A command's body states the event together with the change: `call.didChange(key, .list("lpush"))`. While the directive
-// is empty, this costs nothing.
+// A command's body states the event together with the change: `call.didChange(key, .list("lpush"))`. While the
+// directive is empty, this costs nothing.
 
 public import Keyspace
 
@@ -28,11 +28,11 @@ public struct KeyEvent: Sendable {
 
     /// A key was removed, by whatever command.
     @inline(__always) public static var deleted: Self { Self(.generic, "del") }
-    /// A key got another expiry.
+    /// The expiry of a key was set.
     @inline(__always) public static var expirySet: Self { Self(.generic, "expire") }
     public static var expired: Self { Self(.expired, "expired") }
     public static var evicted: Self { Self(.evicted, "evicted") }
-    /// A key was created, before the event of the command that creates it.
+    /// A key was created. This event comes before that of the command.
     public static var new: Self { Self(.new, "new") }
     /// A reading command has not found its key.
     public static var miss: Self { Self(.miss, "keymiss") }

@@ -20,7 +20,7 @@ extension Executor {
         accessRefusal(of: command, arguments, session, in: context, database: call.database)
     }
 
-    /// Like `accessRefusal`, but only answers.
+    /// Makes the same check as `accessRefusal`, but adds nothing to the ACL log.
     public func isAllowed(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
         denial(of: command, arguments, session, database: call.database) == nil
     }

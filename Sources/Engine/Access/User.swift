@@ -42,7 +42,7 @@ public struct User: Sendable {
 
     // MARK: Checking
 
-    /// Whether new connections need no AUTH if this is the default user.
+    /// If this is true for the default user, new connections need no AUTH.
     public var isOpen: Bool { isEnabled && acceptsAnyPassword }
 
     public func accepts(_ password: [UInt8]) -> Bool {

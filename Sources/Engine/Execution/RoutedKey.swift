@@ -41,8 +41,8 @@ extension Executor {
 
     private func routedKeys(of command: Command, _ arguments: Arguments, in database: Int) -> [RoutedKey] {
         let isCursor = command.name == "clusterscan"
-        // In Redis, DEBUG has no keys, so that each node shows its own copy. Each node can begin a scan.
-        if command.flags.contains(.protected) || isCursor && arguments[1].isWord("0") { return [] }
+        // In Redis, DEBUG has no keys, so that each node shows its own copy.
+        if command.flags.contains(.protected) { return [] }
         // The only numbers after the keys of MOVE and COPY are databases.
         let changesDatabase =
             command.usesOtherDatabases

@@ -4,7 +4,7 @@
 internal import Protocol
 internal import Synchronization
 
-/// Thread: any. The lock is held only for a few lookups.
+/// Thread: any. A publisher holds the lock while it finds the channel and matches the patterns.
 public final class ChannelRegistry: Sendable {
     private struct State {
         var channels: [HashableBytes: Channel] = [:]

@@ -1,8 +1,8 @@
-// Names and keys as keys of dictionaries.
+// A byte string that serves as the key of a dictionary.
 
 internal import Protocol
 
-/// Bytes that are hashed in one step. An array would hash each of them.
+/// Bytes that are hashed in one step. An array would hash them one by one.
 struct HashableBytes: Hashable, Sendable {
     let bytes: [UInt8]
 

@@ -2,8 +2,8 @@
 
 internal import Protocol
 
-/// Patterns by their literal beginning: the bytes before the first special character. A channel can only match a pattern if
-/// it begins with these bytes.
+/// Patterns by their literal beginning: the bytes before the first special character. A channel can only match a
+/// pattern if it begins with these bytes.
 struct PatternIndex {
     private var patterns = PrefixTable<[Channel]>()
 

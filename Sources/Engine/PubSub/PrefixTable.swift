@@ -1,12 +1,11 @@
-// Groups of patterns or clients by the beginning of the texts that concern them.
+// Maps prefixes of channels or keys to groups of patterns or clients.
 
 internal import Protocol
 
-/// Finds the groups for all beginnings of a text with one lookup for each length of a prefix, however many prefixes there
-/// are.
+/// Finds all stored prefixes of a text. This takes one lookup for each distinct length of the stored prefixes.
 struct PrefixTable<Group: Collection & Sendable>: Sendable {
     private var groups: [HashableBytes: Group] = [:]
-    /// How many prefixes have a length.
+    /// The number of prefixes of each length.
     private var lengths: [Int: Int] = [:]
     private var sortedLengths: [Int] = []
 

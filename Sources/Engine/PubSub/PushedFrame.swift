@@ -1,4 +1,4 @@
-// Bytes that many clients get without having asked at this moment, such as a published message.
+// A message that the server sends without a request, such as a published message or an invalidation.
 
 internal import Protocol
 internal import Synchronization

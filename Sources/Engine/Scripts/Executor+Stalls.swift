@@ -1,7 +1,8 @@
-// Keeps a worker responsive while it is stalled: it runs a slow script, or waits for something that a script has locked.
+// Keeps a worker responsive while it is stalled: it runs a slow script, or waits for something that a script has
+// locked.
 //
-// The stalled work stays on the stack. The executor sets its state aside, and lets the worker do one limited turn of its
-// event loop. Nothing in such a turn may wait for a partition or use Lua.
+// The stalled work stays on the stack. The executor sets its state aside, and lets the worker do one limited turn of
+// its event loop. Nothing in such a turn may wait for a partition or use Lua.
 
 internal import Commands
 internal import Keyspace
@@ -41,7 +42,7 @@ extension Executor {
         learnConditions()
     }
 
-    /// Like `run`, for a stalled worker. The stalled run still needs the usual batch of requests.
+    /// Like `run`, for a stalled worker. It uses its own batch of requests, because the usual one is still in use.
     public func runWhileStalled(_ session: Session, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         begin(session)
         defer { end() }
@@ -70,7 +71,7 @@ extension Executor {
 
     /// How slow scripts affect a command.
     enum Hindrance {
-        /// The command must work beside a slow script, as SCRIPT KILL. It runs without its partitions.
+        /// The command must work during a slow script, like SCRIPT KILL. It locks no partitions.
         case runsUnlocked
         case refused(String)
         case postponed

@@ -59,7 +59,7 @@ struct Script {
 }
 
 extension HashableBytes {
-    /// Digests and the names of functions are found in any case.
+    /// Digests and the names of functions are case-insensitive.
     init(ignoringCase name: Bytes) {
         var bytes = name.array
         for index in bytes.indices where bytes[index] &- 0x41 < 26 { bytes[index] |= 0x20 }

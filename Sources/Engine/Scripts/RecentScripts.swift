@@ -7,7 +7,7 @@ internal import Scripting
 /// Thread: the worker's.
 struct RecentScripts {
     private var items: [(naming: Command.ScriptNaming, argument: [UInt8], script: Script)] = []
-    /// The version of the registry from which the items are.
+    /// The version that the registry had when the items were looked up.
     private var version = 0
 
     private static let capacity = 16

@@ -204,7 +204,8 @@ public enum ScriptCommands {
     )
 }
 
-/// Returns the body of a command that replies with the errors of `body`. Unlike a `CommandError`, they can have any text.
+/// Returns the body of a command that replies with the errors of `body`. Unlike a `CommandError`, they can have any
+/// text.
 func reportingErrors(_ body: @escaping @Sendable (Call) throws(ScriptError) -> Void) -> Command.Body {
     { call in do throws(ScriptError) { try body(call) } catch { call.reply.error(error.text) } }
 }

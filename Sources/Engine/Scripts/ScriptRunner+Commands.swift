@@ -146,8 +146,8 @@ extension ScriptRunner: ScriptHost {
         return nil
     }
 
-    /// A script waits for keys in transit before it begins. It can only meet some in partitions that it locks later, or
-    /// after MIGRATE has paused its transaction.
+    /// A script waits for keys in transit before it begins. So it finds such keys only in partitions that it locks
+    /// later, or after MIGRATE has paused its transaction.
     private func transitRefusal(of command: Command, _ arguments: Arguments) -> String? {
         executor.obstacles.contains(.inTransit) && executor.touchesTransit(command, arguments)
             ? Self.keysInUseText : nil

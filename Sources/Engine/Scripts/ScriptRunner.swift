@@ -35,10 +35,10 @@ final class ScriptRunner {
     private let clientReply = ReplyBuffer(capacity: 1024)
     private var scripts: CompiledPrograms?
     private var functions: CompiledPrograms?
-    /// The processor's counter at which `pollScript` must act.
+    /// The value of the processor's counter at which `pollScript` must act.
     private var deadline = UInt64.max
 
-    /// The time for FUNCTION LOAD, as in Redis.
+    /// The time limit of FUNCTION LOAD, as in Redis.
     private static let newLibraryMilliseconds: Int64 = 500
     /// A library that was accepted before must also load on a busy machine.
     private static let knownLibraryMilliseconds: Int64 = 10_000
@@ -91,7 +91,7 @@ final class ScriptRunner {
 
     // MARK: Running
 
-    /// Runs a script for the executor's command, whose keys begin at the third argument.
+    /// Runs a script for the executor's command, whose keys begin at `arguments[3]`.
     func run(_ script: Script, keyCount: Int) throws(ScriptError) {
         let executor = executor
         let call = executor.call

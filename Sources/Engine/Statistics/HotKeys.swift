@@ -24,7 +24,7 @@ public final class HotKeys: Sendable {
     private struct State {
         var settings = (capacity: 0, percent: 1, milliseconds: 1000)
         var start: Int64 = 0
-        /// The inherited part of a count may belong to other keys.
+        /// A new key inherits the count of the key that it replaces. So its count may be too high by `inherited`.
         var counters: [LocalKey: (count: Int, inherited: Int)] = [:]
         var sampleCount = 0
         var report = Report()

@@ -7,9 +7,9 @@ internal import Protocol
 extension Executor {
     // MARK: Switching
 
-    /// Switches tracking on with other options, or off.
+    /// Switches tracking on, changes its options, or switches it off.
     ///
-    /// - Parameter tracking: its prefixes begin with the present ones.
+    /// - Parameter tracking: nil for off. Its list of prefixes must begin with those that the session already has.
     public func setTracking(_ tracking: Tracking?, for session: Session) {
         let (address, present) = (session.sessionAddress, session.tracking)
         if let tracking {
@@ -73,7 +73,7 @@ extension Executor {
         limitTracking(in: core.observers[partition], to: settings.trackedKeyLimit)
     }
 
-    /// Applies another limit. All partitions must be locked.
+    /// Applies a new value of `tracking-table-max-keys`. All partitions must be locked.
     public func limitTracking(to limit: Int) {
         for observers in core.observers { limitTracking(in: observers, to: limit) }
     }

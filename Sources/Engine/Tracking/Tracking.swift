@@ -1,11 +1,11 @@
 // Client tracking: clients that cache values are told when the keys change.
 //
-// By default, each partition remembers which clients have read its keys, and a change tells them (`TrackedKeys`). With BCAST,
-// clients are told about all keys that begin with a prefix, whether they have read them or not (`Broadcasts`).
+// By default, each partition remembers which clients have read its keys, and a change tells them (`TrackedKeys`). With
+// BCAST, clients are told about all keys that begin with a prefix, whether they have read them or not (`Broadcasts`).
 
 internal import Protocol
 
-/// What a client has asked for with CLIENT TRACKING.
+/// The options and the state of CLIENT TRACKING for one client.
 ///
 /// Thread: the client's worker.
 public struct Tracking {
@@ -51,7 +51,7 @@ public struct Tracking {
 final class Invalidation: Sendable {
     /// For clients with RESP3.
     let push: PushedFrame
-    /// For subscribers with RESP2, who get it as a message of a channel.
+    /// For subscribers with RESP2. They get it as a message of a channel.
     let message: PushedFrame
 
     /// - Parameter keys: the changed keys; nil if all keys have changed.

@@ -4,7 +4,7 @@
 
 public import Protocol
 
-/// The promises and wishes of a script or function.
+/// The flags that a script or function declares. They decide when it may run and what it may do.
 public struct ScriptFlags: OptionSet, Sendable {
     public let rawValue: UInt8
     public init(rawValue: UInt8) { self.rawValue = rawValue }

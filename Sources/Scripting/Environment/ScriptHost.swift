@@ -8,7 +8,7 @@ public protocol ScriptHost: AnyObject {
     ///
     /// - Parameter version: the version of RESP for the reply.
     func runForScript(_ arguments: Arguments, version: UInt8) -> Bytes
-    /// Returns whether the script's user may run a command; nil if there is no such command.
+    /// Returns whether the script's user may run a command; nil for an unknown command or a wrong arity.
     func permitsForScript(_ arguments: Arguments) -> Bool?
     /// Chooses where the changes of the script's next commands are recorded.
     func recordScript(inFile: Bool, forReplicas: Bool)

@@ -12,7 +12,7 @@ final class ServerLibrary {
     private let version: String
     private let arguments = ArgumentVector()
 
-    /// The version of Valkey whose commands and library scripts find here.
+    /// The value of `server.VALKEY_VERSION`.
     private static let valkeyVersion = "9.1.0"
 
     init(host: any ScriptHost, version: String) {

@@ -6,7 +6,8 @@
 internal import Protocol
 
 extension ReplyBuffer {
-    /// Calls `write` with the positions of each key and value of a table, and then sorts the written pairs by their bytes.
+    /// Calls `write` with the positions of each key and value of a table, and then sorts the written pairs by their
+    /// bytes.
     @inline(__always)
     func appendSortedPairs(
         of table: Int,

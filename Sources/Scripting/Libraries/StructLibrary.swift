@@ -9,7 +9,7 @@ enum StructLibrary {
 
     private static func pack(_ machine: LuaMachine, _ stack: LuaStack) throws(LuaError) -> Int {
         var format = Format(text: try stack.stringArgument(1).beforeZero)
-        stack.pushNil()  // Errors call the first missing argument nil, as in Redis.
+        stack.pushNil()  // The error for a missing argument then says "got nil", as in Redis.
         try machine.pushString(on: stack) { output throws(LuaError) in
             var (start, position) = (output.mark, 2)
             while let field = try format.next() {

@@ -175,7 +175,7 @@ struct LuaStack {
         guard unsafe apus_lua_call(state, Int32(argumentCount)) == 0 else { throw .value }
     }
 
-    /// Pushes a copy of a Swift value that Lua's garbage collector owns. Scripts must not be able to reach it.
+    /// Pushes a box with a copy of `value`. Lua's garbage collector owns the box. Scripts must not be able to reach it.
     func pushBox<Value: BitwiseCopyable>(_ value: Value) {
         unsafe lua_newuserdata(state, MemoryLayout<Value>.size).storeBytes(of: value, as: Value.self)
     }

@@ -1,6 +1,7 @@
 // How far the running snapshot is, and how much memory the last ones have needed, for INFO.
 //
-// Redis reports the pages that were copied after its fork. Here, the same fields report the copies that wait to be written.
+// Redis reports the pages that were copied after its fork. Here, the same fields report the copies that wait to be
+// written.
 
 struct SaveProgress: Sendable {
     /// The figures of the running snapshot; all 0 if there is none.

@@ -10,7 +10,7 @@ final class Credentials: Sendable {
     let server: TLSContext
     /// The context for outgoing connections; nil if they use `server`.
     let client: TLSContext?
-    /// The certificate of the authority that expires first.
+    /// The CA certificate that expires first.
     let authority: Certificate?
     private let fileVersions: [[Int]]
 

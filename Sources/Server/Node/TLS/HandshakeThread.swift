@@ -39,8 +39,8 @@ final class HandshakeThread: @unchecked Sendable {
         Thread.start("tls-handshake") { [self] in run() }
     }
 
-    /// Calls `done` on this thread after a successful handshake, and closes `file` otherwise. The receiver must read
-    /// once without an event, because the first data may have come with the handshake.
+    /// Calls `done` on the handshake thread after a successful handshake, and closes `file` otherwise. The receiver
+    /// must read once without an event, because the first data may have come with the handshake.
     ///
     /// - Parameter limit: the most handshakes that may be incomplete. The oldest ones make room for new ones.
     func accept(

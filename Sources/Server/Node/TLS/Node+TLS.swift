@@ -36,7 +36,7 @@ extension Node {
     func secureClient(_ file: Int32, of worker: Int, maxClients: Int, done: @escaping @Sendable (Transport) -> Void) {
         let threads = handshakeThreads.withLock { $0.clients }
         guard let settings = credentials.current?.settings, !threads.isEmpty else { return _ = close(file) }
-        // Handshakes use the descriptors that clients leave. A few more let a full server send its error.
+        // Handshakes may use the unused part of `maxclients`. A few more let a full server send its error.
         let limit = (max(0, maxClients - connectedClientCount) + 8) / threads.count + 1
         threads[worker].accept(file, settings.clientAuthentication, limit: limit, done: done)
     }

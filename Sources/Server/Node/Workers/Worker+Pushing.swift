@@ -1,8 +1,8 @@
 // Sends messages of channels to the clients of this worker.
 //
-// Most of the cost is one system call for each subscriber. So after a batch for many subscribers, the worker serves other
-// clients for as long as the batch has taken. Messages that arrive meanwhile are sent together. The more is published, the
-// fewer system calls a message needs.
+// Most of the cost is one system call for each subscriber. So after a batch for many subscribers, the worker serves
+// other clients for as long as the batch has taken. Messages that arrive meanwhile are sent together. The more is
+// published, the fewer system calls a message needs.
 
 internal import Cluster
 internal import Engine
@@ -30,7 +30,7 @@ extension Worker {
 
     /// A batch for fewer clients takes less than a millisecond.
     private static let largeBatch = 100
-    /// The maximum time that messages wait for the next batch.
+    /// The maximum time that messages wait for the next batch, in nanoseconds.
     private static let longestPause: Int64 = 10_000_000
 
     /// Sends the messages that wait, unless the last batch was large and has just ended.

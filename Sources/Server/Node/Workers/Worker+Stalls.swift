@@ -29,7 +29,8 @@ extension Worker {
         handleEvents()
     }
 
-    /// Whether a client must stay open until the stall ends, because its input is in use, or closing it needs partitions.
+    /// Whether a client must stay open until the stall ends, because its input is in use, or closing it needs
+    /// partitions.
     func mustOutliveStall(_ client: Client) -> Bool {
         executor.isStalled && (client === executor.stalledSession || client.sendsChanges)
     }
