@@ -37,5 +37,19 @@ def test_a_replica_redirects_clients_that_ask_for_it(start, workers, is_read_onl
     """)
 
 
+@pytest.mark.parametrize("kind", ["apus", "valkey"])
+def test_a_new_replica_redirects_blocked_clients(start, workers, kind):
+    node = start(kind, workers=workers)
+    with node.wire() as writer, node.wire() as reader:
+        for wire, line in ((writer, b"BLPOP l 0\r\n"), (reader, b"XREAD BLOCK 0 STREAMS s $\r\n")):
+            wire.call("CLIENT", "CAPA", "redirect")
+            wire.send(line)
+        wait_for_value(2, lambda: node.client().info()["blocked_clients"])
+
+        node.call("REPLICAOF", "127.0.0.1", 1)
+
+        assert [writer.read(), reader.read()] == 2 * ["REDIRECT 127.0.0.1:1"]
+
+
 def test_there_are_no_modules(compare):
     assert compare("MODULE", "LIST") == []

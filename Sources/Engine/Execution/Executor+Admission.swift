@@ -163,7 +163,7 @@ extension Executor {
         return nil
     }
 
-    private func needsPrimary(_ command: Command, _ session: Session) -> Bool {
+    func needsPrimary(_ command: Command, _ session: Session) -> Bool {
         let flags = session.flags(of: command)
         return flags.contains(.write) || flags.contains(.readonly) && !session.isReadOnly
     }

@@ -237,10 +237,16 @@ extension Executor {
         return true
     }
 
-    /// Ends the wait of a session that can change data, because this node has become a replica.
+    /// Ends the wait of a session that can change data, because this node has become a replica. A client that
+    /// follows redirections is sent to the primary, as for a new command.
     public func endWrite(of session: Session) {
-        guard case .keys(let wait) = session.suspension, wait.command.flags.contains(.write) else { return }
-        _ = unblock(session) { $0.error(Self.roleChangeText) }
+        guard case .keys(let wait) = session.suspension else { return }
+        confirmConditions()
+        if session.followsRedirections, let redirectionToPrimary, needsPrimary(wait.command, session) {
+            _ = unblock(session) { $0.error(redirectionToPrimary) }
+        } else if wait.command.flags.contains(.write) {
+            _ = unblock(session) { $0.error(Self.roleChangeText) }
+        }
     }
 
     /// The error for a blocked client when this node becomes a replica.
