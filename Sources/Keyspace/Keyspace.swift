@@ -357,6 +357,19 @@ public final class Keyspace {
     /// The number of keys of a slot in all databases.
     public func count(inSlot slot: Int) -> Int { (0..<databaseCount).reduce(0) { $0 + count(inSlot: slot, of: $1) } }
 
+    /// The slots that have keys in any database. This includes hidden slots.
+    public var slotsWithKeys: Set<Int> {
+        var slots: Set<Int> = []
+        for database in 0..<databaseCount {
+            var start = 0
+            while let slot = self[database].slotWithKeys(from: start, includingHidden: true) {
+                slots.insert(slot)
+                start = slot + 1
+            }
+        }
+        return slots
+    }
+
     // MARK: Whole databases
 
     /// Exchanges the contents of two databases.

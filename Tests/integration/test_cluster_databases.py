@@ -66,6 +66,19 @@ def test_cursors_and_errors_of_a_scan(clusters):
         assert_same([pair[::-1] for pair in clusters] if call.split()[0] == "0" else clusters, "CLUSTERSCAN " + call)
 
 
+def test_a_script_can_scan_beyond_the_slot_of_its_key(clusters):
+    assert_same(clusters, "SET b 1; SET c 1; EVAL return(redis.call('CLUSTERSCAN','0-{b}-0')) 1 b")
+
+
+def test_the_rights_of_a_user_cover_all_databases(start):
+    node = start("apus", "--cluster-databases", 1024, "--databases", 1, cluster=True)
+    node.call("ACL", "SETUSER", "guest", "on", "nopass", "~*", "+@all", "db=0")
+
+    replies = run(node, "AUTH guest x; SELECT 1023; MOVE b 20; COPY b b DB 20; FLUSHALL")
+
+    assert [reply.split()[0] for reply in replies] == ["OK"] + 4 * ["NOPERM"]
+
+
 def test_a_scan_finds_all_keys_of_all_nodes(clusters):
     keys = {f"{tag}{number}".encode() for number in range(200) for tag in ("", "{a}", "{b}")}
     found, cursor, fingerprints = [], b"0", set()

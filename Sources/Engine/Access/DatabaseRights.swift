@@ -14,7 +14,8 @@ struct DatabaseRights {
 
     /// - Parameter numbers: the parts of `db=0,1`.
     init(_ numbers: [ArraySlice<UInt8>], _ context: RuleContext) throws(RuleError) {
-        databaseCount = context.configuration.databases
+        let configuration = context.configuration
+        databaseCount = configuration.isClusterEnabled ? configuration.clusterDatabases : configuration.databases
         for text in numbers {
             guard let number = Array(text).withBytes({ parseInteger($0) }) else { throw .syntax }
             guard number >= 0, number <= Int32.max else { throw .databaseOutOfRange }

@@ -109,7 +109,8 @@ extension ScriptRunner: ScriptHost {
             (slot, isOneSlot) = (next, isOneSlot && (slot ?? next) == next)
         }
         let isOwnSlot = slot != nil && slot == present.slot && isOneSlot
-        if !isOwnSlot, let refusal = lockMore(for: command, arguments) { return refusal }
+        let isLocked = if case .everything = command.scope { false } else { isOwnSlot }
+        if !isLocked, let refusal = lockMore(for: command, arguments) { return refusal }
         if let refusal = transitRefusal(of: command, arguments) { return refusal }
         guard let slot, let map = executor.slotMap else { return nil }
         // The script was admitted for its own slot. But keys of a migrating slot may have left, and a cluster that is

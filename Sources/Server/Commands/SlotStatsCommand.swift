@@ -48,7 +48,11 @@ enum SlotStatsCommand {
             )
         }
         let mine = slots.filter { call.executor.slotMap?.isMine($0) ?? false }
-        let keyCounts = mine.map { call.keyspace(ofSlot: $0).count(inSlot: $0) }
+        let used = (0..<call.databaseCount).filter { database in call.keyspaces.contains { $0.count(in: database) > 0 }
+        }
+        let keyCounts = mine.map { slot in
+            used.reduce(0) { $0 + call.keyspace(ofSlot: slot).count(inSlot: slot, of: $1) }
+        }
         let ticks = call.executor.core.ticks
         call.askWorkers { worker in
             mine.map { worker.executor.slotStatistics?[$0] ?? SlotStatistics.Counts() }

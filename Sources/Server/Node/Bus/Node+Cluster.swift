@@ -50,8 +50,7 @@ extension Node {
         guard let cluster else { return }
         onFirstWorker { executor in
             executor.withPartitions(executor.core.partitions.all) {
-                let call = executor.call
-                let slots = SlotSet((0..<slotCount).filter { call.keyspace(ofSlot: $0).count(inSlot: $0) > 0 })
+                let slots = SlotSet(executor.call.keyspaces.flatMap { $0.slotsWithKeys })
                 if !slots.isEmpty { cluster.tell { $0.state.keysWereLoaded(of: slots, at: $0.now) } }
             }
         }
