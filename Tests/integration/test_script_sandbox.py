@@ -37,6 +37,9 @@ ATTACKS = {
     "recursion of coroutines": ("local function f() pcall(coroutine.wrap(f)) end f()", "C stack overflow"),
     "recursion of gsub": ("local function f() ('x'):gsub('x', f) end f()", "stack overflow"),
     "recursion of sort": ("local function f() table.sort({1, 2}, f) end f()", "stack overflow"),
+    "sort as its own comparison": (
+        "local s, t = table.sort local function f() coroutine.wrap(s)(t, s) end t = {f, {1, 2}} "
+        "for i = 1, 5000 do t = {s, t} end f()", "stack overflow"),
     "recursion with commands": ("local function f() cjson.decode('[[[[1]]]]') f() end f()", "stack overflow"),
     "deep JSON": ("cjson.decode_max_depth(1e9) cjson.decode(string.rep('[', 1e6))", "too many nested"),
     "deep MessagePack": ("cmsgpack.unpack(string.rep('\\145', 1e6))", "stack overflow"),
@@ -58,6 +61,17 @@ def test_an_attack_ends_with_an_error(node, name):
     assert isinstance(reply, Error) and error in reply
     assert node.call("EVAL", "return redis.call('ECHO', ('x'):len())", 0) == b"1"
     assert node.client().info("memory")["used_memory_lua"] < 30 << 20
+
+
+def test_inserting_far_from_the_end_of_a_table(node):
+    script = "local t = {'a'} table.insert(t, 1, 'b') table.insert(t, -1e6, 'c') return {t[-1e6], t[2], t[3], t[1]}"
+    assert node.call("EVAL", script, 0) == [b"c", b"b", b"a"]
+
+
+def test_a_script_does_not_change_the_mode_of_its_client(start):
+    with start("apus", cluster=True).wire() as wire:
+        assert wire.call("EVAL", "return redis.call('READONLY')", 0) == "OK"
+        assert b" flags=N " in wire.call("CLIENT", "INFO")
 
 
 def test_collecting_garbage_while_a_source_is_read(node):

@@ -134,10 +134,11 @@ final class ScriptRunner {
         }
     }
 
-    /// Runs `body`, whose commands must not change the client's reply or its selected database.
+    /// Runs `body`, whose commands must not change the client's reply, its selected database or its redirections.
     private func withCommandSetAside(_ call: Call, _ session: Session, _ body: () -> Bool) -> Bool {
         let executor = executor
         let (command, arguments, database) = (call.command, call.arguments, call.database)
+        let (isReadOnly, isAsking) = (session.isReadOnly, session.obstacles.contains(.asking))
         let former = (executor.isInTransaction, executor.lateReply, executor.replyStart)
         (executor.isInTransaction, executor.lateReply, executor.replyStart) = (true, nil, 0)
         executor.reply.exchange(with: clientReply)
@@ -149,6 +150,8 @@ final class ScriptRunner {
             executor.reply.exchange(with: clientReply)
             (executor.isInTransaction, executor.lateReply, executor.replyStart) = former
             (call.database, session.database, session.lastCommand) = (database, database, command)
+            session.isReadOnly = isReadOnly
+            if !isAsking { session.obstacles.remove(.asking) }
             call.effects?.readers = .all
             call.restore(command, arguments)
         }

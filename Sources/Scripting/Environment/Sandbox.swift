@@ -83,6 +83,21 @@ enum Sandbox {
             end
         end
 
+        local tables = pick(table, 'concat foreach foreachi getn maxn remove', {})
+        local sort, select, tonumber, modf, tobit = table.sort, select, tonumber, math.modf, bit.tobit
+        function tables.sort(...) return sort(...) end
+
+        -- Even in an empty table, billions of indices can lie between the position and the end.
+        local longest_shift = 1e6
+        function tables.insert(list, ...)
+            if contents[list] then error(read_only, 0) end
+            if select('#', ...) ~= 2 or type(list) ~= 'table' or not tonumber((...)) then return insert(list, ...) end
+            local position, value = tobit((modf((...)))), select(2, ...)
+            if #list - position < longest_shift then return insert(list, position, value) end
+            for index = #list, position, -1 do rawset(list, index + 1, rawget(list, index)) end
+            rawset(list, position, value)
+        end
+
         -- Source text and memory
 
         base.loadstring = swift.loadstring
@@ -122,7 +137,6 @@ enum Sandbox {
         end
         strings.gfind = strings.gmatch
 
-        local tables = pick(table, 'concat foreach foreachi getn maxn remove sort', {insert = refusing_views(insert)})
         math.random, math.randomseed, math.mod = swift.random.random, swift.random.randomseed, math.fmod
 
         for name, content in pairs{
