@@ -37,6 +37,7 @@ def test_no_script_survives_script_kill(node):
         f"while true do coroutine.resume(coroutine.create(function() {LOOP} end)) end",
         "string.find(string.rep('a', 1000), string.rep('a*', 20) .. 'b')", "while true do redis.pcall('INFO') end",
         "tostring(setmetatable({}, {__tostring = tostring}))", f"table.sort({{1, 2}}, function() {LOOP} end)",
+        "table.insert({}, -2^31, 1)", "table.insert({}, 2^31, 1)",
     ]:
         kill(node, make_busy(node, "EVAL", script))
 
@@ -92,5 +93,22 @@ def test_all_workers_of_a_cluster_node_serve_other_partitions(start):
     # New connections go to the workers in turn.
     assert [node.call("INCR", "b") for _ in range(8)] == list(range(1, 9))
     assert all(node.call("CLUSTER", "MYID").decode() == node.id for _ in range(4))
-    assert node.call("DBSIZE").startswith("BUSY")
+    for words in [["DBSIZE"], ["SCAN", 0], ["MIGRATE", "127.0.0.1", node.port, "b", 0, 100]]:
+        assert node.call(*words).startswith("BUSY")
     kill(node, wire)
+
+
+def test_a_stalled_worker_waits_for_the_write_quorum(start):
+    node = start("apus", "--busy-reply-threshold", 10, "--repl-diskless-sync-delay", 0, cluster=True, workers=2)
+    node.add_slots(0, 16383)
+    wait_for(lambda: node.call("SET", "b", 0) == "OK")
+    with node.wire() as replica:
+        replica.send(command("PSYNC", "?", -1))  # It never confirms a change.
+        wait_for(lambda: b"state=online" in node.call("INFO", "replication"))
+        assert node.call("CONFIG", "SET", "replica-write-quorum", 1, "replica-write-quorum-timeout", 60000) == "OK"
+        with node.wire() as slow, node.wire() as first, node.wire() as second:
+            slow.send(command("EVAL", LOOP, 1, "a"))
+            node.wait_for_log("Slow script detected")
+            for wire in first, second:
+                wire.send(command("INCR", "b"))
+                assert wire.is_quiet(), wire.buffer

@@ -66,6 +66,7 @@ extension Executor {
     private func executeWhileStalled(_ arguments: Arguments, _ session: Session) -> Interruption? {
         guard let command = core.table.command(for: arguments) else { return refuseUnknown(arguments, session) }
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
+        hasUsedData = command.usesData
         return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))
     }
 
@@ -86,15 +87,22 @@ extension Executor {
             return isQueued ? .refused(first.busyText) : .runsUnlocked
         }
         if obstacles.contains(.loading), !command.flags.contains(.loading) { return .refused(Self.loadingText) }
-        let needed = partitions(of: command, arguments, session)
+        let needed = reachablePartitions(of: command, arguments, session)
         let blocker = slowScripts.first {
             $0.partitions == core.partitions.all || !$0.partitions.isDisjoint(with: needed)
         }
         if let blocker { return .refused(blocker.busyText) }
-        // Administration may need all workers.
+        // Administration may need all workers, and MIGRATE needs all partitions at its end.
         let commands = command.runsTransaction ? session.transaction?.queued.map(\.command) ?? [] : [command]
-        let isHindered = commands.contains { $0.flags.contains(.admin) || isStalled && $0.group == .scripting }
+        let isHindered = commands.contains {
+            $0.flags.contains(.admin) || $0.name == "migrate" || isStalled && $0.group == .scripting
+        }
         return isHindered ? .refused(first.busyText) : nil
+    }
+
+    /// Like `partitions`, but includes those in which SCAN may continue.
+    func reachablePartitions(of command: Command, _ arguments: Arguments, _ session: Session? = nil) -> PartitionSet {
+        if case .cursor = command.scope { core.partitions.all } else { partitions(of: command, arguments, session) }
     }
 
     func execute(_ command: Command, _ arguments: Arguments, _ session: Session, despite hindrance: Hindrance)

@@ -137,8 +137,7 @@ extension ScriptRunner: ScriptHost {
     /// Locks partitions that the script has not declared. This ignores the order of locks, so it may have to give up.
     private func lockMore(for command: Command, _ arguments: Arguments) -> String? {
         let call = executor.call
-        var needed = executor.partitions(of: command, arguments)
-        if case .cursor = command.scope { needed = executor.core.partitions.all }
+        let needed = executor.reachablePartitions(of: command, arguments)
         guard !call.hold.set.isSuperset(of: needed) else { return nil }
         script?.program.needsAllPartitions.store(true, ordering: .relaxed)
         guard wait(until: { call.hold.tryExtend(to: needed, at: call.now) }) else { return Self.keysInUseText }
