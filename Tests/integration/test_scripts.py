@@ -78,6 +78,8 @@ def test_random_commands_in_scripts_have_the_same_replies_as_in_valkey(start, wo
     def same(words, ours, theirs):
         if words[3].upper() == "OBJECT" and ours == b"$3\r\nint\r\n":
             return True  # Valkey does not store the arguments of scripts as integers.
+        if theirs.startswith(b"-ERR unknown subcommand '"):
+            return ours == b"-ERR Unknown Redis command called from script\r\n"  # As in Redis.
         # Valkey's texts do not name Redis.
         return ours.replace(b" Redis ", b" ") == theirs or test_all_types.same(words[3:], ours, theirs)
 
