@@ -29,7 +29,7 @@ extension Listpack {
     var isIntact: Bool {
         if form == .full { return Self.isValid(block) }
         return byteCount <= Self.greatestByteCount && Self.hasElements(block, firstOffset..<endOffset, form)
-            && (form == .bare || hasRightMarks)
+            && (form == .bare || marked.hasRightMarks)
     }
 
     private static func hasElements(_ bytes: Bytes, _ range: Range<Int>, _ form: Form) -> Bool {

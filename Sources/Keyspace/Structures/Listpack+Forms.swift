@@ -6,7 +6,7 @@ extension Listpack {
     /// The size in the given form. Takes O(*n*) between the full and the bare form.
     func byteCount(in form: Form) -> Int {
         guard form != self.form else { return byteCount }
-        if self.form == .marked { return form == .full ? markedFullByteCount : markedBareByteCount }
+        if self.form == .marked { return form == .full ? marked.fullByteCount : marked.bareByteCount }
         var sum = Self.headerByteCount + Self.endByteCount(form)
         var offset = Self.headerByteCount
         let endOffset = endOffset
@@ -23,7 +23,7 @@ extension Listpack {
     var fullByteCountBounds: ClosedRange<Int> {
         let (byteCount, count) = (byteCount, storedCount)
         if form == .full { return byteCount...byteCount }
-        if form == .marked { return markedFullByteCount...markedFullByteCount }
+        if form == .marked { return marked.fullByteCount...marked.fullByteCount }
         // The length after an element takes one byte, and at most one more for each 128 bytes of the element.
         let mostElements = count < Self.manyElements ? count : byteCount
         return byteCount + count + 1...byteCount + mostElements + byteCount / 128 + 1
@@ -31,7 +31,7 @@ extension Listpack {
 
     /// Whether the full form takes at most `limit` bytes after a change by `byteCount` bytes, which may be negative.
     func hasRoom(for byteCount: Int, inFull limit: Int) -> Bool {
-        if form == .marked { return markedFullByteCount + byteCount <= limit }
+        if form == .marked { return marked.fullByteCount + byteCount <= limit }
         let bounds = fullByteCountBounds
         guard bounds.lowerBound + byteCount <= limit else { return false }
         return bounds.upperBound + byteCount <= limit || self.byteCount(in: .full) + byteCount <= limit

@@ -63,7 +63,7 @@ extension Listpack {
     private func visitBackwards(from index: Int, _ body: (StringValue) -> Bool) -> Bool {
         var left = index + 1
         while left > 0 {
-            let start = form == .marked ? nearestMark(to: left - 1) : (index: 0, offset: Self.headerByteCount)
+            let start = form == .marked ? marked.nearestMark(to: left - 1) : (index: 0, offset: Self.headerByteCount)
             guard visitBackwards(left - start.index, from: start.offset, { body(self[$0]) }) else { return false }
             left = start.index
         }
@@ -87,11 +87,12 @@ extension Listpack {
     }
 
     private mutating func markIfLarge(with byteCount: Int = 0, _ memory: Memory) {
-        if form == .bare, self.byteCount + byteCount > Self.greatestUnmarkedByteCount { mark(memory: memory) }
+        guard form == .bare, self.byteCount + byteCount > Self.greatestUnmarkedByteCount else { return }
+        if let marked = MarkedListpack(marking: self, memory: memory) { self = marked.pack }
     }
 
     private mutating func unmarkIfSmall(_ memory: Memory) {
-        if form == .marked, byteCount(in: .bare) <= Self.leastMarkedByteCount { unmark(memory: memory) }
+        if form == .marked, byteCount(in: .bare) <= Self.leastMarkedByteCount { self = marked.unmark(memory: memory) }
     }
 
     /// Removes the marks, calls `body`, and adds the marks again.
@@ -99,7 +100,7 @@ extension Listpack {
     /// - Parameter body: receives the distance by which all elements have moved towards the head.
     private mutating func changeWithoutMarks(_ memory: Memory, _ body: (inout Listpack, _ shift: Int) -> Void) {
         let shift = firstOffset - Self.headerByteCount
-        if form == .marked { unmark(memory: memory) }
+        if form == .marked { self = marked.unmark(memory: memory) }
         body(&self, shift)
         markIfLarge(memory)
     }
@@ -108,8 +109,8 @@ extension Listpack {
     mutating func push(_ element: ListpackElement, at end: ListEnd, memory: Memory) {
         markIfLarge(with: element.byteCount(in: .bare), memory)
         switch (form, end) {
-        case (.marked, .head): prependMarked(element, memory: memory)
-        case (.marked, .tail): appendMarked(element, memory: memory)
+        case (.marked, .head): marked.prepend(element, memory: memory)
+        case (.marked, .tail): marked.append(element, memory: memory)
         case (_, .head): insert(element, at: Self.headerByteCount, memory: memory)
         case (_, .tail): insert(element, at: endOffset, memory: memory)
         }
@@ -121,8 +122,8 @@ extension Listpack {
         let offset = offset(at: end)
         body(self[offset])
         switch (form, end) {
-        case (.marked, .head): removeFirstMarked(1, upTo: contentEnd(of: offset), memory: memory)
-        case (.marked, .tail): removeLastMarked(1, from: offset, memory: memory)
+        case (.marked, .head): marked.removeFirst(1, upTo: contentEnd(of: offset), memory: memory)
+        case (.marked, .tail): marked.removeLast(1, from: offset, memory: memory)
         default: remove(at: offset, memory: memory)
         }
         unmarkIfSmall(memory)
@@ -134,7 +135,7 @@ extension Listpack {
         guard let offset = offset(ofIndex: index) else { return push(element, at: .tail, memory: memory) }
         markIfLarge(with: element.byteCount(in: .bare), memory)
         if form == .marked {
-            insertMarked(element, at: self.offset(ofIndex: index) ?? offset, memory: memory)
+            marked.insert(element, at: self.offset(ofIndex: index) ?? offset, memory: memory)
         } else {
             insert(element, at: offset, memory: memory)
         }
@@ -142,8 +143,8 @@ extension Listpack {
 
     /// Replaces the element at `offset` by `element`.
     mutating func exchange(at offset: Int, with element: ListpackElement, memory: Memory) {
-        if form == .marked, byteCount + element.byteCount(in: .bare) < Self.greatestMarked {
-            replaceMarked(at: offset, with: element, memory: memory)
+        if form == .marked, byteCount + element.byteCount(in: .bare) < MarkedListpack.greatestFullByteCount {
+            marked.replace(at: offset, with: element, memory: memory)
             unmarkIfSmall(memory)
         } else {
             changeWithoutMarks(memory) { $0.replace(at: offset - $1, with: element, memory: memory) }
@@ -156,9 +157,9 @@ extension Listpack {
         let isToEnd = range.upperBound == count
         let end = isToEnd ? endOffset : offset(ofIndex: range.upperBound) ?? endOffset
         if form == .marked, range.lowerBound == 0 {
-            removeFirstMarked(range.count, upTo: end, memory: memory)
+            marked.removeFirst(range.count, upTo: end, memory: memory)
         } else if form == .marked, isToEnd {
-            removeLastMarked(range.count, from: start, memory: memory)
+            marked.removeLast(range.count, from: start, memory: memory)
         } else {
             changeWithoutMarks(memory) { pack, shift in
                 pack.remove(start - shift..<end - shift, elements: range.count, memory: memory)
@@ -199,7 +200,7 @@ extension Listpack {
         let removed = found.suffix(most)
         for offset in removed.reversed() {
             if form == .marked {
-                removeMarked(at: firstOffset + offset, memory: memory)
+                marked.remove(at: firstOffset + offset, memory: memory)
             } else {
                 remove(at: firstOffset + offset, memory: memory)
             }
@@ -213,7 +214,7 @@ extension Listpack {
         guard isIntact else { return false }
         switch form {
         case .full: return false
-        case .bare: return byteCount <= Self.greatestUnmarkedByteCount || !canBeMarked
+        case .bare: return byteCount <= Self.greatestUnmarkedByteCount || !MarkedListpack.canMark(self)
         case .marked: return byteCount(in: .bare) > Self.leastMarkedByteCount
         }
     }

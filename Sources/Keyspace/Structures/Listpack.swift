@@ -20,7 +20,7 @@
 //
 // The full form is identical to the RDB format. The lengths after the elements only serve to read them backwards, and
 // take a tenth of the memory if elements have eight bytes. So a listpack that is mostly read from the front is bare.
-// One that is read at both ends and in the middle is marked (`Listpack+Marks`). `Listpack+Forms` converts one form into
+// One that is read at both ends and in the middle is marked (`MarkedListpack`). `Listpack+Forms` converts one form into
 // another.
 //
 // Source: the listpack specification. The bytes in `ListpackTests` were taken from redis-server 7.0.
@@ -64,6 +64,13 @@ public struct Listpack {
         form = unsafe unsafeBitCast(UInt8(truncatingIfNeeded: word >> Self.formShift), to: Form.self)
     }
 
+    /// The listpack in a block whose form is known. The header is not read.
+    @inline(__always)
+    init(base: UnsafeMutableRawPointer, form: Form) {
+        unsafe self.base = base
+        self.form = form
+    }
+
     /// An existing listpack in `bytes`, only for reading.
     init(reading bytes: Bytes) {
         unsafe self.init(base: UnsafeMutableRawPointer(mutating: bytes.base))
@@ -97,6 +104,12 @@ public struct Listpack {
 
     /// The bytes that the block uses of the partition's memory.
     var usedBytes: Int { SizeClass.byteCount(byteCount) }
+
+    /// The same block, for the operations of the marked form. The listpack must have that form.
+    var marked: MarkedListpack {
+        @inline(__always) get { MarkedListpack(self) }
+        @inline(__always) set { unsafe base = newValue.base }
+    }
 
     /// The whole block, in its present form.
     var block: Bytes { unsafe Bytes(base: base, count: byteCount) }
@@ -146,11 +159,11 @@ public struct Listpack {
 
     /// The end of the last element. An element that is written here becomes the last one.
     var endOffset: Int {
-        @inline(__always) get { form == .marked ? markedEnd : byteCount &- Self.endByteCount(form) }
+        @inline(__always) get { form == .marked ? marked.endOffset : byteCount &- Self.endByteCount(form) }
     }
 
     /// The offset of the first element, if there is one.
-    var firstOffset: Int { @inline(__always) get { form == .marked ? markedFirst : Self.headerByteCount } }
+    var firstOffset: Int { @inline(__always) get { form == .marked ? marked.firstOffset : Self.headerByteCount } }
 
     var first: Int? { isEmpty ? nil : firstOffset }
 
@@ -160,7 +173,7 @@ public struct Listpack {
         switch form {
         case .full: return offset(before: endOffset)
         case .bare: return offset(ofIndex: -1)
-        case .marked: return lastOffset
+        case .marked: return marked.lastOffset
         }
     }
 
@@ -185,7 +198,7 @@ public struct Listpack {
             for _ in index..<count { offset = self.offset(before: offset) }
             return offset
         }
-        if form == .marked { return offset(ofMarkedIndex: index) }
+        if form == .marked { return marked.offset(ofIndex: index) }
         return offset(index, elementsAfter: Self.headerByteCount)
     }
 

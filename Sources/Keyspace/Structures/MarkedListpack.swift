@@ -1,5 +1,5 @@
-// Marks: the additional data of a marked listpack. They make both ends and every index quick to find. They cost a
-// thirtieth of a byte for each element, while the lengths in the full form take a byte or more.
+// The marked form of a listpack. Its marks make both ends and every index quick to find. They cost a thirtieth of a
+// byte for each element, while the lengths in the full form take a byte or more.
 //
 //     offset      bytes
 //     6           …        free room
@@ -19,7 +19,13 @@
 //
 // The block fills a whole size class, so the free room costs nothing.
 
-extension Listpack {
+/// A listpack in the marked form, by the address of its block, which a change may move.
+///
+/// Memory: the block belongs to the value that points to it. Invariant: see `hasRightMarks`.
+@safe
+struct MarkedListpack {
+    var base: UnsafeMutableRawPointer
+
     /// The data after the marks.
     struct MarksEnd {
         static let byteCount = 16
@@ -46,7 +52,7 @@ extension Listpack {
         /// The size of the length after an element of `byteCount` bytes, minus one.
         @inline(__always)
         static func surplus(of byteCount: Int) -> UInt16 {
-            byteCount <= 127 ? 0 : UInt16(backLengthByteCount(byteCount) - 1)
+            byteCount <= 127 ? 0 : UInt16(Listpack.backLengthByteCount(byteCount) - 1)
         }
     }
 
@@ -55,11 +61,21 @@ extension Listpack {
     static let markStride = 1 << markShift
     static let markByteCount = 2
     /// A listpack whose full form would be larger than this is never marked. The nodes of a growing list stay smaller.
-    static let greatestMarked = 1 << 16
+    static let greatestFullByteCount = 1 << 16
+
+    @inline(__always)
+    init(_ pack: Listpack) {
+        assert(pack.form == .marked)
+        unsafe base = pack.base
+    }
+
+    /// The same block, for the header and the elements.
+    var pack: Listpack { @inline(__always) get { unsafe Listpack(base: base, form: .marked) } }
+
+    var byteCount: Int { @inline(__always) get { pack.byteCount } }
 
     var marksEnd: MarksEnd {
         @inline(__always) get {
-            assert(form == .marked)
             let end = unsafe base + (byteCount &- MarksEnd.byteCount)
             return unsafe MarksEnd(
                 lastByteCounts: end.loadUnaligned(as: UInt64.self),
@@ -80,25 +96,24 @@ extension Listpack {
     }
 
     private func marksField(_ offset: Int) -> Int {
-        assert(form == .marked)
         let place = byteCount &- MarksEnd.byteCount &+ offset
         return Int(unsafe base.loadUnaligned(fromByteOffset: place, as: UInt16.self))
     }
 
     /// The offset of the first element.
-    var markedFirst: Int { marksField(8) }
+    var firstOffset: Int { marksField(8) }
 
     /// The offset of the end of the last element.
-    var markedEnd: Int { marksField(10) }
+    var endOffset: Int { marksField(10) }
 
     /// The size of this listpack in the bare form.
-    var markedBareByteCount: Int { Self.headerByteCount &+ markedEnd &- markedFirst }
+    var bareByteCount: Int { Listpack.headerByteCount &+ endOffset &- firstOffset }
 
     /// The size of this listpack in the full form.
-    var markedFullByteCount: Int {
+    var fullByteCount: Int {
         let marksEnd = marksEnd
         let elements = Int(marksEnd.end) &- Int(marksEnd.first) &+ Int(marksEnd.backLengthSurplus)
-        return Self.headerByteCount &+ elements &+ storedCount &+ Self.endByteCount(.full)
+        return Listpack.headerByteCount &+ elements &+ pack.storedCount &+ Listpack.endByteCount(.full)
     }
 
     /// The mark with the number `index`, counted from the head.
@@ -123,25 +138,26 @@ extension Listpack {
 
     // MARK: Adding and removing marks
 
-    /// Whether the listpack is small enough for marks.
-    var canBeMarked: Bool { hasRoom(for: 0, inFull: Self.greatestMarked) }
+    /// Whether `pack` is small enough for marks.
+    static func canMark(_ pack: Listpack) -> Bool { pack.hasRoom(for: 0, inFull: greatestFullByteCount) }
 
-    /// Adds marks to a bare listpack, which is read once for this. A listpack that is too large stays as it is.
-    mutating func mark(memory: Memory) {
-        precondition(form == .bare)
-        guard canBeMarked else { return }
-        let (end, count) = (byteCount, storedCount)
+    /// Adds marks to a bare listpack, which is read once for this. Takes over its block.
+    ///
+    /// Fails if the listpack is too large. It then stays as it is.
+    init?(marking bare: Listpack, memory: Memory) {
+        precondition(bare.form == .bare)
+        guard Self.canMark(bare) else { return nil }
+        let (end, count) = (bare.byteCount, bare.storedCount)
         let needed = end + count >> Self.markShift * Self.markByteCount + MarksEnd.byteCount
         let markedByteCount = SizeClass.byteCount(needed)
-        unsafe base = memory.resize(base, from: end, to: markedByteCount)
-        form = .marked
-        byteCount = markedByteCount
-        var marksEnd = MarksEnd(first: UInt16(Self.headerByteCount), end: UInt16(end))
+        unsafe base = memory.resize(bare.base, from: end, to: markedByteCount)
+        pack.byteCount = markedByteCount
+        var marksEnd = MarksEnd(first: UInt16(Listpack.headerByteCount), end: UInt16(end))
         // `contentEnd` needs the end of the elements.
         self.marksEnd = marksEnd
-        var offset = Self.headerByteCount
+        var offset = Listpack.headerByteCount
         while offset < end {
-            let next = contentEnd(of: offset)
+            let next = pack.contentEnd(of: offset)
             marksEnd.noteLast(byteCount: next - offset)
             if Int(marksEnd.lastOrdinal) % Self.markStride == 0 { setMark(marksEnd.markCount - 1, to: offset) }
             offset = next
@@ -149,13 +165,14 @@ extension Listpack {
         self.marksEnd = marksEnd
     }
 
-    /// Removes the marks. The listpack is then bare.
-    mutating func unmark(memory: Memory) {
-        let (previous, first, end) = (byteCount, markedFirst, markedEnd)
-        move(first..<end, to: Self.headerByteCount)
-        form = .bare
-        byteCount = Self.headerByteCount + end - first
-        unsafe base = memory.resize(base, from: previous, to: byteCount)
+    /// Removes the marks. Returns a bare listpack, which takes over the block.
+    func unmark(memory: Memory) -> Listpack {
+        let (previous, first, end) = (byteCount, firstOffset, endOffset)
+        move(first..<end, to: Listpack.headerByteCount)
+        var bare = unsafe Listpack(base: base, form: .bare)
+        bare.byteCount = Listpack.headerByteCount + end - first
+        unsafe bare.base = memory.resize(base, from: previous, to: bare.byteCount)
+        return bare
     }
 
     func move(_ range: Range<Int>, to offset: Int) {
@@ -165,18 +182,18 @@ extension Listpack {
     // MARK: Reading
 
     /// The offset of the element at `index`, which must exist.
-    func offset(ofMarkedIndex index: Int) -> Int {
-        let after = storedCount &- 1 &- index
+    func offset(ofIndex index: Int) -> Int {
+        let after = pack.storedCount &- 1 &- index
         if after == 0 { return lastOffset }
         if after < MarksEnd.knownCount, let offset = offset(ofLast: after, marksEnd) { return offset }
         let start = nearestMark(to: index)
-        return offset(index &- start.index, elementsAfter: start.offset)
+        return pack.offset(index &- start.index, elementsAfter: start.offset)
     }
 
     /// The place at which a search for the element at `index` begins: the last mark up to it, or the first element.
     func nearestMark(to index: Int) -> (index: Int, offset: Int) {
         let marksEnd = marksEnd
-        let ordinal = Int(marksEnd.lastOrdinal) &- (storedCount &- 1 &- index)
+        let ordinal = Int(marksEnd.lastOrdinal) &- (pack.storedCount &- 1 &- index)
         let mark = ordinal >> Self.markShift &- 1
         guard mark >= 0 else { return (0, Int(marksEnd.first)) }
         return (index &- ordinal & (Self.markStride - 1), self.mark(mark))
@@ -205,10 +222,11 @@ extension Listpack {
     @inline(never)
     private func findLast() -> Int {
         var marksEnd = marksEnd
-        var (offset, last, found) = (nearestMark(to: max(0, storedCount - MarksEnd.knownCount)).offset, 0, MarksEnd())
+        var offset = nearestMark(to: max(0, pack.storedCount - MarksEnd.knownCount)).offset
+        var (last, found) = (0, MarksEnd())
         while offset < Int(marksEnd.end) {
             last = offset
-            offset = contentEnd(of: offset)
+            offset = pack.contentEnd(of: offset)
             found.noteLast(byteCount: offset - last)
         }
         marksEnd.lastByteCounts = found.lastByteCounts
@@ -221,13 +239,13 @@ extension Listpack {
     /// Whether the marks, the ordinals and the stored sizes match the elements.
     var hasRightMarks: Bool {
         let marksEnd = marksEnd
-        var (offset, ordinal) = (Int(marksEnd.first), Int(marksEnd.lastOrdinal) - storedCount)
+        var (offset, ordinal) = (Int(marksEnd.first), Int(marksEnd.lastOrdinal) - pack.storedCount)
         var recounted = MarksEnd()
-        guard offset >= Self.headerByteCount, 0..<Self.markStride ~= ordinal,
+        guard offset >= Listpack.headerByteCount, 0..<Self.markStride ~= ordinal,
             place(ofMark: marksEnd.markCount - 1) >= Int(marksEnd.end)
         else { return false }
         while offset < Int(marksEnd.end) {
-            let next = contentEnd(of: offset)
+            let next = pack.contentEnd(of: offset)
             ordinal += 1
             recounted.noteLast(byteCount: next - offset)
             if ordinal % Self.markStride == 0, mark(ordinal / Self.markStride - 1) != offset { return false }

@@ -1,11 +1,11 @@
 // Changes a marked listpack. A change at an end moves no other elements unless the room there is used up. A change in
 // the middle needs no search.
 
-extension Listpack {
+extension MarkedListpack {
     // MARK: The ends
 
     /// Appends `element`.
-    mutating func appendMarked(_ element: ListpackElement, memory: Memory) {
+    mutating func append(_ element: ListpackElement, memory: Memory) {
         let elementByteCount = element.byteCount(in: .marked)
         makeRoom(for: elementByteCount, at: .tail, memory)
         var marksEnd = marksEnd
@@ -15,21 +15,21 @@ extension Listpack {
         marksEnd.noteLast(byteCount: elementByteCount)
         if Int(marksEnd.lastOrdinal) % Self.markStride == 0 { setMark(marksEnd.markCount - 1, to: offset) }
         self.marksEnd = marksEnd
-        storedCount &+= 1
+        pack.storedCount &+= 1
     }
 
     /// Inserts `element` before the first one.
-    mutating func prependMarked(_ element: ListpackElement, memory: Memory) {
+    mutating func prepend(_ element: ListpackElement, memory: Memory) {
         let elementByteCount = element.byteCount(in: .marked)
         makeRoom(for: elementByteCount, at: .head, memory)
         var marksEnd = marksEnd
         marksEnd.first &-= UInt16(elementByteCount)
         unsafe element.write(to: base + Int(marksEnd.first), in: .marked)
         marksEnd.backLengthSurplus &+= MarksEnd.surplus(of: elementByteCount)
-        let count = storedCount
+        let count = pack.storedCount
         if Int(marksEnd.lastOrdinal) == count { addFirstMark(&marksEnd) }
         self.marksEnd = marksEnd
-        storedCount = count &+ 1
+        pack.storedCount = count &+ 1
     }
 
     /// Adds a mark for the element with the ordinal 0. All ordinals increase by 64.
@@ -40,9 +40,9 @@ extension Listpack {
     }
 
     /// Removes the first `count` elements, which end at `cut`.
-    mutating func removeFirstMarked(_ count: Int, upTo cut: Int, memory: Memory) {
+    mutating func removeFirst(_ count: Int, upTo cut: Int, memory: Memory) {
         var marksEnd = marksEnd
-        let left = storedCount &- count
+        let left = pack.storedCount &- count
         if marksEnd.backLengthSurplus > 0 { marksEnd.backLengthSurplus -= surplus(of: Int(marksEnd.first)..<cut) }
         marksEnd.first = UInt16(cut)
         // The first ordinal minus one shows how many marks were removed.
@@ -53,19 +53,19 @@ extension Listpack {
         }
         marksEnd.forgetLast(but: left)
         self.marksEnd = marksEnd
-        storedCount = left
+        pack.storedCount = left
         giveBackRoom(memory)
     }
 
     /// Removes the last `count` elements, which begin at `cut`.
-    mutating func removeLastMarked(_ count: Int, from cut: Int, memory: Memory) {
+    mutating func removeLast(_ count: Int, from cut: Int, memory: Memory) {
         var marksEnd = marksEnd
         if marksEnd.backLengthSurplus > 0 { marksEnd.backLengthSurplus -= surplus(of: cut..<Int(marksEnd.end)) }
         marksEnd.end = UInt16(cut)
         marksEnd.lastOrdinal &-= UInt16(count)
         marksEnd.lastByteCounts >>= UInt64(8 * count)
         self.marksEnd = marksEnd
-        storedCount &-= count
+        pack.storedCount &-= count
         giveBackRoom(memory)
     }
 
@@ -73,7 +73,7 @@ extension Listpack {
     private func surplus(of range: Range<Int>) -> UInt16 {
         var (offset, surplus) = (range.lowerBound, UInt16(0))
         while offset < range.upperBound {
-            let next = contentEnd(of: offset)
+            let next = pack.contentEnd(of: offset)
             surplus += MarksEnd.surplus(of: next - offset)
             offset = next
         }
@@ -85,36 +85,36 @@ extension Listpack {
     /// Inserts `element` before the one at `offset`, which must not be the first.
     ///
     /// The ordinals of the elements before it decrease by one. So their marks move to the next elements.
-    mutating func insertMarked(_ element: ListpackElement, at offset: Int, memory: Memory) {
+    mutating func insert(_ element: ListpackElement, at offset: Int, memory: Memory) {
         let elementByteCount = element.byteCount(in: .marked)
-        let after = markedEnd - offset
+        let after = endOffset - offset
         makeRoom(for: elementByteCount, at: .tail, memory)
         var marksEnd = marksEnd
         let offset = Int(marksEnd.end) - after
         let marksBefore = firstMark(from: offset, marksEnd)
         move(offset..<Int(marksEnd.end), to: offset + elementByteCount)
         unsafe element.write(to: base + offset, in: .marked)
-        for mark in 0..<marksBefore { setMark(mark, to: contentEnd(of: self.mark(mark))) }
+        for mark in 0..<marksBefore { setMark(mark, to: pack.contentEnd(of: self.mark(mark))) }
         for mark in marksBefore..<marksEnd.markCount { setMark(mark, to: self.mark(mark) + elementByteCount) }
         if let index = marksEnd.indexOfLast(at: offset) {
             marksEnd.noteInsertion(byteCount: elementByteCount, at: index + 1)
         }
         marksEnd.end += UInt16(elementByteCount)
         marksEnd.backLengthSurplus += MarksEnd.surplus(of: elementByteCount)
-        if Int(marksEnd.lastOrdinal) == storedCount { addFirstMark(&marksEnd) }
+        if Int(marksEnd.lastOrdinal) == pack.storedCount { addFirstMark(&marksEnd) }
         self.marksEnd = marksEnd
-        storedCount += 1
+        pack.storedCount += 1
     }
 
     /// Removes the element at `offset`.
     ///
     /// The ordinals of the elements after it decrease by one. So their marks move to the next elements.
-    mutating func removeMarked(at offset: Int, memory: Memory) {
+    mutating func remove(at offset: Int, memory: Memory) {
         var marksEnd = marksEnd
-        let next = contentEnd(of: offset)
+        let next = pack.contentEnd(of: offset)
         let elementByteCount = next - offset
         for mark in firstMark(from: offset, marksEnd)..<marksEnd.markCount {
-            let next = contentEnd(of: self.mark(mark))
+            let next = pack.contentEnd(of: self.mark(mark))
             setMark(mark, to: next - elementByteCount)
         }
         move(next..<Int(marksEnd.end), to: offset)
@@ -123,15 +123,15 @@ extension Listpack {
         marksEnd.backLengthSurplus -= MarksEnd.surplus(of: elementByteCount)
         marksEnd.lastOrdinal -= 1
         self.marksEnd = marksEnd
-        storedCount -= 1
+        pack.storedCount -= 1
         giveBackRoom(memory)
     }
 
     /// Replaces the element at `offset` by `element`.
-    mutating func replaceMarked(at offset: Int, with element: ListpackElement, memory: Memory) {
-        let (previous, elementByteCount) = (contentEnd(of: offset) - offset, element.byteCount(in: .marked))
+    mutating func replace(at offset: Int, with element: ListpackElement, memory: Memory) {
+        let (previous, elementByteCount) = (pack.contentEnd(of: offset) - offset, element.byteCount(in: .marked))
         guard elementByteCount != previous else { return unsafe element.write(to: base + offset, in: .marked) }
-        let (after, difference) = (markedEnd - offset, elementByteCount - previous)
+        let (after, difference) = (endOffset - offset, elementByteCount - previous)
         if difference > 0 { makeRoom(for: difference, at: .tail, memory) }
         var marksEnd = marksEnd
         let offset = Int(marksEnd.end) - after
@@ -161,17 +161,17 @@ extension Listpack {
     // MARK: Room
 
     /// The maximum offset in 16 bits. It is enough for all elements, but not for all free room of the largest block.
-    private static let greatestMarkedEnd = Int(UInt16.max)
+    private static let greatestEndOffset = Int(UInt16.max)
 
     /// Ensures that there is room for `byteCount` bytes at this end of the elements, and for one more mark.
     @inline(__always)
     private mutating func makeRoom(for byteCount: Int, at end: ListEnd, _ memory: Memory) {
         let marksEnd = marksEnd
         let marks = (marksEnd.markCount &+ 1) &* Self.markByteCount &+ MarksEnd.byteCount
-        let roomAfter = min(self.byteCount &- marks, Self.greatestMarkedEnd) &- Int(marksEnd.end)
+        let roomAfter = min(self.byteCount &- marks, Self.greatestEndOffset) &- Int(marksEnd.end)
         switch end {
         case .head:
-            if Int(marksEnd.first) &- Self.headerByteCount >= byteCount, roomAfter >= 0 { return }
+            if Int(marksEnd.first) &- Listpack.headerByteCount >= byteCount, roomAfter >= 0 { return }
         case .tail:
             if roomAfter >= byteCount { return }
         }
@@ -188,8 +188,8 @@ extension Listpack {
         let isQueue = needed <= self.byteCount
         let wholeByteCount = max(self.byteCount, SizeClass.byteCount(isQueue ? needed + needed / 16 : needed))
         let room = end == .tail ? 0 : byteCount + wholeByteCount - needed
-        let greatestFirst = Self.greatestMarkedEnd - (markedEnd - markedFirst)
-        relocate(to: wholeByteCount, first: min(Self.headerByteCount + room, greatestFirst), memory)
+        let greatestFirst = Self.greatestEndOffset - (endOffset - firstOffset)
+        relocate(to: wholeByteCount, first: min(Listpack.headerByteCount + room, greatestFirst), memory)
     }
 
     /// Moves the listpack to a smaller block if there is much free room.
@@ -198,7 +198,7 @@ extension Listpack {
         let byteCount = byteCount
         // This is more than `moveElements` leaves. Otherwise the next change would request it again.
         guard byteCount &- neededByteCount > byteCount >> 2 else { return }
-        relocate(to: SizeClass.byteCount(neededByteCount), first: Self.headerByteCount, memory)
+        relocate(to: SizeClass.byteCount(neededByteCount), first: Listpack.headerByteCount, memory)
     }
 
     /// The size of the listpack without free room.
@@ -206,7 +206,8 @@ extension Listpack {
         @inline(__always) get {
             let marksEnd = marksEnd
             let elements = Int(marksEnd.end) &- Int(marksEnd.first)
-            return Self.headerByteCount &+ elements &+ marksEnd.markCount &* Self.markByteCount &+ MarksEnd.byteCount
+            return Listpack.headerByteCount &+ elements &+ marksEnd.markCount &* Self.markByteCount
+                &+ MarksEnd.byteCount
         }
     }
 
@@ -214,27 +215,27 @@ extension Listpack {
     @inline(never)
     private mutating func relocate(to newByteCount: Int, first: Int, _ memory: Memory) {
         var marksEnd = marksEnd
-        let (previous, count, shift) = (self, storedCount, first - Int(marksEnd.first))
+        let (previous, count, shift) = (self, pack.storedCount, first - Int(marksEnd.first))
         let elements = Int(marksEnd.first)..<Int(marksEnd.end)
         if newByteCount == byteCount {
             move(elements, to: first)
         } else {
             unsafe base = memory.allocate(newByteCount)
             unsafe (base + first).copyMemory(from: previous.base + elements.lowerBound, byteCount: elements.count)
-            byteCount = newByteCount
-            storedCount = count
+            pack.byteCount = newByteCount
+            pack.storedCount = count
         }
         for mark in 0..<marksEnd.markCount { setMark(mark, to: previous.mark(mark) + shift) }
         marksEnd.first = UInt16(first)
         marksEnd.end = UInt16(first + elements.count)
         self.marksEnd = marksEnd
-        if newByteCount != previous.byteCount { previous.free(to: memory) }
+        if newByteCount != previous.byteCount { previous.pack.free(to: memory) }
     }
 }
 
 // MARK: - Sizes of the last elements
 
-extension Listpack.MarksEnd {
+extension MarkedListpack.MarksEnd {
     /// The index of the element at `offset`, counted from the last one, which has 0. Nil if its size is not stored. All
     /// sizes from an unknown one on are forgotten, because the change may make them wrong.
     mutating func indexOfLast(at offset: Int) -> Int? {
