@@ -54,8 +54,7 @@ extension ClusterState {
         let node = nodes[index]
         guard let link = node.outbound, links[link].isConnected, !node.isInHandshake,
             node.flags.contains(.understandsLightModule),
-            now - node.withoutInboundSince > configuration.handshakeTimeout,
-            node.meetSent.map({ now - $0 > configuration.handshakeTimeout }) ?? true
+            node.handshakeRetry.isDue(after: configuration.handshakeTimeout, at: now)
         else { return }
         log(.verbose, "Node \(node.id) answers but opens no link: meeting it again")
         nodes[index].flags.insert(.meet)

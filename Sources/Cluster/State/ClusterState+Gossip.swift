@@ -10,7 +10,7 @@ extension ClusterState {
         if let receiver {
             // This is recorded even while the link is being opened, because that time counts as time without an answer.
             if type == .ping { nodes[receiver].pingSent = now }
-            if type == .meet { nodes[receiver].meetSent = now }
+            if type == .meet { nodes[receiver].handshakeRetry.noteMeetSent(at: now) }
         }
         guard links[id].isConnected else { return }
         send(type, with: withGossip ? nextGossip(for: receiver) : [], on: id, to: receiver)

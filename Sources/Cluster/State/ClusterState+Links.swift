@@ -94,7 +94,7 @@ extension ClusterState {
         if nodes[index].outbound == id { nodes[index].outbound = nil }
         if nodes[index].inbound == id {
             nodes[index].inbound = nil
-            nodes[index].withoutInboundSince = now
+            nodes[index].handshakeRetry.noteInboundClosed(at: now)
         }
     }
 

@@ -60,9 +60,7 @@ public struct ClusterNode: Sendable {
     /// The link that the other node opened to this one.
     var inbound: LinkID?
     var connectedAt: Instant?
-    /// The time since which `inbound` has been nil.
-    var withoutInboundSince: Instant
-    var meetSent: Instant?
+    var handshakeRetry: HandshakeRetry
 
     init(
         id: NodeID,
@@ -77,7 +75,7 @@ public struct ClusterNode: Sendable {
         (self.id, self.shard, self.flags) = (id, shard, flags)
         (self.ip, self.port, self.tlsPort, self.busPort) = (ip, port, tlsPort, busPort)
         self.createdAt = createdAt
-        withoutInboundSince = createdAt
+        handshakeRetry = HandshakeRetry(at: createdAt)
     }
 
     /// Frees the memory of the record. Called when the node is removed from the table.
