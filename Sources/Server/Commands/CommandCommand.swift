@@ -54,9 +54,7 @@ enum CommandCommand {
         scope: .nothing,
         syntax: "[<command-name>...]"
     ) { call throws(CommandError) in
-        let names = call.arguments.from(2).arrays.map { $0.text.lowercased() }
-        let all = call.executor.core.table.named.values.sorted { $0.name < $1.name }
-        let chosen: [Command?] = names.isEmpty ? all : names.map { call.executor.core.table.command(spelled: $0) }
+        let chosen = requestedCommands(call)
         call.reply.array(chosen.count)
         for command in chosen {
             if let command { replyInfo(call, command) } else { call.reply.null() }
@@ -76,10 +74,7 @@ enum CommandCommand {
         scope: .nothing,
         syntax: "[<command-name>...]"
     ) { call throws(CommandError) in
-        let names = call.arguments.from(2).arrays.map { $0.text.lowercased() }
-        let all = call.executor.core.table.named.values.sorted { $0.name < $1.name }
-        let chosen = names.isEmpty ? all : names.compactMap { call.executor.core.table.command(spelled: $0) }
-        replyDocs(call.reply, chosen)
+        replyDocs(call.reply, requestedCommands(call).compactMap { $0 })
     }
 
     static let list = Command(
@@ -167,6 +162,13 @@ enum CommandCommand {
             call.reply.set(access.names.count)
             for name in access.names { call.reply.simple(name) }
         }
+    }
+
+    /// The commands that the arguments name, with nil for an unknown name. Without names: all commands, sorted by name.
+    private static func requestedCommands(_ call: Call) -> [Command?] {
+        let names = call.arguments.from(2).arrays.map { $0.text.lowercased() }
+        let all = call.executor.core.table.named.values.sorted { $0.name < $1.name }
+        return names.isEmpty ? all : names.map { call.executor.core.table.command(spelled: $0) }
     }
 
     private static func lookedUp(_ call: Call) throws(CommandError) -> (Command, Arguments) {
