@@ -14,6 +14,7 @@ public enum ProtocolError: Error, Equatable {
     case invalidBulkLength
     case unauthenticatedBulkLength
     case expectedBulk(found: UInt8)
+    case invalidLineEnd
 
     /// The error line that Redis sends, without the minus sign.
     public var text: String {
@@ -26,6 +27,7 @@ public enum ProtocolError: Error, Equatable {
         case .unauthenticatedMultibulkLength: "ERR Protocol error: unauthenticated multibulk length"
         case .invalidBulkLength: "ERR Protocol error: invalid bulk length"
         case .unauthenticatedBulkLength: "ERR Protocol error: unauthenticated bulk length"
+        case .invalidLineEnd: "ERR Protocol error: invalid CRLF in request"
         case .expectedBulk(let found):
             "ERR Protocol error: expected '$', got '\(Character(Unicode.Scalar(found)))'"
         }
@@ -37,10 +39,13 @@ public struct RequestLimits: Sendable {
     /// The maximum length of an argument in bytes (`proto-max-bulk-len`).
     public var bulkByteCount: Int
     public var isAuthenticated: Bool
+    /// Whether lines and arguments must end with CR and LF. Redis 7.0 skips any bytes in their place.
+    public var checksLineEnds: Bool
 
-    public init(bulkByteCount: Int = 512 << 20, isAuthenticated: Bool = true) {
+    public init(bulkByteCount: Int = 512 << 20, isAuthenticated: Bool = true, checksLineEnds: Bool = false) {
         self.bulkByteCount = bulkByteCount
         self.isAuthenticated = isAuthenticated
+        self.checksLineEnds = checksLineEnds
     }
 
     /// Whether the limits allow every request that `parseUsual` accepts.
@@ -211,6 +216,7 @@ enum RequestParser {
     }
 
     private static func argumentCount(_ line: LineReader.Number, _ limits: RequestLimits) throws(ProtocolError) -> Int {
+        guard line.hasLineEnd || !limits.checksLineEnds else { throw .invalidLineEnd }
         guard let count = line.value, count <= Int64(Int32.max) else { throw .invalidMultibulkLength }
         guard limits.isAuthenticated || count <= RequestLimits.unauthenticatedArgumentCount else {
             throw .unauthenticatedMultibulkLength
@@ -239,6 +245,7 @@ enum RequestParser {
             reader.position = start
             return reader.hasLongLine ? .failed(.tooBigBulkLine) : .missing(from: start, neededByteCount: 0)
         }
+        guard line.hasLineEnd || !limits.checksLineEnds else { return .failed(.invalidLineEnd) }
         guard let value = line.value, value >= 0, value <= Int64(limits.bulkByteCount),
             value <= RequestLimits.greatestBulkByteCount
         else { return .failed(.invalidBulkLength) }
@@ -251,6 +258,7 @@ enum RequestParser {
             reader.position = start
             return .missing(from: offset, neededByteCount: end)
         }
+        guard reader.hasLineEnd(at: end &- 2) || !limits.checksLineEnds else { return .failed(.invalidLineEnd) }
         reader.position = end
         return .found(offset: offset, count: Int(value))
     }
@@ -290,6 +298,8 @@ private struct LineReader {
     /// The number in a line; `value` is nil if the line contains something else.
     struct Number {
         let value: Int64?
+        /// Whether LF follows the CR.
+        let hasLineEnd: Bool
     }
 
     init(input: Bytes, position: Int) {
@@ -301,6 +311,12 @@ private struct LineReader {
 
     @inline(__always)
     private func byte(_ index: Int) -> UInt8 { unsafe base.load(fromByteOffset: index, as: UInt8.self) }
+
+    /// Whether the two bytes at `index`, which must exist, are CR and LF.
+    @inline(__always)
+    func hasLineEnd(at index: Int) -> Bool {
+        UInt16(littleEndian: unsafe base.loadUnaligned(fromByteOffset: index, as: UInt16.self)) == 0x0A0D
+    }
 
     var peek: UInt8? { position < count ? byte(position) : nil }
     var hasLongLine: Bool { count - position > RequestLimits.lineByteCount }
@@ -318,13 +334,13 @@ private struct LineReader {
         return nil
     }
 
-    /// Returns where the bytes of the bulk string at `position` begin and end; nil if it has more than 999 bytes or is
-    /// incomplete.
+    /// Returns where the bytes of the bulk string at `position` begin and end; nil if it has more than 999 bytes, is
+    /// incomplete, or does not end with CR and LF.
     @inline(__always)
     func shortBulk(at position: Int) -> (offset: Int, end: Int)? {
         guard let length = shortLine(UInt8(ascii: "$"), at: position) else { return nil }
         let end = length.end &+ length.value
-        guard end &+ 2 <= count else { return nil }
+        guard end &+ 2 <= count, hasLineEnd(at: end) else { return nil }
         return (length.end, end)
     }
 
@@ -345,10 +361,12 @@ private struct LineReader {
         if one <= 9 { return (Int(one), start &+ 4) }
         // Leading zeros are rejected.
         let two = rotated(word &- (head | 0x0D30_0000))
-        if two <= 0x9FF, two & 0xFF &- 1 < 9 { return (Int(two & 0xFF &* 10 &+ two >> 8), start &+ 5) }
+        if two <= 0x9FF, two & 0xFF &- 1 < 9, hasLineEnd(at: start &+ 3) {
+            return (Int(two & 0xFF &* 10 &+ two >> 8), start &+ 5)
+        }
         let three = rotated(word &- (head | 0x3030_0000))
         let (first, second, third) = (three & 0xFF, three >> 8 & 0xFF, three >> 16)
-        guard first &- 1 < 9, second <= 9, third <= 9, byte(start &+ 4) == UInt8(ascii: "\r") else { return nil }
+        guard first &- 1 < 9, second <= 9, third <= 9, hasLineEnd(at: start &+ 4) else { return nil }
         return (Int(first &* 100 &+ second &* 10 &+ third), start &+ 6)
     }
 
@@ -362,7 +380,7 @@ private struct LineReader {
         guard let end = endOfLine() else { return nil }
         let text = unsafe bytes(at: position, count: end - position)
         position = end + 2
-        return Number(value: parseInteger(text))
+        return Number(value: parseInteger(text), hasLineEnd: hasLineEnd(at: end))
     }
 }
 

@@ -8,6 +8,10 @@ LINES = [
     "EXEC x", "DEBUG ERROR TEXT", "XGROUP CREATE x g 0 MKSTREAM ENTRIESREAD 5", "XINFO GROUPS x",
     "EVAL return(redis.REDIS_VERSION) 0",
 ]
+WRONG_LINE_ENDS = [
+    b"*2\r\n$4\r\nECHO\r\n$2\r\nhiXX", b"*1\rX$4\r\nPING\r\n", b"*1\r\n$4\rXPING\r\n",
+    *(b"*2\r\n$4\r\nECHO\r\n$%d\rX%s\r\n" % (length, b"x" * length) for length in (10, 100, 1000)),
+]
 
 
 @pytest.mark.apus_only
@@ -19,3 +23,8 @@ def test_replies_are_those_of_the_chosen_version(start, kind, options):
     with node.wire() as ours, peer.wire() as theirs:
         for line in LINES:
             assert ours.call(*line.split()) == theirs.call(*line.split()), line[:50]
+    for request in WRONG_LINE_ENDS:
+        with node.wire() as ours, peer.wire() as theirs:
+            for wire in (ours, theirs):
+                wire.send(request + b"PING\r\nQUIT\r\n")
+            assert ours.until_closed() == theirs.until_closed(), request[:30]

@@ -101,15 +101,6 @@ def test_protocol_errors_end_the_connection_with_the_texts_of_redis(server, peer
     assert ending(server) == ending(peer)
 
 
-def test_the_two_bytes_after_a_bulk_string_are_not_checked(compare):
-    """Redis skips them too."""
-    for wire in (compare.ours, compare.theirs):
-        wire.send(b"*2\r\n$4\r\nECHO\r\n$2\r\nhiXXPING\r\n")
-
-    assert compare.ours.read() == compare.theirs.read() == b"hi"
-    assert compare.ours.read() == compare.theirs.read() == Status("PONG")
-
-
 PIPELINE = (
     command("SET", "k", "v" * 20) + b"GET k\r\n" + command("INCR", "n") + b'SET q "a b"\r\n' + command("MGET", "k", "n", "q")
 )

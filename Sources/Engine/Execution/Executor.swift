@@ -252,7 +252,7 @@ public final class Executor {
 
         var offset = 0
         while offset < input.count {
-            let limits = RequestLimits(bulkByteCount: settings.bulkByteCount, isAuthenticated: session.isAuthenticated)
+            let limits = requestLimits(of: session)
             let (end, stop) = requests.fill(
                 from: input,
                 at: offset,
@@ -292,6 +292,15 @@ public final class Executor {
     private func setBatchLarge(_ isLarge: Bool) {
         isBatchLarge = isLarge
         if isLarge || settings.hotKeyPercent > 0 { obstacles.insert(.measured) } else { obstacles.remove(.measured) }
+    }
+
+    @inline(__always)
+    func requestLimits(of session: Session) -> RequestLimits {
+        RequestLimits(
+            bulkByteCount: settings.bulkByteCount,
+            isAuthenticated: session.isAuthenticated,
+            checksLineEnds: !settings.followsRedis70
+        )
     }
 
     func begin(_ session: Session) {

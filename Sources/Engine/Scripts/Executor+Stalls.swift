@@ -46,7 +46,7 @@ extension Executor {
     public func runWhileStalled(_ session: Session, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         begin(session)
         defer { end() }
-        let limits = RequestLimits(bulkByteCount: settings.bulkByteCount, isAuthenticated: session.isAuthenticated)
+        let limits = requestLimits(of: session)
         let requests = RequestBatch()
         defer { extendLifetime(requests) }
         let (end, stop) = requests.fill(from: input, at: 0, limits: limits, partial: &session.partial, atMost: 1)
