@@ -172,3 +172,14 @@ def test_no_client_keeps_an_old_value(server, options):
             wire.call("HELLO", "3")
             assert {key: wire.call("GET", key) for key in cache.values} == cache.values
         cache.wire.close()
+
+
+def test_a_redirection_applies_to_the_next_command_of_its_transaction(server):
+    with server.wire() as client, server.wire() as target:
+        number = target.call("CLIENT", "ID")
+        target.call("SUBSCRIBE", "__redis__:invalidate")
+        client.pipeline([("MULTI",), ("CLIENT", "TRACKING", "ON", "REDIRECT", number), ("GET", "a"), ("EXEC",)])
+
+        server.call("SET", "a", 1)
+
+        assert target.read() == [b"message", b"__redis__:invalidate", [b"a"]]

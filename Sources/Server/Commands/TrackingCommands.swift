@@ -3,6 +3,7 @@
 internal import Commands
 internal import Engine
 internal import Protocol
+internal import Synchronization
 
 extension ClientCommands {
     static let trackingCommands = [tracking, caching, getRedirection, trackingInfo]
@@ -22,40 +23,38 @@ extension ClientCommands {
             """
     ) { call throws(CommandError) in
         let request = try TrackingRequest(call)
-        let (executor, session) = (call.executor, call.session)
-        guard let id = request.targetID else { return finish(request, target: nil, executor, session, call.reply) }
-        // The other client may belong to another worker.
-        call.askWorkers { worker -> SessionAddress? in
-            guard let client = worker.clients[id] else { return nil }
-            client.isTrackingTarget = true
-            return client.sessionAddress
-        } _: { found, reply in
-            guard let target = found.compactMap({ $0 }).first else {
-                return reply.error("ERR The client ID you want redirect to does not exist")
+        let target = try request.targetID.map { id throws(CommandError) in
+            guard let worker = call.node.clientWorkers.withLock({ $0[id] }) else {
+                throw .text("ERR The client ID you want redirect to does not exist")
             }
-            finish(request, target: target, executor, session, reply)
+            return SessionAddress(worker: worker, id: id)
+        }
+        guard request.isOn else {
+            call.executor.setTracking(nil, for: call.session)
+            return call.reply.ok()
+        }
+        if let refusal = request.refusal(having: call.session.tracking) { return call.reply.error("ERR " + refusal) }
+        begin(request, target: target, call.executor, call.session)
+        guard let target else { return call.reply.ok() }
+        call.askWorkers {
+            if let client = $0.clients[target.id] { client.isTrackingTarget = true }
+        } _: { _, reply in
+            reply.ok()
         }
     }
 
-    private static func finish(
+    private static func begin(
         _ request: TrackingRequest,
         target: SessionAddress?,
         _ executor: Executor,
-        _ session: Session,
-        _ reply: ReplyBuffer
+        _ session: Session
     ) {
-        guard request.isOn else {
-            executor.setTracking(nil, for: session)
-            return reply.ok()
-        }
-        if let refusal = request.refusal(having: session.tracking) { return reply.error("ERR " + refusal) }
         var prefixes = (session.tracking?.prefixes ?? []) + request.prefixes
         // Without a prefix, the client is told about all keys.
         if request.options.contains(.broadcast), request.prefixes.isEmpty, !prefixes.contains([]) {
             prefixes.append([])
         }
         executor.setTracking(Tracking(request.options, target: target, prefixes: prefixes), for: session)
-        reply.ok()
     }
 
     private static let caching = Command(

@@ -4,6 +4,7 @@ internal import Configuration
 internal import Engine
 internal import Glibc
 internal import Protocol
+internal import Synchronization
 
 extension Worker {
     // MARK: Accepting
@@ -89,6 +90,7 @@ extension Worker {
             return
         }
         clients[client.id] = client
+        node.clientWorkers.withLock { $0[client.id] = index }
         if let tls = transport.tls {
             authenticate(client, byCertificateOf: tls)
             // The first request may have come with the handshake. No event reports it.
@@ -272,6 +274,7 @@ extension Worker {
         if client.waitsForConfirmation { node.confirmationWaits.remove(client.id) }
         executor.abandon(client)
         clients[client.id] = nil
+        node.clientWorkers.withLock { $0[client.id] = nil }
         core.memory.clientsDidGrow(by: -client.countedByteCount)
         topologySubscribers.remove(client.id)
         if client.isMonitor { removeMonitor(client) }
