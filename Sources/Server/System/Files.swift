@@ -32,12 +32,15 @@ enum Files {
         let temporary = "\(path).tmp-\(getpid())-\(Clock.monotonicNanoseconds())"
         let file = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         guard file >= 0 else { throw SystemError("open \(temporary)") }
+        var isOpen = true
+        defer { if isOpen { close(file) } }
         do throws(SystemError) {
             // The file may contain passwords, so it keeps its permissions.
             var old = stat()
             if unsafe stat(path, &old) == 0 { fchmod(file, old.st_mode & 0o777) }
             try bytes.withBytes { (bytes) throws(SystemError) in try write(bytes, to: file) }
             if syncing, fsync(file) != 0 { throw SystemError("fsync \(temporary)") }
+            isOpen = false
             guard close(file) == 0 else { throw SystemError("close \(temporary)") }
             guard unsafe rename(temporary, path) == 0 else { throw SystemError("rename \(temporary)") }
         } catch {

@@ -26,9 +26,9 @@ extension Node {
         try users.withLock { users throws(Refusal) in try users.load(file, context) }
     }
 
-    /// The table stays locked, so that an older state cannot replace a newer one in the file.
     func saveUsers(to path: String) throws(SystemError) {
-        try users.withLock { users throws(SystemError) in try Files.replace(path, with: users.file) }
+        try usersFileLock.withLock { _ throws(SystemError) in try Files.replace(path, with: users.withLock { $0.file })
+        }
     }
 
     /// Returns the `user` lines for CONFIG REWRITE, without their first word.

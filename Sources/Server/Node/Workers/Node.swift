@@ -60,6 +60,8 @@ final class Node: @unchecked Sendable {
     let configuration: Mutex<Configuration>
     /// Each client has a copy of its user. Do not lock `configuration` while this is locked.
     let users: Mutex<UserTable>
+    /// Held while the ACL file is written, so that an older state cannot replace a newer one.
+    let usersFileLock = Mutex(())
     /// The worker of each client, by its id.
     let clientWorkers = Mutex<[Int64: Int]>([:])
     let isPIDFileWritten = Atomic<Bool>(false)
