@@ -62,7 +62,7 @@ def test_cursors_and_errors_of_a_scan(clusters):
     """
     assert_same(clusters, "SET b 1; SADD c 1")
     for call in calls.split(";"):
-        # Valkey 9.1.0 routes the cursor 0 like a key, to the second node. In Apus, each node can begin a scan.
+        # The cursor 0 is routed like a key, to the second node.
         assert_same([pair[::-1] for pair in clusters] if call.split()[0] == "0" else clusters, "CLUSTERSCAN " + call)
 
 

@@ -393,7 +393,7 @@ enum DebugCommands {
             let key = call.key(index)
             let keyspace = call.keyspace(of: key)
             let entry = keyspace.lookUp(key, in: call.database, touching: false)
-            call.reply.bulk((entry.map { DataDigest(ofValue: $0, in: keyspace) } ?? DataDigest()).text)
+            call.reply.simple((entry.map { DataDigest(ofValue: $0, in: keyspace) } ?? DataDigest()).text)
         }
     }
 }
