@@ -226,7 +226,7 @@ extension Simulation {
         atServer ? network.connections[connection].server : network.connections[connection].client
     }
 
-    // MARK: Ways
+    // MARK: Paths
 
     func isOpen(_ path: Path) -> Bool {
         guard nodes[path.from].side == nodes[path.to].side else { return false }

@@ -131,7 +131,7 @@ public struct GossipEntry: Equatable, Sendable {
     public var flags: NodeFlags
 }
 
-/// The body of UPDATE: `owner` has owned `slots` since `configEpoch`.
+/// The body of UPDATE: a node, its config epoch, and the slots that it owns.
 public struct SlotClaim: Equatable, Sendable {
     public var owner: NodeID
     public var configEpoch: UInt64

@@ -199,7 +199,7 @@ extension Call {
         return entry
     }
 
-    /// Whether an argument from `first` on raises a register. Also true if the string is corrupted.
+    /// Whether an argument from `first` on raises a register. Also true if a register is unreadable.
     fileprivate func raisesAny(of entry: Entry, from first: Int) -> Bool {
         entry.string.withBytes { bytes in
             let isDense = HyperLogLog.isDense(bytes)

@@ -100,11 +100,11 @@ public final class Executor {
 
     /// The session whose commands are running.
     public internal(set) var session: Session?
-    /// Obstacles for all sessions of this worker.
+    /// Reasons why all commands of this worker must take the slow path (`executeWithObstacles`).
     var obstacles: Session.Obstacles = []
     /// The owner of each slot; nil if the node is not in a cluster.
     public internal(set) var slotMap: SlotMap?
-    /// The slot map in the conditions. Unlike `slotMap`, it is also set while the commands of a log run.
+    /// The slot map in the conditions. Unlike `slotMap`, it stays set while `isReplaying`.
     var publishedSlotMap: SlotMap?
     /// The slot map for which `endLostSubscriptions` was called last.
     var checkedSlotMap: SlotMap?
@@ -142,8 +142,8 @@ public final class Executor {
     /// The error for all writes, because the data cannot be saved.
     var writeRefusal: String?
     public var payloadRules = RDBReadingRules()
-    /// Whether the commands of a log are running. They must run whatever the conditions are: the node may not know its
-    /// slots yet, and the data may exceed `maxmemory`.
+    /// Whether the running commands come from the append-only file, the primary or a slot import. They must run
+    /// whatever the conditions are: the node may not know its slots yet, and the data may exceed `maxmemory`.
     public var isReplaying = false {
         didSet { conditionsVersion = -1 }
     }
@@ -186,7 +186,7 @@ public final class Executor {
 
     /// Waits of this worker's sessions that have a deadline.
     var deadlines = Deadlines<Wait>()
-    /// Ended waits and watches that busy partitions still list.
+    /// Waits and watches that have ended, but are still registered because their partitions were busy.
     var unlisted: [Registration] = []
     /// The reply of the running command, if other threads write a part of it.
     var lateReply: LateReply?
@@ -195,9 +195,9 @@ public final class Executor {
     /// Workers to wake when the partitions are unlocked, because they have messages.
     var wakeups: [Int] = []
 
-    /// The part of `call.changeCount` that the node knows.
+    /// The part of `call.changeCount` that was already added to the node's count.
     private var publishedChangeCount = 0
-    /// The processor's counter when the last command ended. The next command begins there.
+    /// The processor's counter at its last reading. The next command is timed from this value.
     private(set) var lastEnd: UInt64 = 0
     /// The calls of one quick command since `lastEnd`.
     private(set) var untimed = UntimedCalls()
@@ -383,8 +383,8 @@ public final class Executor {
         return perform(command, arguments, firstKey, session)
     }
 
-    /// Runs a command that takes hardly longer than reading the counter. It is timed together with equal commands
-    /// before and after it.
+    /// Runs a command that takes hardly longer than reading the counter. Consecutive calls of the same command are
+    /// timed together.
     @inline(__always)
     private func performQuickly(
         _ command: Command,
