@@ -1,6 +1,6 @@
 // The kinds of configuration values: how each is parsed, shown by CONFIG GET and written by CONFIG REWRITE.
 
-/// Converts values of one type from and to text. The error texts are those of Redis 7.0.
+/// Converts values of one type from and to text. Errors that Redis 7.0 also has use its wording.
 struct Kind<Value: Equatable & Sendable>: Sendable {
     typealias Read = @Sendable (_ arguments: [[UInt8]], _ current: Value) throws(Refusal) -> Value
 
@@ -108,7 +108,7 @@ extension Kind where Value == Int {
         )
     }
 
-    /// A number of bytes. The maximum is `Int.max`, while Redis has 64 bits without a sign.
+    /// A number of bytes. The maximum is `Int.max`, while Redis uses an unsigned 64-bit integer.
     static func memory(_ range: ClosedRange<Int> = 0...Int.max, stored: @escaping @Sendable (Int) -> Int = { $0 })
         -> Kind
     {
@@ -227,7 +227,7 @@ extension Kind where Value == String {
     static var processTitle: Kind {
         let variables = ["title", "config-file", "port", "tls-port", "unixsocket", "listen-addr", "server-mode"]
         return text(whenEmpty: .value) { text in
-            // Two braces mean a literal one.
+            // "{{" stands for a literal "{".
             let parts = text.replacing("{{", with: "").split(separator: "{", omittingEmptySubsequences: false)
             let isFormed = parts.dropFirst().allSatisfy { part in variables.contains { part.hasPrefix($0 + "}") } }
             let isBlank = text.allSatisfy(\.isWhitespace)
@@ -242,7 +242,7 @@ enum EmptyText {
 }
 
 extension Kind where Value == [UInt8] {
-    /// A password or user name, which may consist of any bytes. An empty one means no password.
+    /// A password, user name or hash seed, which may consist of any bytes. Empty means not set.
     static var secret: Kind {
         Kind({ bytes throws(Refusal) in bytes }, show: { $0 }, write: { $0.isEmpty ? nil : quoted($0) })
     }

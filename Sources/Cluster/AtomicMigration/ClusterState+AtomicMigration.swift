@@ -87,7 +87,7 @@ extension ClusterState {
         grants[target, default: SlotSet()].formUnion(granted)
     }
 
-    /// Ends the permission. If the target has not taken the slots, this node keeps them with a new epoch.
+    /// Revokes a `grant`. If the target has not taken the slots, this node keeps them with a new epoch.
     ///
     /// The target may have taken them and then failed before it could tell anyone. When it is started again, its claim has an
     /// older epoch than this node.

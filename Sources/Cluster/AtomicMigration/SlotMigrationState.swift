@@ -4,13 +4,13 @@
 
 /// A message of `CLUSTER SYNCSLOTS` between the two nodes of a migration.
 public enum SlotMigrationMessage: String, CaseIterable, Sendable {
-    /// The sender still works.
+    /// A heartbeat: the sender is still alive.
     case acknowledgement = "ACK"
     /// The source has sent all keys. From now on, it sends their changes.
     case snapshotEnd = "SNAPSHOT-EOF"
-    /// The target has all keys, and wants the source to stop writing.
+    /// The target has all keys, and wants the source to pause client writes.
     case pauseRequest = "REQUEST-PAUSE"
-    /// The source has stopped writing. The target has all changes before this message.
+    /// The source has paused client writes. It has sent all changes before this message.
     case pause = "PAUSED"
     /// The target wants to own the slots.
     case ownershipRequest = "REQUEST-FAILOVER"

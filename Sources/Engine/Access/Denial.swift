@@ -1,4 +1,4 @@
-// The reason why a user must not make a call, and the texts for it, which match Redis byte for byte.
+// Why the ACL rules deny a command, and the error texts. Those that Redis also has match it byte for byte.
 
 public import Commands
 public import Protocol

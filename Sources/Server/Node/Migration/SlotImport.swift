@@ -88,12 +88,12 @@ extension Worker {
     // MARK: Steps
 
     /// The maximum time for processing the changes that have arrived during the snapshot, in milliseconds. After it, the
-    /// source is asked to stop writing even if some changes were not processed yet.
+    /// source is asked to pause writes even if some changes were not processed yet.
     private static let longestCatchUp: Int64 = 5000
     /// After this time, the source may have ended its pause, so this node must not take the slots any more.
     private static let longestTaking: Int64 = 1000
 
-    /// Asks the source to stop writing, when everything that it has sent was processed. So the pause is short.
+    /// Asks the source to pause writes, when everything that it has sent was processed. So the pause is short.
     private func requestPause(_ id: Int64, at limit: Int64) {
         guard let client = clients[id], client.slotImport?.migration.current == .receivesChanges else { return }
         guard !client.isReadable || executor.now >= limit else {
@@ -138,7 +138,7 @@ extension Worker {
         flush(client)
     }
 
-    /// Tells each source that this node still works, and ends migrations whose source is silent. Called once per
+    /// Tells each source that this node is still alive, and ends migrations whose source is silent. Called once per
     /// second.
     func checkImports() {
         for client in Array(clients.values) {

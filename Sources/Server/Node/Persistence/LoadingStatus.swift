@@ -14,7 +14,7 @@ struct LoadingStatus: Sendable {
     var loadedBytes = 0
     /// The memory that the data had used when the file was written; 0 if the file does not tell.
     var usedMemory = 0
-    /// The replication history in the file, and its offset; nil if it has none.
+    /// The replication ID in the file, and its offset; nil if it has none.
     var history: String?
     var historyOffset: Int64 = 0
     /// The database that the history had selected.

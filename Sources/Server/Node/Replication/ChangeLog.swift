@@ -16,7 +16,7 @@ internal import Synchronization
 struct ReplicationHistory: Equatable, Sendable {
     /// 40 hexadecimal digits.
     var id = randomID()
-    /// The history that this node followed before it became a primary; nil if there is none.
+    /// The replication ID that this node had before it became a primary; nil if there is none.
     var previousID: String?
     /// Both histories are equal up to this offset.
     var previousEnd: Int64 = 0
@@ -247,9 +247,9 @@ final class ChangeLog: ChangeRecorder, Sendable {
         readingWorkerBits.bitwiseOr(1 << UInt64(worker & 63), ordering: .relaxed)
     }
 
-    /// Adds a replica that has everything before `offset` of the history `id`.
+    /// Adds a replica that has everything before `offset` of the stream with the replication ID `history`.
     ///
-    /// - Returns: the present history; nil if the replica needs a snapshot instead.
+    /// - Returns: the current replication ID; nil if the replica needs a snapshot instead.
     func addReader(_ id: Int64, continuing history: String, from offset: Int64, worker: Int) -> String? {
         let present = state.withLock { state -> String? in
             let start = state.blocks.first?.start ?? state.end
@@ -298,7 +298,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     /// Makes the next change begin with SELECT, because a new replica does not know the selected database.
     func selectAgain() { state.withLock { $0.mustSelect = true } }
 
-    /// Gives the history a new id, so that replicas need a snapshot.
+    /// Changes the replication ID, so that replicas need a snapshot.
     func renameHistory() { state.withLock { $0.history = ReplicationHistory() } }
 
     /// Forgets all changes and the history. All partitions must be locked.
@@ -313,7 +313,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
 
     /// Continues the history of a primary at `offset`. All partitions must be locked.
     ///
-    /// - Parameter snapshotDatabase: if all data came from a snapshot, the database that the stream had selected then.
+    /// - Parameter snapshotDatabase: after a full resynchronization, the database selected at the time of the snapshot.
     func follow(_ id: String, at offset: Int64, snapshotDatabase: Int?, _ executor: Executor) {
         state.withLock { state in
             if let snapshotDatabase {

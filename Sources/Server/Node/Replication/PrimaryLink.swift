@@ -213,7 +213,7 @@ final class PrimaryLink: Sendable {
 
     /// Lets the first worker continue with the connection.
     ///
-    /// - Parameter isNew: whether all data came from a snapshot.
+    /// - Parameter isNew: whether this was a full resynchronization, not a partial one.
     private func handOver(_ connection: PrimaryConnection, history: String, at offset: Int64, isNew: Bool = false) {
         isHandedOver.store(true, ordering: .sequentiallyConsistent)
         let (transport, received) = connection.release()

@@ -14,7 +14,7 @@ final class SnapshotReceiver: Sendable {
     let clientID: Int64
     let worker: Int
     let understandsEndMark: Bool
-    /// Whether the snapshot is announced with the history and the offset. SYNC, the old command, does not want this.
+    /// Whether the snapshot is announced with the replication ID and offset, as for PSYNC but not for SYNC.
     let wantsPosition: Bool
     let wantsOnlySnapshot: Bool
     /// Whether the connection has failed, so that the replica has only a part of the snapshot.

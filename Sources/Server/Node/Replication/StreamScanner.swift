@@ -35,7 +35,7 @@ struct StreamScanner {
         guard offset < input.count else { return nil }
         let nothing = input[offset..<offset]
         guard input[offset] == UInt8(ascii: "*") else {
-            // The primary sends empty lines to show that it still works.
+            // The primary sends empty lines to show that it is still alive.
             let isLineBreak = input[offset] == UInt8(ascii: "\r") || input[offset] == UInt8(ascii: "\n")
             return (nothing, isLineBreak ? offset + 1 : input.count)
         }

@@ -9,17 +9,17 @@ internal import Keyspace
 internal import Protocol
 internal import Synchronization
 
-/// The connection to the primary after both nodes have agreed on a history.
+/// The connection to the primary after PSYNC has succeeded.
 struct PrimaryStream: Sendable {
     let link: PrimaryLink
     let transport: Transport
     /// The first bytes of the stream, which came with the last reply.
     let received: [UInt8]
-    /// The primary's history.
+    /// The primary's replication ID.
     let history: String
     /// The offset before `received`.
     let offset: Int64
-    /// Whether all data came from a snapshot.
+    /// Whether this was a full resynchronization, not a partial one.
     let isNew: Bool
 }
 
@@ -96,7 +96,7 @@ extension Worker {
             executor.reply.clear()
             interruption = result.interruption
             if case .closes = interruption {
-                // Some commands may not have run, so only a snapshot can help.
+                // Some commands may not have run, so change the replication ID to force a full resynchronization.
                 node.changeLog.renameHistory()
                 return (input.count, interruption)
             }

@@ -131,7 +131,7 @@ extension Worker {
         node.writeQuorum.replicaDidConfirm(node)
     }
 
-    /// Closes the connections of replicas, because the history has a new id. They connect again, and continue if they
+    /// Closes the connections of replicas, because the replication ID is new. They connect again, and continue if they
     /// can.
     func disconnectReplicas() { replicas.forEach(close) }
 

@@ -47,7 +47,7 @@ final class WriteQuorum: Sendable {
         }
     }
 
-    /// Counts the replicas after one of them has confirmed an offset.
+    /// After a replica's ACK, advances `confirmed` if possible, and wakes the workers to send held replies.
     func replicaDidConfirm(_ node: Node) {
         let size = size.load(ordering: .relaxed)
         guard size > 0, let offset = node.replication.offset(confirmedBy: size), !hasConfirmed(offset) else { return }
@@ -58,7 +58,7 @@ final class WriteQuorum: Sendable {
 
     /// Asks the replicas to confirm the last changes at once. Otherwise they do so once per second.
     ///
-    /// - Parameter isRepeated: whether to ask even if the last question has no answer yet.
+    /// - Parameter isRepeated: whether to ask even if too few replicas have answered the last REPLCONF GETACK.
     func askReplicas(_ node: Node, isRepeated: Bool = false) {
         let end = node.changeLog.lastChangeOffset
         guard isMissing(node.changeLog), isRepeated || hasConfirmed(asked.load(ordering: .relaxed)) else { return }
