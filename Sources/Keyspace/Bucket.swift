@@ -101,7 +101,7 @@ struct Bucket {
         unsafe words[7] = 0
     }
 
-    /// Moves the chained buckets after this one if their chunks are to be emptied.
+    /// Moves the chained buckets after this one if their chunks are being defragmented.
     func evacuateChain(in memory: Memory) {
         var bucket = self
         while let child = bucket.child {
@@ -232,7 +232,7 @@ struct BucketArray {
         unsafe memory.unmapPages(self[index - pieceCount].words, byteCount: BucketArray.releaseBytes)
     }
 
-    /// Moves the array if it is in a chunk that is to be emptied.
+    /// Moves the array if it is in a chunk that is being defragmented.
     mutating func evacuate(in memory: Memory) {
         guard let words = unsafe words, !isPaged else { return }
         unsafe memory.evacuate(words, byteCount: count * Bucket.byteCount) {

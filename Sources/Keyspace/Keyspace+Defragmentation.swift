@@ -1,6 +1,6 @@
 // Defragmentation: moves values closer together, so that empty pages can return to the kernel.
 //
-// A pass first chooses the chunks that are to be emptied (`Evacuation`). Then it iterates over all tables once and
+// A pass first chooses the chunks to empty (`Evacuation`). Then it iterates over all tables once and
 // moves everything in such chunks: entries, strings outside them, the parts of collections, and buckets. It works in
 // slices between commands, when no caller holds a pointer. Lent values are valid until the next change of the keyspace,
 // and a slice is such a change.
@@ -170,7 +170,7 @@ extension Keyspace {
         if isDone { budget -= 1 } else { pass.unfinished.append(unfinished) }
     }
 
-    /// Moves the entry at `place` and the value's memory outside it, if their chunks are to be emptied.
+    /// Moves the entry at `place` and the value's memory outside it, if their chunks are being defragmented.
     ///
     /// - Returns: the position at which to continue if the budget was spent first. Nil: the entry is done.
     private func evacuate(at place: Table.EntryPosition, budget: inout Int) -> EvacuationProgress? {

@@ -34,7 +34,7 @@ struct Table {
 
     var isEmpty: Bool { count == 0 }
 
-    /// The bytes that the buckets use of the partition's memory.
+    /// The bytes of partition memory that the buckets use.
     var bucketBytes: Int {
         buckets.usedBytes(passed: 0) + old.usedBytes(passed: movedCount) + Int(chainedCount) * Bucket.byteCount
     }
@@ -314,7 +314,7 @@ extension Table {
 // MARK: - Defragmentation
 
 extension Table {
-    /// Moves the bucket arrays if their chunks are to be emptied. The caller moves entries and chained buckets.
+    /// Moves the bucket arrays if their chunks are being defragmented. The caller moves entries and chained buckets.
     mutating func evacuateArrays(in memory: Memory) {
         buckets.evacuate(in: memory)
         old.evacuate(in: memory)

@@ -157,7 +157,7 @@ struct StringBlock {
 
     /// The requested size of the block.
     var byteCount: Int { 16 + capacity }
-    /// The bytes that the block uses of the partition's memory.
+    /// The bytes of partition memory that the block uses.
     var usedBytes: Int { SizeClass.byteCount(byteCount) }
 
     /// Frees the block, unless a snapshot still needs the string. The snapshot then frees it.
@@ -166,7 +166,8 @@ struct StringBlock {
         unsafe memory.free(base, byteCount: byteCount)
     }
 
-    /// Moves the block if its chunk is to be emptied. `correct` receives the new block and updates the pointer to it.
+    /// Moves the block if its chunk is being defragmented. `correct` receives the new block and updates the pointer to
+    /// it.
     func evacuate(in memory: Memory, _ correct: (StringBlock) -> Void) {
         unsafe memory.evacuate(base, byteCount: byteCount) { correct(unsafe StringBlock(base: $0)) }
     }
@@ -246,7 +247,7 @@ extension Entry {
         }
     }
 
-    /// The bytes that the entry and its value use of the partition's memory.
+    /// The bytes of partition memory that the entry and its value use.
     var usedBytes: Int { SizeClass.byteCount(byteCount) + outsideUsedBytes }
 
     /// The part of `usedBytes` that is outside the entry.

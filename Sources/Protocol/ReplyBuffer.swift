@@ -80,7 +80,7 @@ public final class ReplyBuffer {
         unsafe base = UnsafeMutableRawPointer(apus_allocate(capacity))
     }
 
-    /// Exchanges the complete state of the two buffers, without copying bytes.
+    /// Exchanges all state of the two buffers except `writesAllDigits`, without copying bytes.
     public func exchange(with other: ReplyBuffer) {
         unsafe (base, other.base) = (other.base, base)
         (capacity, other.capacity) = (other.capacity, capacity)
@@ -165,7 +165,7 @@ public final class ReplyBuffer {
         unsafe filled &+= putShortHeader(type, UInt32(truncatingIfNeeded: number), to: base + filled)
     }
 
-    /// Writes a header with a number below 100. Returns the length of the header, but may write one byte more.
+    /// Writes a header with a number below 100. Returns the number of bytes written.
     @unsafe @inline(__always)
     private func putShortHeader(_ type: UInt8, _ number: UInt32, to place: UnsafeMutableRawPointer) -> Int {
         guard number >= 10 else {
@@ -368,7 +368,7 @@ public final class ReplyBuffer {
     public func bigNumber(_ digits: String) {
         if version == 3 { append("(" + digits + "\r\n") } else { bulk(digits) }
     }
-    /// Writes a text for people. In RESP2 it is a plain bulk string.
+    /// Writes a verbatim string with the format `txt`. In RESP2 it is a plain bulk string.
     public func verbatim(_ text: String) { Array(text.utf8).withBytes { verbatim($0, format: Array("txt".utf8)) } }
     /// - Parameter format: `txt` or `mkd`. Others are cut or padded to three bytes.
     public func verbatim(_ text: Bytes, format: [UInt8]) {

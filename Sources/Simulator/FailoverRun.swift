@@ -1,11 +1,11 @@
-// One run by one seed: shards lose their primaries, and no slot may ever be served by two nodes.
+// A seeded simulation: shards lose their primaries, and no slot may ever be served by two nodes.
 
 public import Cluster
 import Protocol
 
 /// A cluster with replicas that repeatedly loses primaries, at random moments.
 ///
-/// In a `FaultRun` anything fails at any time, so it has to allow what the lease does not promise. This run keeps the
+/// In a `FaultRun` anything fails at any time, so two nodes may serve the same slot there. This run meets the
 /// conditions of the lease (docs/cluster-lease.md): clocks are at most 1 % wrong, no administrator acts, and the
 /// cluster is healthy for twice the node timeout before the next fault.
 public struct FailoverRun {
@@ -15,7 +15,7 @@ public struct FailoverRun {
     private var random: SeededGenerator
     private var isolated: Int?
     private var replicatedAt = Moment.start
-    /// The number of bytes that the primaries have written.
+    /// The replication offset given to connected replicas. It grows by one with each call of `replicate`.
     private var offset: UInt64 = 1
 
     /// How often the served slots are compared.
@@ -24,7 +24,8 @@ public struct FailoverRun {
 
     public init(seed: UInt64, configure: (Int, inout ClusterConfiguration) -> Void = { _, _ in }) {
         random = SeededGenerator(seed: seed)
-        // Two of five primaries can die without loss of the majority. Two replicas of one primary are rivals.
+        // Even seeds: five primaries, so that a majority is left when two die. Odd seeds: two replicas per primary,
+        // which compete in its failover.
         let replicaCount = seed % 2 == 0 ? 1 : 2
         primaryCount = replicaCount == 1 ? 5 : 3
         nodeTimeout = .seconds(Int.random(in: 1...3, using: &random))
@@ -111,7 +112,7 @@ public struct FailoverRun {
         return nil
     }
 
-    /// Gives all data of a primary to each replica that reaches it.
+    /// Tells each replica that can reach its primary that it is up to date. No data are copied.
     private mutating func replicate() {
         offset += 1
         for number in cluster.running where number != isolated {

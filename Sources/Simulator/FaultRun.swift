@@ -1,4 +1,4 @@
-// One run by one seed: a cluster forms, suffers random faults, and must recover when they end.
+// A seeded simulation: a cluster forms, suffers random faults, and must recover when they end.
 
 public import Cluster
 import Protocol

@@ -51,7 +51,7 @@ public struct SafetyWatch {
     public private(set) var violation: Violation?
     private(set) var contests: [Contest] = []
     private var records: [Record]
-    /// Every id that a node ever had. There is no loop over it, because its order is random.
+    /// Every id that a node ever had. Do not iterate over it: its random order would make runs unrepeatable.
     private var names: Set<NodeID> = []
     /// The epoch of the last vote of each node.
     private var votes: [NodeID: UInt64] = [:]

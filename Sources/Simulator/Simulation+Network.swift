@@ -10,7 +10,7 @@ extension Simulation {
         var vacancies: [Int] = []
         /// The events that wait for the network to work again, in the order in which they were sent.
         var held: [Event] = []
-        /// The broken directions between two nodes. There is no loop over them, because the order of a set is random.
+        /// The one-way paths that are cut. Do not iterate over them: their random order would make runs unrepeatable.
         var cuts: Set<Path> = []
         /// The additional delay of packets from a node, in milliseconds.
         var lag: [Int: Int64] = [:]

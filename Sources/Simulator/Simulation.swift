@@ -9,7 +9,7 @@ internal import Protocol
 
 /// Nodes 0 ..< n with the addresses 10.0.0.1 ... and the client port 7000.
 public struct Simulation {
-    /// One process, or the rest of it after a crash.
+    /// A simulated machine. `state` is nil while its process is down.
     struct Node {
         var state: ClusterState?
         /// Counts the starts of the process. Events for an earlier process are ignored.
@@ -19,13 +19,13 @@ public struct Simulation {
         /// Whether the process was stopped by SIGSTOP. The kernel keeps what arrives.
         var isPaused = false
         var waiting: [Event] = []
-        /// The part of a divided network that the node is in. Only nodes of the same part reach each other.
+        /// The node's side of a network partition. Only nodes on the same side reach each other.
         var side = 0
         /// When the node's network card has sent everything.
         var uplinkIsFreeAt = Moment.start
         /// The number of effects after which the power fails.
         var effectsBeforePowerLoss: Int?
-        /// Every effect since the start of the process, except those for links. Tests read it.
+        /// Every effect since the process started, except for links, nodes.conf and name lookups. Tests read it.
         var effects: [ClusterEffect] = []
         var connections: [LinkID: Int] = [:]
     }
@@ -138,7 +138,7 @@ public struct Simulation {
         return try command(&state, time(of: number))
     }
 
-    /// CLUSTER MEET on `number` of the node `other`.
+    /// Runs CLUSTER MEET on node `number` with the address of node `other`.
     public mutating func meet(_ number: Int, _ other: Int) throws(ClusterError) {
         try administer(number) { (state, now) throws(ClusterError) in
             try state.meet(ip: Simulation.ip(of: other), port: "7000", busPort: nil, at: now)
@@ -209,7 +209,7 @@ public struct Simulation {
 
     /// Runs until `condition` is true, which is checked every 100 ms.
     ///
-    /// - Returns: false if the time has passed before that.
+    /// - Returns: false if `limit` passes or a safety rule is broken first.
     public mutating func run(within limit: Duration, until condition: (Simulation) -> Bool) -> Bool {
         let end = now + limit
         while !condition(self) {
@@ -240,7 +240,7 @@ public struct Simulation {
         self.watch = watch
     }
 
-    /// Whether two nodes can reach each other without a delay.
+    /// Whether both nodes run unpaused and can reach each other, and no node in the cluster has injected lag.
     public func canReachEachOther(_ one: Int, _ other: Int) -> Bool {
         guard nodes[one].state != nil, nodes[other].state != nil, !nodes[one].isPaused, !nodes[other].isPaused else {
             return false

@@ -44,7 +44,7 @@ struct CombinedBits {
         isEmpty = false
     }
 
-    /// Lends the `byteCount` bytes of the result.
+    /// Calls `body` with the `byteCount` bytes of the result, which must not be empty.
     func withBytes(_ body: (Bytes) -> Void) {
         unsafe words.withUnsafeBytes { buffer in
             guard let base = buffer.baseAddress else { return }

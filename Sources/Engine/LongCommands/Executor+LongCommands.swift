@@ -69,7 +69,7 @@ extension Executor {
             for key in long.changedKeys { keyDidChange(key, database: long.database) }
             for (event, key) in long.events { keyEvent(event, of: key, database: long.database) }
             call.addChanges(long.call.changeCount)
-            // The keys of a lost slot are gone, and a reader of the log must not create them again.
+            // The keys of a lost slot are gone, and replicas or an AOF replay must not create them again.
             if let recorder, let effects = long.call.effects, !effects.isEmpty, !isSlotLost { recorder.record(effects) }
             core.workspaces.giveBack(long.workspace)
             endTransit(of: long.keys)

@@ -10,7 +10,7 @@
 ///
 /// Invariant: `live` blocks are allocated. The free blocks that were used before are in the list that starts at `free`,
 /// and the memory from the offset `fresh` on was never used. The `Bin` of its size class lists the chunk if it has room
-/// and is not to be emptied.
+/// and is not being defragmented.
 @safe
 struct ChunkHead {
     /// The owner of the blocks. Another partition may hold some of them, but must not change the chunk.

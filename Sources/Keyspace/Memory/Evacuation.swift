@@ -20,7 +20,8 @@ struct Evacuation {
         var chunkCounts = InlineArray<32, Int>(repeating: 0)
     }
 
-    /// The chunks of a size class that are to be emptied: all below `level`, and `countOnLevel` of those at `level`.
+    /// The chunks of a size class that are being defragmented: all below `level`, and `countOnLevel` of those at
+    /// `level`.
     private struct Choice {
         var level = 0
         var countOnLevel = 0
@@ -135,14 +136,14 @@ extension Memory {
         unsafe chunk.head.pointee.isToBeEmptied = true
     }
 
-    /// Lists a chunk again that was to be emptied.
+    /// Puts a chunk that was being defragmented back on its list.
     fileprivate func relist(_ chunk: Chunk) {
         guard unsafe chunk.head.pointee.isToBeEmptied else { return }
         unsafe chunk.head.pointee.isToBeEmptied = false
         list(chunk, SizeClass.index(chunk.blockByteCount))
     }
 
-    /// Moves a block of `byteCount` bytes if its chunk is to be emptied or belongs to another partition.
+    /// Moves a block of `byteCount` bytes if its chunk is being defragmented or belongs to another partition.
     ///
     /// Blocks above `SizeClass.greatest` come from jemalloc and stay where they are.
     ///
@@ -158,7 +159,7 @@ extension Memory {
             unsafe parts.pointee.leftCount += 1
             return
         }
-        // Recently freed blocks are not reused here, because they may be in a chunk that is to be emptied.
+        // Recently freed blocks are not reused here, because they may be in a chunk that is being defragmented.
         let moved = unsafe allocateFromChunk(SizeClass.index(byteCount))
         unsafe moved.copyMemory(from: block, byteCount: byteCount)
         unsafe correct(moved)

@@ -125,7 +125,7 @@ extension Memory {
         return chunk
     }
 
-    /// Lists a chunk that has room again. Returns an empty chunk to the region pool if it was to be emptied or if
+    /// Lists a chunk that has room again. Returns an empty chunk to the region pool if it was being defragmented or if
     /// another chunk is listed.
     private func updateListing(_ chunk: Chunk) {
         if unsafe chunk.head.pointee.isToBeEmptied {

@@ -8,7 +8,7 @@
 //
 //     outside    1   tag
 //                1   bits 0–6: 127; bit 7: has an expiry
-//                8   address of a block: size of the field (8), size of the value (8), expiry or zero (8), field, value
+//                8   address of a block: size of the field (8), size of the value (8), expiry if any (8), field, value
 //
 // Long elements have their own blocks, so that a search through a bucket reads only a few cache lines.
 
@@ -127,7 +127,7 @@ struct StoredElement {
 
     /// Frees the block of an element that is outside the bucket.
     ///
-    /// - Returns: the bytes that the block used of the partition's memory.
+    /// - Returns: the bytes of partition memory that the block used.
     func freeBlock(to memory: Memory) -> Int {
         guard isOutside else { return 0 }
         let byteCount = blockByteCount
@@ -144,7 +144,7 @@ struct StoredElement {
         unsafe base.storeBytes(of: UInt(bitPattern: copy), toByteOffset: 2, as: UInt.self)
     }
 
-    /// Moves the block of an element that is outside the bucket if its chunk is to be emptied.
+    /// Moves the block of an element that is outside the bucket if its chunk is being defragmented.
     func evacuateBlock(in memory: Memory) {
         guard isOutside else { return }
         unsafe memory.evacuate(block, byteCount: blockByteCount) {
@@ -164,7 +164,7 @@ struct StoredElement {
 
     /// Writes `element`, whose bytes must not belong to this bucket. There must be room for it.
     ///
-    /// - Returns: the bytes that the element uses of the partition's memory outside the bucket.
+    /// - Returns: the bytes of partition memory that the element uses outside the bucket.
     @inline(__always)
     func write(_ element: Element, tag: UInt8, memory: Memory) -> Int {
         unsafe base.storeBytes(of: tag, as: UInt8.self)

@@ -1,8 +1,8 @@
-// Moves the blocks of a table of elements out of memory chunks that are to be emptied. These blocks are the directory,
-// the buckets, and long elements.
+// Moves the blocks of a table of elements out of memory chunks that are being defragmented. These blocks are the
+// directory, the buckets, and long elements.
 
 extension ElementTable {
-    /// Moves the buckets whose chunks are to be emptied. Begins at the bucket `index`, and stops when `budget` is
+    /// Moves the buckets whose chunks are being defragmented. Begins at the bucket `index`, and stops when `budget` is
     /// spent.
     ///
     /// - Returns: whether the end was reached.

@@ -123,7 +123,7 @@ extension ElementTable {
         unsafe head.pointee.usedBytes -= SizeClass.byteCount(byteCount)
     }
 
-    /// The bytes that the header and the directory use of the partition's memory.
+    /// The bytes of partition memory that the header and the directory use.
     var directoryUsedBytes: Int {
         let pageCount = bucketCount > Self.pageSlots ? (bucketCount + Self.pageSlots - 1) / Self.pageSlots : 0
         let directoryByteCount = unsafe head.pointee.directoryCapacity * 8

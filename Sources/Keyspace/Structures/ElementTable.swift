@@ -94,7 +94,7 @@ struct ElementTable {
         @inline(__always) get { unsafe base.assumingMemoryBound(to: Head.self) }
     }
 
-    /// The bytes that the table uses of the partition's memory.
+    /// The bytes of partition memory that the table uses.
     var usedBytes: Int { unsafe head.pointee.usedBytes }
     /// The number of elements. This includes expired elements that are not removed yet.
     var count: Int { unsafe head.pointee.count }

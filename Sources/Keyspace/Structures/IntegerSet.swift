@@ -41,7 +41,7 @@ public struct IntegerSet {
         return copy
     }
 
-    /// The bytes that the block uses of the partition's memory.
+    /// The bytes of partition memory that the block uses.
     var usedBytes: Int { SizeClass.byteCount(byteCount) }
 
     var byteCount: Int { Self.headerByteCount + width * count }

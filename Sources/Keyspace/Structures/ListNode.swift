@@ -112,7 +112,7 @@ struct ListNode {
     private var block: StringBlock { unsafe StringBlock(base: base) }
     private var compressed: CompressedBlock { unsafe CompressedBlock(base: base) }
 
-    /// The bytes that the block uses of the partition's memory.
+    /// The bytes of partition memory that the block uses.
     var usedBytes: Int {
         switch kind {
         case .listpack: pack.usedBytes
@@ -129,7 +129,7 @@ struct ListNode {
         }
     }
 
-    /// Moves the block if its chunk is to be emptied.
+    /// Moves the block if its chunk is being defragmented.
     mutating func evacuate(in memory: Memory) {
         let (kind, base) = unsafe (kind, base)
         let byteCount =

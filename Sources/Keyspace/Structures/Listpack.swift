@@ -102,7 +102,7 @@ public struct Listpack {
         return unsafe Listpack(base: copy)
     }
 
-    /// The bytes that the block uses of the partition's memory.
+    /// The bytes of partition memory that the block uses.
     var usedBytes: Int { SizeClass.byteCount(byteCount) }
 
     /// The same block, for the operations of the marked form. The listpack must have that form.

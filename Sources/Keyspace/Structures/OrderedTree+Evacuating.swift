@@ -1,7 +1,7 @@
-// Moves the nodes of an ordered tree, and what its elements point to, out of chunks that are to be emptied.
+// Moves the nodes of an ordered tree, and what its elements point to, out of chunks that are being defragmented.
 
 extension OrderedTree {
-    /// Moves nodes out of chunks that are to be emptied, beginning with the leaf that contains the element `rank`.
+    /// Moves nodes out of chunks that are being defragmented, beginning with the leaf that contains the element `rank`.
     /// Stops when `budget` is spent.
     ///
     /// - Parameter evacuate: moves what an element points to. Returns the changed element, or nil if it is unchanged.

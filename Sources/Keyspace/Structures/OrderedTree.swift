@@ -86,7 +86,7 @@ struct OrderedTree<Content: TreeContent> {
 
     var isEmpty: Bool { count == 0 }
 
-    /// The bytes that the nodes use of the partition's memory.
+    /// The bytes of partition memory that the nodes use.
     var usedBytes: Int {
         leafCount * SizeClass.byteCount(Leaf.byteCount) + innerCount * SizeClass.byteCount(Inner.byteCount)
     }

@@ -4,7 +4,7 @@
 //     offset   bytes   of the header
 //     0        8       address of the copy that a snapshot is making (`ListCopy`), or 0
 //     8        8       number of elements
-//     16       8       bytes that the blocks of the nodes use of the partition's memory
+//     16       8       bytes of partition memory that the blocks of the nodes use
 //     24       8       address of the ring
 //     32       4       number of nodes
 //     36       4       position of the first node in the ring
@@ -83,7 +83,7 @@ struct Quicklist {
         return copy
     }
 
-    /// The bytes that the whole list uses of the partition's memory.
+    /// The bytes of partition memory that the whole list uses.
     var usedBytes: Int {
         SizeClass.byteCount(Self.headByteCount) + SizeClass.byteCount(room * MemoryLayout<ListNode>.stride) + blockBytes
     }
@@ -243,7 +243,7 @@ extension Quicklist {
 // MARK: - Defragmentation
 
 extension Quicklist {
-    /// Moves the nodes from `index` on if their chunks are to be emptied, until `budget` is spent.
+    /// Moves the nodes from `index` on if their chunks are being defragmented, until `budget` is spent.
     ///
     /// - Returns: whether the end was reached.
     func evacuateSlice(from index: inout Int, budget: inout Int, memory: Memory) -> Bool {

@@ -74,7 +74,7 @@ struct SortedMembers {
         var copyNumber: UInt64 = 0
         var index = Table()
         var tree = OrderedTree<ScoreOrder>()
-        /// The bytes that the members use of the partition's memory.
+        /// The bytes of partition memory that the members use.
         var memberBytes = 0
     }
 
@@ -105,7 +105,7 @@ struct SortedMembers {
         return parts.copyNumber
     }
 
-    /// The bytes that the whole set uses of the partition's memory.
+    /// The bytes of partition memory that the whole set uses.
     var usedBytes: Int {
         SizeClass.byteCount(MemoryLayout<Parts>.size) + parts.tree.usedBytes + parts.index.bucketBytes
             + parts.memberBytes
@@ -215,7 +215,7 @@ struct SortedMembers {
 
     static var headByteCount: Int { MemoryLayout<Parts>.size }
 
-    /// Moves members, nodes and then buckets if their chunks are to be emptied, until `budget` is spent.
+    /// Moves members, nodes and then buckets if their chunks are being defragmented, until `budget` is spent.
     ///
     /// - Returns: whether the end was reached.
     func evacuateSlice(from place: inout EvacuationProgress, budget: inout Int, in environment: TableEnvironment)
@@ -238,8 +238,8 @@ struct SortedMembers {
         return true
     }
 
-    /// Moves a member if its chunk is to be emptied, and updates the table. The caller must store the result in the
-    /// tree.
+    /// Moves a member if its chunk is being defragmented, and updates the table. The caller must store the result in
+    /// the tree.
     private func evacuated(_ element: ScoredMember, in environment: TableEnvironment) -> ScoredMember? {
         var moved: ScoredMember?
         let (entry, memory) = (element.entry, environment.memory)

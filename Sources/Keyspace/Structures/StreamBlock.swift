@@ -37,7 +37,7 @@ struct StreamBlock: BitwiseCopyable {
         StreamBlock(id: id, pack: pack.copy(to: memory), lastOffset: lastOffset)
     }
 
-    /// Moves the block if its chunk is to be emptied. Returns the moved block, or nil if it was not moved.
+    /// Moves the block if its chunk is being defragmented. Returns the moved block, or nil if it was not moved.
     func evacuated(in memory: Memory) -> StreamBlock? {
         var moved: StreamBlock?
         unsafe memory.evacuate(base, byteCount: pack.byteCount) {

@@ -130,8 +130,8 @@ public struct StreamConsumer: NamedRecord, Equatable {
         unsafe memory.free(UnsafeMutableRawPointer(base), byteCount: MemoryLayout<Parts>.size)
     }
 
-    /// Moves the name if its chunk is to be emptied. The block of the consumer is not moved, because all its pending
-    /// entries point to it.
+    /// Moves the name if its chunk is being defragmented. The block of the consumer is not moved, because all its
+    /// pending entries point to it.
     fileprivate func evacuateName(in memory: Memory) {
         unsafe base.pointee.name.evacuate(in: memory) { unsafe base.pointee.name = $0 }
     }
@@ -235,8 +235,8 @@ public struct StreamGroup: NamedRecord, Equatable {
 
     // MARK: Defragmentation
 
-    /// Moves the name and the group if their chunks are to be emptied. Returns the moved group, or nil if it was not
-    /// moved.
+    /// Moves the name and the group if their chunks are being defragmented. Returns the moved group, or nil if it was
+    /// not moved.
     func evacuated(in memory: Memory) -> StreamGroup? {
         unsafe base.pointee.name.evacuate(in: memory) { unsafe base.pointee.name = $0 }
         var moved: StreamGroup?
@@ -246,8 +246,8 @@ public struct StreamGroup: NamedRecord, Equatable {
         return moved
     }
 
-    /// Moves the pending entries and the names of the consumers if their chunks are to be emptied, until `budget` is
-    /// spent.
+    /// Moves the pending entries and the names of the consumers if their chunks are being defragmented, until `budget`
+    /// is spent.
     ///
     /// - Returns: whether the end was reached.
     func evacuateSlice(from place: inout EvacuationProgress, budget: inout Int, memory: Memory) -> Bool {

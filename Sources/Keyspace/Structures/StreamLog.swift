@@ -1,11 +1,11 @@
-// A stream: its blocks in the order of their ids, its state, its groups, and the messages that producers have sent.
+// A stream: its blocks in the order of their ids, its state, its consumer groups, and its XADD IDMP records.
 
 internal import Protocol
 
 /// The structure of a stream.
 ///
 /// Deleted entries are only marked, so the others keep their offsets. A block is removed when its last entry is
-/// deleted. The first block is an exception: if trimming has deleted its last entry, it stays.
+/// deleted. Only the first block can have no live entries, after exact trimming has marked them as deleted.
 ///
 /// Memory: owned by the entry of the key, and freed by `free`. Invariant: see `checkInvariants`. Thread: that of the
 /// keyspace.
@@ -16,11 +16,11 @@ struct StreamLog {
         /// The copy that a snapshot is making (`StreamCopy`).
         var copy: Unmanaged<GradualCopy>?
         var blocks = OrderedTree<BlockOrder>()
-        /// The bytes that the listpacks use of the partition's memory.
+        /// The bytes of partition memory that the listpacks use.
         var packBytes = 0
         var state = StreamState()
         var groups = OrderedTree<NameOrder<StreamGroup>>()
-        /// Nil until a producer names a message, or a command sets how long messages are remembered.
+        /// The idempotent ids (XADD IDMP) of each producer. Nil until one is recorded or their limits are set.
         var producers: StreamProducers?
     }
 
@@ -50,7 +50,7 @@ struct StreamLog {
         nonmutating set { parts.producers = newValue }
     }
 
-    /// The bytes that the stream uses of the partition's memory. Groups and consumers are few, so they are added up in
+    /// The bytes of partition memory that the stream uses. Groups and consumers are few, so they are added up in
     /// each call.
     var usedBytes: Int {
         var sum = SizeClass.byteCount(MemoryLayout<Parts>.size) + parts.blocks.usedBytes + parts.packBytes
@@ -124,8 +124,8 @@ struct StreamLog {
 
     static var headByteCount: Int { MemoryLayout<Parts>.size }
 
-    /// Moves blocks, groups and their pending entries if their chunks are to be emptied, until `budget` is spent. The
-    /// messages of producers are not moved, because they are removed soon anyway.
+    /// Moves blocks, groups and their pending entries if their chunks are being defragmented, until `budget` is spent.
+    /// The idempotent ids of producers are not moved, because they are removed soon anyway.
     ///
     /// - Returns: whether the end was reached.
     func evacuateSlice(from place: inout EvacuationProgress, budget: inout Int, memory: Memory) -> Bool {
@@ -167,7 +167,7 @@ struct StreamLog {
             return false
         }
         // There may be many pending entries, so they are freed in slices. The rest of a group is freed in one step, and
-        // so is a producer with its messages.
+        // so is a producer with its idempotent ids.
         for rank in 0..<groupCount {
             guard parts.groups[rank].freePending(budget: &budget, memory: memory) else { return false }
         }
@@ -179,7 +179,7 @@ struct StreamLog {
     }
 
     /// The effort to free the stream, as Redis counts it: its blocks, its groups and their pending entries. The
-    /// messages of producers are added.
+    /// idempotent ids of producers are added.
     var freeingEffort: Int {
         var effort = max(1, blocks.count)
         forEachGroup { effort += 1 + $0.pendingCount }

@@ -1,5 +1,5 @@
-// A producer of a stream: the names of the messages that it has sent. They are found by name, and linked in the order
-// of their arrival.
+// A producer of XADD IDMP: the idempotent ids (*names*) of its messages. They are found by name, and linked in the
+// order of their arrival.
 
 internal import Protocol
 
@@ -51,7 +51,7 @@ struct StreamProducer: NamedRecord {
     private struct Parts {
         let name: StringBlock
         var messages = OrderedTree<NameOrder<SentMessage>>()
-        /// The bytes that the messages use of the partition's memory, without the tree.
+        /// The bytes of partition memory that the messages use, without the tree.
         var messageBytes = 0
         var oldest: SentMessage?
         var newest: SentMessage?

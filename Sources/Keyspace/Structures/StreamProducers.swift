@@ -1,5 +1,5 @@
-// The messages that producers have sent to a stream: their names, and the entries that they were added as. A message
-// that is sent again is not added again.
+// The messages of XADD IDMP: their idempotent ids (*names* in this code), and the entries that they were added as. A
+// message that is sent again is not added again.
 //
 // A name is remembered for a limited time, and each producer has a limited number of names. The oldest ones are
 // forgotten first. When a producer sends a message, its stale names are removed, and also those of one other producer:

@@ -1,4 +1,4 @@
-// Moves the blocks of a collection out of chunks that are to be emptied, a few at a time.
+// Moves the blocks of a collection out of chunks that are being defragmented, a few at a time.
 
 /// The position in a collection at which the move continues. Each structure uses it in its own way, and skips what no
 /// longer exists.
@@ -24,7 +24,7 @@ extension Aggregate {
         }
     }
 
-    /// Moves the blocks after the first one if their chunks are to be emptied, until `budget` is spent.
+    /// Moves the blocks after the first one if their chunks are being defragmented, until `budget` is spent.
     ///
     /// - Returns: whether the end was reached.
     func evacuateSlice(from place: inout EvacuationProgress, budget: inout Int, in environment: TableEnvironment)

@@ -25,7 +25,7 @@ public struct Aggregate {
 }
 
 extension Aggregate {
-    /// The bytes that the aggregate uses of the partition's memory. Takes constant time.
+    /// The bytes of partition memory that the aggregate uses. Takes constant time.
     var usedBytes: Int {
         switch encoding {
         case .listpack: return unsafe Listpack(base: base).usedBytes

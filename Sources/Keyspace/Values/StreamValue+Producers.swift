@@ -1,4 +1,4 @@
-// Messages that producers may send twice. A stream remembers their names for a while, and adds each message only once.
+// XADD IDMP. A stream remembers the idempotent ids (*names*) of messages for a while, and adds each message only once.
 
 public import Protocol
 

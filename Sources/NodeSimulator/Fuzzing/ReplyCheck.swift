@@ -23,7 +23,7 @@ struct ReplyCheck {
         return count
     }
 
-    /// Moves after the next reply; false if it is invalid or incomplete.
+    /// Skips the next reply; false if it is invalid or incomplete.
     private mutating func skipReply() -> Bool {
         /// The number of parts that the reply still needs.
         var missing = 1
@@ -34,7 +34,7 @@ struct ReplyCheck {
         return true
     }
 
-    /// Moves after one part: a value without its elements. Returns the number of its elements; nil if it is invalid.
+    /// Skips one part: a scalar or an aggregate's header. Returns how many elements follow; nil if it is invalid.
     private mutating func skipPart() -> Int? {
         guard offset < bytes.count, let line = line() else { return nil }
         switch bytes[offset] {

@@ -1,4 +1,4 @@
-// One run by one seed: primaries with data die or are cut off, and no write that a client knows of may be lost.
+// A seeded simulation: primaries with data die or are cut off, and no write that a client knows of may be lost.
 
 internal import Cluster
 internal import Protocol

@@ -10,7 +10,7 @@ internal import Synchronization
 
 /// A snapshot of the memory usage in bytes.
 struct MemoryReport {
-    /// Keyspaces, clients, the change log, and the rest of the process.
+    /// Keyspaces, clients, the change log, the AOF buffer, and what the process needed at its start.
     let used: Int
     let resident: Int
     let peak: Int

@@ -90,7 +90,7 @@ enum MigrateCommand {
         let wasReplica: Bool
     }
 
-    /// Ends a transfer as soon as the data may change, and passes the reply to `answer`.
+    /// Ends a transfer, and passes the reply to `answer`. If CLIENT PAUSE forbids removing the keys, tries again later.
     private static func finish(
         _ departure: Departure,
         _ executor: Executor,
@@ -114,7 +114,7 @@ enum MigrateCommand {
         answer(executor, result)
     }
 
-    /// Removes the keys with these indices, and lets commands use the others again. All partitions must be locked.
+    /// Removes the keys with these indices, and unblocks all keys of the transfer. All partitions must be locked.
     private static func handOver(_ departure: Departure, removing removed: Set<Int>, _ executor: Executor) {
         let (call, database) = (executor.call, departure.database)
         call.database = database

@@ -47,7 +47,7 @@ final class Log: Sendable {
     /// Returns a text that comes from a client, or a placeholder if `hide-user-data-from-log` is on.
     func userData(_ text: String) -> String { settings.withLock { $0.hidesUserData } ? "*redacted*" : text }
 
-    /// Sets the process's role in each line: M for a primary, S for a replica, C for a child, X for a sentinel.
+    /// Sets the process's role in each line: M for a primary, S for a replica.
     func setRole(_ role: Character) { settings.withLock { $0.role = role } }
 
     func debug(_ text: @autoclosure () -> String) { write(.debug, text) }

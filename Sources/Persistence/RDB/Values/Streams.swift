@@ -19,8 +19,8 @@
 //
 // The parts of Redis 8.6 and 8.8 are only decoded. In the written versions, every pending entry must belong to a
 // consumer. So entries that were released (XNACK) are written with the consumer whose name is empty. If there is none,
-// one with the seen time 0 is added. Such entries are recognized by their delivery time, which is 0. The messages of
-// producers are not saved.
+// one with the seen time 0 is added. Such entries are recognized by their delivery time, which is 0. The idempotent ids
+// of producers are not saved.
 
 internal import Keyspace
 internal import Protocol

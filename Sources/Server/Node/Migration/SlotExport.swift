@@ -12,7 +12,7 @@ internal import Synchronization
 /// Thread: `slot-export`, from `run` on. Other threads only send events.
 final class SlotExport: Sendable {
     enum Event: Sendable {
-        /// A command has changed a key of the slots.
+        /// A command has changed a key in the migrating slots.
         case change([UInt8], database: Int)
         case snapshotDidEnd(SystemError?)
         /// All changes before the pause were sent as events before this one.
@@ -25,7 +25,7 @@ final class SlotExport: Sendable {
 
     let migration: SlotMigration
     let events: Mailbox<Event>
-    /// Whether the changes of the slots are sent as events.
+    /// Whether writes to the migrating slots are sent as events.
     let isRecording = Atomic<Bool>(false)
     private let request: SlotExportRequest
     private let node: Node
@@ -57,7 +57,7 @@ final class SlotExport: Sendable {
         node.slotMigrations.didEnd(self, node)
     }
 
-    /// Connects to the target, and names the slots.
+    /// Connects to the target, authenticates if configured, and sends CLUSTER SYNCSLOTS ESTABLISH with the slot ranges.
     private func connect() throws(SlotMigrationFailure) -> SlotExportConnection {
         let configuration = node.configuration.withLock { $0 }
         let port = configuration.tls.encryptsReplication ? request.tlsPort : request.port

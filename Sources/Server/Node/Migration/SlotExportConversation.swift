@@ -118,7 +118,7 @@ final class SlotExportConversation {
         }
     }
 
-    /// Sends all keys of the slots. From this moment on, their changes are kept.
+    /// Sends all keys in the migrating slots. From this moment on, their changes are kept.
     private func sendSnapshot() {
         let (export, node, transport) = (export, node, connection.transport)
         let timeout = configuration.replicationTimeoutSeconds

@@ -2,9 +2,10 @@
 //
 // The steps of a migration:
 //
-// 1. `SlotExport`, a thread of the source, connects to the target and names the slots. `SlotImport` has the other end.
+// 1. `SlotExport`, a thread of the source, connects to the target (`SlotImport`) and sends the slot ranges.
 // 2. A snapshot of the slots is sent as commands, and then each later change (`SlotChangeFeed`).
-// 3. The target runs these commands like those of clients, but hides the keys of the slots (`Keyspace+Hiding`).
+// 3. The target runs these commands like those of clients, but hides the keys in the migrating slots
+//    (`Keyspace+Hiding`).
 // 4. When the target has processed everything, the source pauses all writes and sends the rest.
 // 5. The target takes the slots with a new epoch, tells all nodes, and makes the keys visible.
 // 6. The source sees the claim, ends the pause, and deletes its keys. Clients are redirected.

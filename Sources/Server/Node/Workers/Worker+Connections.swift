@@ -131,7 +131,7 @@ extension Worker {
         if !client.isClosed, client.isReadable { serve(client) }
     }
 
-    /// Whether the worker must not read from a client now, because a command must wait or the connection ends.
+    /// Whether the worker must not read from a client now, because a command or reply waits, or it is closing.
     private func isHeld(_ client: Client) -> Bool {
         client.suspension != nil || client.isPostponed || client.held != nil
             || client.obstacles.contains(.closing)
@@ -141,7 +141,7 @@ extension Worker {
     private func serve(_ client: Client) {
         if client.obstacles.contains(.killed) { return close(client) }
         if isHeld(client) {
-            // Only the end of the connection is handled.
+            // Read nothing now; only check whether the connection must be closed.
             let isDone = client.pending == nil && client.suspension == nil
             let isLeft = client.isPeerClosed && client.endsWithPeer
             if isLeft || client.obstacles.contains(.closing) && isDone { close(client) }
@@ -208,7 +208,7 @@ extension Worker {
         finish(client, interruption)
     }
 
-    /// Runs the client's kept input.
+    /// Runs the requests in the client's own query buffer.
     private func runKept(_ client: Client) {
         let (consumed, interruption) = run(client, client.input.bytes)
         client.input.consume(consumed)
