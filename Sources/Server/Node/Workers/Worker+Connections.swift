@@ -265,10 +265,7 @@ extension Worker {
     func close(_ client: Client) {
         guard !client.isClosed else { return }
         guard !mustOutliveStall(client) else {
-            return core.post(
-                .performWithoutKeys { [id = client.id] in $0.worker.clients[id].map($0.worker.close) },
-                to: index
-            )
+            return core.post(.perform { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }, to: index)
         }
         client.isClosed = true
         if client.waitsForConfirmation { node.confirmationWaits.remove(client.id) }

@@ -37,6 +37,7 @@ extension Worker {
     }
 
     private func tick() {
+        let configuration = configuration  // Otherwise, each call below would make a copy of its own.
         housekeeping.nextTick = executor.now + Int64(1000 / max(1, configuration.hz))
         guard !node.areTicksPaused.load(ordering: .relaxed) else { return }
         if isAcceptingLate { node.listeners.tokens.forEach { acceptClients(from: $0) } }
