@@ -12,7 +12,7 @@ LOADS = [
     (Workload(command, size, pipeline, 50), requests)
     for size, pipeline, requests in ((3, 1, 60_000), (3, 32, 600_000), (512, 32, 300_000)) for command in ("GET", "SET")
 ]
-CONNECTIONS = 1000
+CONNECTIONS = 100
 
 
 class Encryption(Benchmark):

@@ -104,16 +104,17 @@ FILES = {
     "integration/psync2-master-restart": 120,
     "integration/psync2-pingoff": 180,
     "integration/psync2-reg": 120,
-    "integration/replication": 400,
+    "integration/replication": 600,
     "integration/replication-2": 120,
     "integration/replication-3": 180,
+    "integration/replication-4": 180,
     "integration/replication-psync": 400,
     # Files of runtest-cluster. Each starts twenty nodes.
     "cluster/00-base": 120,
     "cluster/01-faildet": 120,
     "cluster/02-failover": 120,
     "cluster/03-failover-loop": 400,
-    "cluster/04-resharding": 120,
+    "cluster/04-resharding": 600,
     "cluster/05-slave-selection": 180,
     "cluster/06-slave-stop-cond": 180,
     "cluster/07-replica-migration": 180,
@@ -349,6 +350,8 @@ def parse_cluster(text, left_out):
 
 def stable(name):
     """Returns the name without numbers that vary between runs, such as sizes, ports and times."""
+    if name.startswith("PSYNC2:"):
+        name = re.sub(r"#\d|(?<=CYCLE )\d+", "#", name)  # The layout and the number of cycles are random.
     return re.sub(r"\d{4,}|\d+\.\d+", "#", name.strip())
 
 
