@@ -148,6 +148,8 @@ def run(line, folder, commands, command):
     port = free_port()
     options = ["--port", str(port), "--save", "", "--appendonly", "no", "--dir", str(folder)]
     valgrind = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}"]
+    # Apus's periodic work is not counted. It grows with the duration of the run, and so with the load of the machine.
+    valgrind += ["--toggle-collect=*6WorkerC4tick*", "--collect-atstart=yes"]
     process = subprocess.Popen(valgrind + line + options, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         with connect(port, process) as connection:
