@@ -148,6 +148,7 @@ def run(line, folder, commands, command):
     port = free_port()
     options = ["--port", str(port), "--save", "", "--appendonly", "no", "--dir", str(folder)]
     valgrind = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}"]
+    valgrind += ["--dump-instr=yes", "--dump-line=no", "--compress-pos=no"]
     # Apus's periodic work is not counted. It grows with the duration of the run, and so with the load of the machine.
     valgrind += ["--toggle-collect=*6WorkerC4tick*", "--collect-atstart=yes"]
     process = subprocess.Popen(valgrind + line + options, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -212,12 +213,11 @@ def encoded(words):
 
 
 def read_counts(path):
-    """Reads the format of callgrind: `fn=` starts a function, and lines with a position and a cost follow. The line
+    """Reads the format of callgrind: `fn=` starts a function, and lines with an address and a cost follow. The line
     after `calls=` has the cost of the called function.
     """
-    names, functions, calls = {}, collections.Counter(), collections.Counter()
-    function = called = ""
-    is_called = False
+    names, costs = {}, collections.defaultdict(collections.Counter)
+    entries, function, called, is_called = collections.defaultdict(set), "", "", False
     for line in path.read_text(errors="replace").splitlines():
         if match := re.match(r"(c?fn)=\((\d+)\)(?: (.*))?", line):
             kind, number, name = match.groups()
@@ -228,12 +228,13 @@ def read_counts(path):
             else:
                 called = names[number]
         elif line.startswith("calls="):
-            calls[called] += int(line[6:].split()[0])
-            is_called = True
-        elif re.match(r"[-+*\d]\S* \d+$", line):
-            if not is_called:
-                functions[function] += int(line.split()[1])
-            is_called = False
+            entries[called].add(int(line.split()[1], 16))
+        elif not is_called and (match := re.match(r"0x(\w+) (\d+)$", line)):
+            costs[function][int(match[1], 16)] += int(match[2])
+        is_called = line.startswith("calls=")
+    functions = {name: by_address.total() for name, by_address in costs.items()}
+    # The first instruction of a function runs once per call. The numbers after `calls=` would include the periodic work.
+    calls = {name: sum(costs[name][address] for address in addresses) for name, addresses in entries.items()}
     return Counts(
         sum(functions.values()),
         sum(count for name, count in calls.items() if ALLOCATOR.match(name)),
