@@ -9,7 +9,7 @@ FUNCTIONS = {
     "cmsgpack.": "pack unpack unpack_one unpack_limit",
     "struct.": "pack unpack size",
     "string.": "byte char dump find format gmatch gsub len lower match rep reverse sub upper",
-    "table.": "concat foreach insert maxn remove sort",
+    "table.": "concat foreach maxn remove sort",
     "math.": "floor fmod ldexp max random randomseed",
     "bit.": "band bswap lshift rol tobit tohex",
     "coroutine.": "create resume running status wrap yield",
@@ -58,6 +58,10 @@ class Scripts:
     def _call(self, depth):
         if self.random.random() < 0.3:
             return f"redis.{self.random.choice(['call', 'pcall'])}({', '.join(map(literal, self.command()[:100]))})"
+        if self.random.random() < 0.02:
+            # With a position such as -2^31, the script would shift billions of indices.
+            position = self.random.choice(["", "0, ", "1, ", "-1, ", "1e9, ", "'x', "])
+            return f"table.insert({self._value(depth - 1)}, {position}{self._value(0)})"
         return f"{self.random.choice(NAMES)}({self._values(depth)})"
 
     def _values(self, depth):
