@@ -147,6 +147,7 @@ def run(line, folder, commands, command):
     out = folder / "callgrind.out"
     port = free_port()
     options = ["--port", str(port), "--save", "", "--appendonly", "no", "--dir", str(folder)]
+    options += ["--slowlog-log-slower-than", "10000000"]  # On a busy machine, commands would be logged as slow.
     valgrind = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}"]
     valgrind += ["--dump-instr=yes", "--dump-line=no", "--compress-pos=no"]
     # Apus's periodic work is not counted. It grows with the duration of the run, and so with the load of the machine.
