@@ -5,51 +5,65 @@ import Engine
 import NodeSimulator
 import Testing
 
+/// Each test has its own process. A table with more commands renumbers the commands that other tests are using.
 @Suite struct `A script` {
-    @Test(arguments: [1, 4])
-    func `breaks the watch of a key that it has not declared`(workers: Int) {
-        let node = TestNode(workers: workers, others: ScriptCommands.all)
-        let (client, watcher) = (node.client(), node.client(on: workers - 1))
-        watcher.say("WATCH k", "MULTI")
+    @Test func `breaks the watch of a key that it has not declared`() async {
+        await #expect(processExitsWith: .success) {
+            for workers in [1, 4] {
+                let node = TestNode(workers: workers, others: ScriptCommands.all)
+                let (client, watcher) = (node.client(), node.client(on: workers - 1))
+                watcher.say("WATCH k", "MULTI")
 
-        client.say(#"EVAL "redis.call('SET', 'k', 1)" 0"#)
+                client.say(#"EVAL "redis.call('SET', 'k', 1)" 0"#)
 
-        #expect(watcher.say("EXEC") == "*-1")
+                #expect(watcher.say("EXEC") == "*-1")
+            }
+        }
     }
 
-    @Test(arguments: [1, 4])
-    func `serves blocked clients only at its end`(workers: Int) {
-        let node = TestNode(workers: workers, others: ScriptCommands.all)
-        let (client, blocked) = (node.client(), node.client(on: workers - 1))
-        blocked.say("BLPOP k 0")
+    @Test func `serves blocked clients only at its end`() async {
+        await #expect(processExitsWith: .success) {
+            for workers in [1, 4] {
+                let node = TestNode(workers: workers, others: ScriptCommands.all)
+                let (client, blocked) = (node.client(), node.client(on: workers - 1))
+                blocked.say("BLPOP k 0")
 
-        #expect(client.say(#"EVAL "redis.call('LPUSH', 'k', 'a') return redis.call('LPUSH', 'k', 'b')" 0"#) == ":2")
-        #expect(blocked.lateReply == "*2 $1 k $1 b")
+                #expect(
+                    client.say(#"EVAL "redis.call('LPUSH', 'k', 'a') return redis.call('LPUSH', 'k', 'b')" 0"#) == ":2"
+                )
+                #expect(blocked.lateReply == "*2 $1 k $1 b")
+            }
+        }
     }
 
-    @Test func `waits until a long command has returned its keys`() {
-        let node = TestNode(others: ScriptCommands.all)
-        let (client, other) = (node.client(), node.client())
-        client.say(#"EVAL "for i = 1, 5000 do redis.call('RPUSH', 'k', i) end" 0"#)
-        other.say("SORT k STORE sorted")
+    @Test func `waits until a long command has returned its keys`() async {
+        await #expect(processExitsWith: .success) {
+            let node = TestNode(others: ScriptCommands.all)
+            let (client, other) = (node.client(), node.client())
+            client.say(#"EVAL "for i = 1, 5000 do redis.call('RPUSH', 'k', i) end" 0"#)
+            other.say("SORT k STORE sorted")
 
-        #expect(client.say(#"EVAL "return redis.call('LLEN', 'sorted')" 0"#) == "")
-        node.runThreads()
-        #expect(client.say() == ":5000")
+            #expect(client.say(#"EVAL "return redis.call('LLEN', 'sorted')" 0"#) == "")
+            node.runThreads()
+            #expect(client.say() == ":5000")
+        }
     }
 
-    @Test(arguments: [1, 4])
-    func `can be killed in a transaction, which then continues`(workers: Int) {
-        let node = TestNode(workers: workers, others: ScriptCommands.all)
-        node.configure { $0.busyReplyThresholdMilliseconds = 1 }
-        let (client, other) = (node.client(), node.client(on: workers - 1))
-        var seen: [String] = []
-        node.whileStalled { seen = [other.say("GET k"), other.say("SCRIPT KILL")] }
-        client.say("MULTI", "INCR k", #"EVAL "while true do end" 0"#, "INCR k")
+    @Test func `can be killed in a transaction, which then continues`() async {
+        await #expect(processExitsWith: .success) {
+            for workers in [1, 4] {
+                let node = TestNode(workers: workers, others: ScriptCommands.all)
+                node.configure { $0.busyReplyThresholdMilliseconds = 1 }
+                let (client, other) = (node.client(), node.client(on: workers - 1))
+                var seen: [String] = []
+                node.whileStalled { seen = [other.say("GET k"), other.say("SCRIPT KILL")] }
+                client.say("MULTI", "INCR k", #"EVAL "while true do end" 0"#, "INCR k")
 
-        let reply = client.say("EXEC")
+                let reply = client.say("EXEC")
 
-        #expect(seen.map { $0.prefix(5) } == ["-BUSY", "+OK"])
-        #expect(reply.hasPrefix("*3 :1 -ERR Script killed by user") && reply.hasSuffix(" :2"))
+                #expect(seen.map { $0.prefix(5) } == ["-BUSY", "+OK"])
+                #expect(reply.hasPrefix("*3 :1 -ERR Script killed by user") && reply.hasSuffix(" :2"))
+            }
+        }
     }
 }
