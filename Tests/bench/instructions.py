@@ -119,8 +119,8 @@ def is_possible():
     return bool(shutil.which("valgrind") and shutil.which("strip"))
 
 
-def measure(command_line, commands=COMMANDS):
-    """Returns the counts per command of a server, by the command's name."""
+def measure(command_line, commands=COMMANDS, must_repeat=lambda name, counts: False):
+    """Returns the counts per command of a server, by the command's name. A command is measured up to three times."""
     with tempfile.TemporaryDirectory() as folder:
         folder = pathlib.Path(folder)
         # Valgrind cannot read all debug information of Swift.
@@ -128,7 +128,11 @@ def measure(command_line, commands=COMMANDS):
         subprocess.run(["strip", "-g", "-o", stripped, shutil.which(command_line[0])], check=True)
         line = [str(stripped), *command_line[1:]]
         base = run(line, folder, commands, None)
-        return {command.name: per_command(run(line, folder, commands, command), base) for command in commands}
+        found = {}
+        for command in commands * 3:
+            if command.name not in found or must_repeat(command.name, found[command.name]):
+                found[command.name] = per_command(run(line, folder, commands, command), base)
+        return found
 
 
 def per_command(counts, base):
@@ -152,10 +156,13 @@ def run(line, folder, commands, command):
     valgrind += ["--dump-instr=yes", "--dump-line=no", "--compress-pos=no"]
     # Apus's periodic work is not counted. It grows with the duration of the run, and so with the load of the machine.
     valgrind += ["--toggle-collect=*6WorkerC4tick*", "--collect-atstart=yes"]
-    process = subprocess.Popen(valgrind + line + options, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    log = folder / "server.log"
+    with log.open("w") as output:
+        process = subprocess.Popen(valgrind + line + options, stdout=output, stderr=subprocess.DEVNULL)
     try:
+        # A command that comes earlier is tried again and again, which would be counted.
+        wait_for(lambda: "Ready to accept" in log.read_text(), seconds=DEADLINE, what="the server has loaded its data")
         with connect(port, process) as connection:
-            wait_until_loaded(connection)
             for each in commands:
                 for request in each.setup:
                     exchange(connection, [request], 1)
@@ -180,15 +187,6 @@ def connect(port, process):
             return None
 
     return wait_for(attempt, seconds=DEADLINE, what="the server listens under valgrind")
-
-
-def wait_until_loaded(connection):
-    """The server listens before it has loaded its data, and refuses most commands until then."""
-    def is_loaded():
-        connection.sendall(b"PING\r\n")
-        return connection.recv(1 << 10) == b"+PONG\r\n"
-
-    wait_for(is_loaded, seconds=DEADLINE, what="the server has loaded its data")
 
 
 def send(connection, command, batches):

@@ -28,7 +28,12 @@ pytestmark = [
 @pytest.fixture(scope="module")
 def measured():
     guarded = [command for command in instructions.COMMANDS + instructions.COLLECTIONS if command.name in THRESHOLDS]
-    return instructions.measure(APUS, guarded)
+    # On a busy machine, about one run in twenty has some thousand more references. A real change shows in every run.
+    return instructions.measure(APUS, guarded, must_repeat=exceeds_limit)
+
+
+def exceeds_limit(name, counts):
+    return any(getattr(counts, subject) > limit for subject, limit in THRESHOLDS[name].items())
 
 
 @pytest.mark.parametrize("command", THRESHOLDS)
