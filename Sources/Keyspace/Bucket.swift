@@ -1,4 +1,5 @@
-// A bucket: one cache line with up to seven entries, which are found by one byte of their hash. Also arrays of buckets.
+// The buckets of the hash tables for keys, and arrays of buckets. A bucket is one cache line with up to seven entries
+// and their tags. A tag is one byte of an entry's hash.
 //
 //     word 0        bits 0–7: control (bit 0 chained, bit 1 may hold an entry with expiry, bits 2–7 unused)
 //                   byte k = 1 … 7: tag of the entry in word k, 0 if there is none
@@ -11,7 +12,7 @@
 internal import CSystem
 internal import Protocol
 
-/// A bucket of a table, by its address.
+/// A pointer to a bucket of a table.
 @safe
 struct Bucket {
     /// The maximum number of entries in a bucket. A bucket that is followed by a chained one has one fewer.
@@ -58,8 +59,8 @@ struct Bucket {
 
     var occupied: Positions { Positions(bits: ~zeroBytes(metadata).bits & 0x8080_8080_8080_8000) }
 
-    /// The bytes 1 … 7 of `word` that are zero. Unlike in the well-known shorter formula, a byte never borrows from the
-    /// next.
+    /// The positions of the zero bytes among bytes 1 … 7 of `word`. The result is exact, because no carry crosses from
+    /// one byte to the next.
     @inline(__always)
     private func zeroBytes(_ word: UInt64) -> Positions {
         let low: UInt64 = 0x7F7F_7F7F_7F7F_7F7F
@@ -89,7 +90,7 @@ struct Bucket {
         }
     }
 
-    /// Appends `child` to this bucket. It replaces the seventh entry, which must have been removed.
+    /// Chains `child` to this bucket. The pointer to `child` replaces the seventh entry, which must have been removed.
     func chain(to child: Bucket) {
         assert(vacant.contains(7))
         metadata |= Bucket.chained
@@ -172,7 +173,7 @@ struct Positions {
 @safe
 struct BucketArray {
     private static let pagedFrom = 64 << 10
-    /// The size of a piece: large enough to be released cheaply, small enough to take only about 10 µs.
+    /// The number of bytes that are unmapped at a time during a resize. Unmapping this many takes about 10 µs.
     private static let releaseBytes = 64 << 10
 
     private var words: UnsafeMutablePointer<UInt64>?
@@ -224,8 +225,8 @@ struct BucketArray {
         index * Bucket.byteCount / BucketArray.releaseBytes * BucketArray.releaseBytes
     }
 
-    /// Releases the last piece before `index` if `index` is the end of a piece. Its buckets must not be accessed any
-    /// more.
+    /// Unmaps the `releaseBytes` bytes before the bucket `index`, if the array has its own pages and `index` is at such
+    /// a boundary. The unmapped buckets must not be accessed any more.
     func release(upTo index: Int, memory: Memory) {
         let pieceCount = BucketArray.releaseBytes / Bucket.byteCount
         guard isPaged, index % pieceCount == 0 else { return }
@@ -240,7 +241,7 @@ struct BucketArray {
         }
     }
 
-    /// Frees the array. The buckets before `index` have been moved, and their complete pieces are already released.
+    /// Frees the array, except for the pages before the bucket `index` that `release` has already unmapped.
     func free(passed index: Int, memory: Memory) {
         guard let words = unsafe words else { return }
         let byteCount = count * Bucket.byteCount

@@ -21,7 +21,7 @@ struct Database {
     private let slotStep: Int
     private(set) var keyCount = 0
     private(set) var volatileCount = 0
-    /// The number of keys in hidden slots. No other count contains them.
+    /// The number of keys in hidden slots, which are being imported. `keyCount` and `volatileCount` exclude these keys.
     private(set) var hiddenKeyCount = 0
 
     /// The position at which active expiry continues: a slot, and a bucket of its table.
@@ -57,7 +57,7 @@ struct Database {
     }
 
     /// Adds `keys` to the number of keys in `slot`, and `volatile` to the number of keys with an expiry. Both may be
-    /// negative.
+    /// negative. For a hidden slot, only `hiddenKeyCount` changes.
     @inline(__always)
     mutating func adjust(slot: Int, keys: Int, volatile: Int) {
         if self[slot].isHidden { return hiddenKeyCount += keys }

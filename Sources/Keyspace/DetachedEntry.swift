@@ -1,4 +1,4 @@
-// An entry outside of all tables. It moves to another key, database or partition, or leaves the keyspace.
+// Detaches entries from their tables, so that they can be moved or copied to another key, database or partition.
 
 internal import Protocol
 

@@ -24,8 +24,8 @@ public struct Entry {
     @usableFromInline
     init(base: UnsafeMutableRawPointer) { unsafe self.base = base }
 
-    // The cases are numbered from 0 without gaps, so the number is the case and no lookup is needed. Only valid cases
-    // are stored.
+    // The type of the value. The bit cast is safe, because the cases are numbered from 0 without gaps and the header
+    // stores only valid numbers.
     @inlinable @inline(__always)
     public var type: ValueType { unsafe unsafeBitCast(UInt8(truncatingIfNeeded: header & 0xF), to: ValueType.self) }
     @inlinable @inline(__always)
@@ -60,7 +60,8 @@ public struct Entry {
     }
 }
 
-/// The contents of a string. Integers are separate, because OBJECT ENCODING reports them and INCR then needs no text.
+/// The contents of a string. Integers are a separate case, so that INCR need not parse text and OBJECT ENCODING can
+/// report them.
 @frozen
 public enum StringValue {
     case bytes(Bytes)
@@ -87,14 +88,14 @@ public enum StringValue {
 /// The fields of an entry's header word.
 @usableFromInline
 enum Header {
-    // Computed, not stored: other modules would have to ask for the address of a stored property.
+    // These constants are computed properties, because other modules would need a call to read a stored one.
     @inlinable static var encodingMask: UInt64 { 0xF0 }
     @inlinable static var integer: UInt64 { UInt64(Encoding.integer.rawValue) << 4 }
     @inlinable static var hasExpiry: UInt64 { 1 << 8 }
     @inlinable static var hasLongKey: UInt64 { 1 << 9 }
     /// Whether the value part is a pointer.
     @inlinable static var isOutside: UInt64 { 1 << 10 }
-    /// Whether the entry only keeps the place of a value that was lent (`Keyspace.lend`).
+    /// Whether the entry is a placeholder for a value that a long command has borrowed (`Keyspace.lend`).
     static var isLent: UInt64 { 1 << 11 }
     /// The bits that determine the position and the length of the key.
     static var beforeKeyMask: UInt64 { 0xFF << 40 | hasLongKey | hasExpiry }
@@ -176,7 +177,7 @@ extension Entry {
         }
     }
 
-    /// The clock or the frequency of the last access, in 24 bits.
+    /// The time of the last access or the access frequency, in 24 bits (`AccessRecord`).
     var access: UInt64 {
         get { (header & Header.accessMask) >> Header.accessShift }
         nonmutating set { header = header & ~Header.accessMask | newValue << Header.accessShift }
@@ -185,7 +186,7 @@ extension Entry {
     /// The value of the access bits, for DEBUG OBJECT.
     public var accessField: Int { Int(access) }
 
-    /// The size of the entry in bytes. This size was requested, and `Memory.free` needs it.
+    /// The size of the entry in bytes, as passed to `Memory.allocate` and `Memory.free`.
     var byteCount: Int {
         let header = header
         return valueOffset(header) + Header.valueCount(header)
@@ -199,8 +200,7 @@ extension Entry {
     /// Whether the entry has the key `key`, no expiry, and no long key.
     @inline(__always)
     func isPlain(withKey key: Bytes) -> Bool {
-        // This also compares the lengths. The count of a long key has bits outside the mask or lacks the flag
-        // `hasLongKey`.
+        // One comparison checks both flags and the length of the key.
         guard header & Header.beforeKeyMask == UInt64(truncatingIfNeeded: key.count) << 40 else { return false }
         return unsafe Bytes(base: base + 8, count: key.count).isEqual(to: key)
     }

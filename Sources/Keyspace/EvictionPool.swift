@@ -2,8 +2,7 @@
 
 internal import Protocol
 
-/// The best candidates that eviction has seen and not used yet. So a good one stays available when a better one is
-/// evicted.
+/// The best candidates that eviction has sampled but not evicted yet. The pool keeps them for later evictions.
 ///
 /// The entry of a candidate may be freed before its turn comes. So eviction first checks that its bucket still contains
 /// the address, and only then reads the entry.

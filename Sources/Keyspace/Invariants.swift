@@ -1,4 +1,4 @@
-// Checks all invariants of a keyspace. Tests and fuzzers call this after every step.
+// Checks the invariants of a keyspace, its tables and its values, for tests and fuzzers.
 
 internal import Protocol
 
@@ -62,8 +62,8 @@ extension Keyspace {
 }
 
 extension Keyspace {
-    /// Checks that the list of volatile hashes contains all of them and no other keys, each with the time in
-    /// `listedExpiry`.
+    /// Checks that `volatileHashes` contains exactly the visible hashes that have fields with an expiry, each with the
+    /// time in its `listedExpiry`.
     private func checkVolatileHashes(of database: Int) {
         var volatile = 0
         let list = self[database].volatileHashes

@@ -2,7 +2,7 @@
 
 public import Protocol
 
-/// Keys that will soon be looked up. They are added as bytes and then prepared together.
+/// Keys that will soon be looked up. `Partitions.prepare` hashes them and prefetches their entries together.
 ///
 /// Memory: owns its blocks; the bytes of keys and elements belong to the caller. Thread: one at a time.
 @safe

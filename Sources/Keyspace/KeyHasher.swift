@@ -1,4 +1,4 @@
-// Hashes keys for the tables. A short key takes two multiplications. Clients cannot predict the hash.
+// Hashes and compares keys. Also contains the random number generator for seeds and samples.
 
 public import Protocol
 
@@ -80,7 +80,7 @@ extension Bytes {
         return UInt64(unsafe base.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
     }
 
-    /// Whether both contain the same bytes. It does not call `memcmp`, because that costs as much as a lookup.
+    /// Whether `self` and `other` contain the same bytes. A call of `memcmp` would cost as much as a whole lookup.
     @inline(__always)
     public func isEqual(to other: Bytes) -> Bool {
         guard count == other.count else { return false }

@@ -9,8 +9,8 @@ public enum AccessRecord: Equatable, Sendable {
     case clock
     /// The access clock at the last change, which `noteChange` records. Other accesses are not recorded.
     case clockOfChanges
-    /// A logarithmic counter of accesses that decays. It shows which keys are used least. `logFactor` slows its growth.
-    /// It loses one every `decayMinutes`, or nothing if this is 0.
+    /// A logarithmic counter of accesses, which shows the least frequently used keys. `logFactor` slows the growth of
+    /// the counter. The counter is decremented every `decayMinutes`, or never if `decayMinutes` is 0.
     case frequency(logFactor: Int, decayMinutes: Int)
 }
 
@@ -20,7 +20,7 @@ extension Keyspace {
         if recordsClock { noteClock(in: entry) } else { touchFrequency(entry) }
     }
 
-    /// Records that the value of `key` is new or was changed. Does nothing if the key no longer exists.
+    /// Records the time at which `key` was changed, if `accessRecord` is `.clockOfChanges` and the key exists.
     public func noteChange(of key: Key, in database: Int) {
         guard accessRecord == .clockOfChanges, let entry = lookUp(key, in: database, touching: false) else { return }
         noteClock(in: entry)
@@ -75,7 +75,7 @@ extension Keyspace {
 // MARK: - Frequency
 
 extension Keyspace {
-    /// The counter of a new key. It is not 0, because the next eviction would then remove the key.
+    /// The counter of a new key. With a counter of 0, new keys would be the first to be evicted.
     private static let firstFrequency: UInt64 = 5
 
     /// The clock of the decay: minutes modulo 2¹⁶.

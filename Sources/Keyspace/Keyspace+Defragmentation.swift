@@ -1,9 +1,9 @@
 // Defragmentation: moves values closer together, so that empty pages can return to the kernel.
 //
-// A pass first chooses the chunks to empty (`Evacuation`). Then it iterates over all tables once and
-// moves everything in such chunks: entries, strings outside them, the parts of collections, and buckets. It works in
-// slices between commands, when no caller holds a pointer. Lent values are valid until the next change of the keyspace,
-// and a slice is such a change.
+// A pass first chooses the chunks to empty (`Evacuation`). Then it iterates over all tables once and moves everything
+// in such chunks: entries, strings outside them, the parts of collections, and buckets. It works in slices between
+// commands, when no caller holds a pointer. A slice invalidates all `Entry` and `Bytes` values that point into the
+// keyspace.
 //
 // Some blocks are not moved: blocks above 16 KiB, which come from jemalloc; the consumers of streams, because all their
 // pending messages point to them; the messages that producers have sent; values in the lazy free list; and values that
@@ -58,8 +58,8 @@ struct Defragmentation {
 }
 
 extension Keyspace {
-    /// `unused` is the number of bytes in chunks in use that no block uses. A pass can free at most this. `used` is the
-    /// number of bytes in small blocks. A pass must move at most this.
+    /// `unused` is the number of wasted bytes in partly filled chunks, which is the most that a pass can free. `used`
+    /// is the number of bytes in small blocks, which is the most that a pass has to move.
     public var fragmentation: (unused: Int, used: Int) {
         (memory.unusedChunkBytes - memory.freeChunkBytes, memory.smallBlockBytes)
     }
@@ -85,7 +85,7 @@ extension Keyspace {
         defragmentation = Defragmentation(stage: .ending)
     }
 
-    /// Continues the pass for about `budget` blocks. No entry may be lent during this call.
+    /// Continues the pass for about `budget` blocks. The caller must not hold an `Entry` across this call.
     ///
     /// - Returns: whether there is more to do.
     public func defragmentSlice(budget: Int) -> Bool {
@@ -141,8 +141,7 @@ extension Keyspace {
         if pass.cursor == 0 { pass.slot = slot + 1 }
     }
 
-    /// Continues with the list of volatile hashes when the tables of a database are done, and then with the next
-    /// database.
+    /// Defragments the database's `volatileHashes`, which comes after its tables. Then advances to the next database.
     private func walkList(_ pass: inout Defragmentation, _ budget: inout Int) {
         if let list = self[pass.database].volatileHashes {
             unsafe memory.evacuate(list.base, byteCount: MemoryLayout<ElementTable.Head>.size) {

@@ -1,9 +1,9 @@
 // Evicts keys when memory is short.
 //
-// A position called the hand moves through all buckets in a circle. For each eviction it passes a few buckets and
-// examines their keys, and the best of all recent candidates is evicted. Buckets are in the order of hashes, which is
-// as good as random. No key is examined twice before all others were examined, and one access to a bucket gives several
-// keys. This costs less than drawing random keys, and finds better candidates.
+// A cursor (`EvictionPosition`) cycles through all buckets. Each eviction samples the keys in the next few buckets, and
+// evicts the best of all recent candidates. Buckets are in the order of hashes, which is as good as random. A cycle
+// examines each key once, and one access to a bucket gives several keys. This costs less than drawing random keys, and
+// finds better candidates.
 
 internal import Protocol
 
@@ -38,7 +38,7 @@ struct EvictionPosition {
 }
 
 extension Keyspace {
-    /// Evicts the least important key. `lazyFreeing` decides how its value is freed.
+    /// Evicts the sampled key that ranks first by `evictionPolicy`. `lazyFreeing` decides how its value is freed.
     ///
     /// - Returns: whether a key was evicted.
     public func evict() -> Bool {
@@ -49,7 +49,7 @@ extension Keyspace {
             while let candidate = evictionPool.popBest() {
                 guard let place = place(of: candidate), isEligible(place.entry, policy),
                     policy.order == .random || priority(of: place.entry, policy) >= candidate.priority
-                else { continue }  // It was removed or used in the meantime.
+                else { continue }  // The candidate was removed, changed or used since it was sampled.
                 evict(at: place, slot: candidate.slot, in: candidate.database)
                 return true
             }
@@ -101,7 +101,8 @@ extension Keyspace {
         sampling.keysLeft > 0 && (sampling.bucketsLeft > 0 || evictionPool.isEmpty)
     }
 
-    /// The slot of the hand, or the next slot with keys that may be evicted. Nil at the end of the database.
+    /// Advances `evictionPosition` until its slot has keys that may be evicted, and returns the slot. Nil at the end of
+    /// the database.
     private func nextSlot(_ policy: EvictionPolicy) -> Int? {
         let database = evictionPosition.database
         if policy.isVolatileOnly, self[database].volatileCount == 0 { return nil }
@@ -155,11 +156,11 @@ extension Keyspace {
         return !isLargeForSnapshot(entry)
     }
 
-    /// The priority of `entry` for eviction. While the entry is not used, it stays the same or rises, unless the order
-    /// is random.
+    /// The priority of `entry` for eviction. The priority of an unused entry never falls, unless the order is random.
     private func priority(of entry: Entry, _ policy: EvictionPolicy) -> UInt64 {
         switch policy.order {
-        // The idle time may exceed the time since 1970 if the machine's clock is wrong.
+        // Ranks by the time of the last access. The sum is unsigned, because the idle time may exceed the time since
+        // 1970 if the machine's clock is wrong.
         case .idleTime: return UInt64(Int64.max - now / 1000) + UInt64(idleSeconds(entry))
         case .frequency: return UInt64(255 - frequency(entry))
         case .timeToLive: return UInt64(Int64.max - max(0, entry.expiry ?? .max))
@@ -174,8 +175,8 @@ extension Keyspace {
 }
 
 extension Table {
-    /// The place of `entry`, whose hash was `hash`. Nil if the entry is no longer here. In this case its memory is not
-    /// read.
+    /// The position of `entry`, whose hash was `hash`. Nil if the entry is no longer in this table. Only addresses are
+    /// compared, so `entry` may already be freed.
     fileprivate func place(of entry: Entry, hash: UInt64) -> EntryPosition? {
         guard !buckets.isEmpty else { return nil }
         if let bucket = oldBucket(of: hash), let place = Table.place(of: entry, in: bucket) { return place }

@@ -1,4 +1,4 @@
-// Expiry of keys: sets it, and removes keys that have expired.
+// Sets the expiry of keys, and removes expired keys on access and in the background.
 
 internal import Protocol
 
@@ -17,7 +17,7 @@ public enum LazyExpiry: Sendable {
 public enum ExpiryRule: Sendable {
     case discard
     case keep
-    /// Unix milliseconds.
+    /// Sets the expiry to this time, in Unix milliseconds.
     case at(Int64)
 }
 
@@ -39,15 +39,15 @@ extension Keyspace {
     /// Removes the entry at `place`, which has expired.
     func expire(at place: Table.EntryPosition, slot: Int, in database: Int, shrinking: Bool) {
         onExpired?(database, place.entry.key)
-        // A snapshot does not need the key: it would have expired when the snapshot is loaded.
+        // A running snapshot can omit the key, because the key will still be expired when the snapshot is loaded.
         if snapshotWalk != nil { skipInSnapshot(key(place.entry.key), in: database) }
         let entry = takeOut(place, slot: slot, in: database, shrinking: shrinking)
         free(entry, lazily: lazyFreeing.contains(.expiry))
         expiredCount += 1
     }
 
-    /// Sets the expiry of `key`, in Unix milliseconds. The key expires when the time is later than this. Nil: it never
-    /// expires.
+    /// Sets the expiry of `key`, in Unix milliseconds. The key expires when `now` is later than `expiry`. Nil removes
+    /// the expiry.
     ///
     /// - Returns: whether the key exists.
     @discardableResult
@@ -62,7 +62,7 @@ extension Keyspace {
         return true
     }
 
-    /// Moves the entry at `place` to a new allocation, with or without room for an expiry.
+    /// Moves the entry at `place` to a new allocation, with or without an expiry field.
     private func rewrite(_ place: Table.EntryPosition, expiry: Int64?, under key: Key, in database: Int) {
         let previous = place.entry
         let entry = Entry.make(previous.key, expiry: expiry, payload: previous.payload, memory: memory)
@@ -80,9 +80,9 @@ extension Keyspace {
 struct ExpiryTally {
     /// The number of examined entries. Each has an expiry.
     private(set) var examined = 0
-    /// The number of these that had expired and were removed.
+    /// The number of examined entries that had expired and were removed.
     private(set) var expired = 0
-    /// The sum of the remaining lifetimes of the others, in milliseconds.
+    /// The sum of the TTLs of the examined entries that had not expired, in milliseconds.
     private var timeToLive: Int64 = 0
 
     mutating func note(timeToLive: Int64) {
@@ -147,7 +147,8 @@ extension Keyspace {
         self[database].volatileCount == 0 ? 0 : min(self[database].averageTTL, 1 << 53)
     }
 
-    /// Continues through a database until its end or until the budget is spent.
+    /// Removes expired keys of a database from the saved position on, until the database ends or the budget is spent.
+    /// Updates the estimate of the average TTL.
     private func expire(in database: Int, budget: inout Int) -> ExpiryTally {
         var tally = ExpiryTally()
         while budget > 0 {
@@ -163,13 +164,13 @@ extension Keyspace {
         }
         if let sample = tally.averageTimeToLive {
             let previous = self[database].averageTTL
-            // Each slice sees another part of a database. So it changes the estimate only by a fiftieth, as in Redis.
+            // A slice samples only a part of the database, so its sample has a weight of 1/50, as in Redis.
             self[database].averageTTL = previous == 0 ? sample : previous / 50 * 49 + sample / 50
         }
         return tally
     }
 
-    /// Continues through the table of a slot. At its end, the next slot becomes the current one.
+    /// Removes expired keys of a slot until the budget is spent. Advances `expirySlot` at the end of the slot's table.
     private func expire(inSlot slot: Int, of database: Int, budget: inout Int) -> ExpiryTally {
         var tally = ExpiryTally()
         let table = self[database][slot]  // This copy stays valid: the arrays do not change before `finishPass`.

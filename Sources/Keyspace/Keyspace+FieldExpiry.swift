@@ -1,9 +1,9 @@
-// Expiry of hash fields: finds the hashes that have expired fields, and removes these.
+// Finds the hashes that have expired fields, and removes the expired fields.
 //
 // A volatile hash is one that has fields with an expiry. Each database lists its volatile hashes in a table of
 // elements. An element contains the key of a hash and, as its expiry, a time before which no field of the hash expires.
 // So the search for expired fields reads no other keys, and needs only one comparison if no hash is due. The list
-// contains keys and not addresses, because resizing and EXPIRE move entries.
+// contains keys and not addresses, because defragmentation and EXPIRE move entries.
 //
 // The list contains exactly the volatile hashes that are in the database. Code that removes a hash from the database
 // unlists it, code that inserts one lists it, and code that changes the fields of a hash in the database calls
@@ -106,7 +106,7 @@ extension Keyspace {
 extension Keyspace {
     /// Removes expired fields of hashes in slices. Continues with the hashes that are due, for about `budget` fields.
     ///
-    /// - Returns: whether there may be more.
+    /// - Returns: whether more expired fields may be left.
     public func expireFieldsSlice(budget: Int) -> Bool {
         guard listedHashCount > 0, isActiveExpiryEnabled, lazyExpiry == .remove else { return false }
         var left = budget

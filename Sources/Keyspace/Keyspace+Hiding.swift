@@ -1,7 +1,7 @@
 // Hides the keys of slots that are being imported from another node of the cluster.
 //
-// Commands that name a hidden key find it, so the changes that the other node sends run like all others. But no count, no
-// iteration, no expiry and no eviction sees the keys of a hidden slot. Snapshots contain them.
+// Commands that name a hidden key find it, so the changes that the other node sends run as ordinary commands. But
+// DBSIZE, SCAN, active expiry and eviction skip hidden slots. Snapshots include hidden keys.
 
 extension Keyspace {
     /// Whether clients see no keys of `slot`, because it is being imported.

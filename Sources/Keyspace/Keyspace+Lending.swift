@@ -1,4 +1,4 @@
-// Lends values to the keyspace of a long command, and takes them back.
+// Lends values to the private keyspace of a long command, which runs on its own thread, and takes the values back.
 //
 // A lent key stays in its table, with an empty value of the same type. So the replies of KEYS, SCAN and DBSIZE do not
 // change. The caller must prevent commands from using the empty value.
@@ -13,7 +13,7 @@ extension Keyspace {
         guard let place = find(key, in: database, writing: true) else { return false }
         let lent = place.entry
         if lent.type == .hash { unlist(lent, in: database) }
-        // Without an expiry, the key cannot expire before its value is back.
+        // The placeholder gets no expiry, so that the key cannot expire before its value is back.
         let payload = emptyPayload(of: lent.type, noBytes: key.bytes[0..<0])
         let placeholder = Entry.make(key.bytes, expiry: nil, payload: payload, memory: memory)
         placeholder.access = lent.access
@@ -24,7 +24,7 @@ extension Keyspace {
         return true
     }
 
-    /// Whether the value of `key` is lent. It is not if the key was deleted after `lend`.
+    /// Whether the value of `key` is lent. False if the key was deleted after `lend`.
     public func hasLent(_ key: Key, in database: Int) -> Bool { find(key, in: database)?.entry.isLent ?? false }
 
     /// Moves the value of `key` from `borrower` to this keyspace, and replaces the value that is here. Removes the key
@@ -37,7 +37,8 @@ extension Keyspace {
         }
     }
 
-    /// Copies the time, the treatment of expired keys, the limits and the kind of access records from `other`.
+    /// Copies the time, the treatment of expired keys, the limits and the kind of access records from `other`. Also
+    /// seeds the random number generator from `other`.
     public func adoptSettings(of other: Keyspace) {
         (now, lazyExpiry) = (other.now, other.lazyExpiry)
         (accessRecord, limits) = (other.accessRecord, other.limits)

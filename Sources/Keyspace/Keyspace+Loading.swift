@@ -11,7 +11,7 @@ extension Keyspace {
         }
     }
 
-    /// Stores `detached` under `key`, of which not even an expired entry may exist. This saves the lookup of `attach`.
+    /// Like `attach`, but without a lookup. The table must not contain `key`, not even as an expired entry.
     public func attachNew(_ detached: consuming DetachedEntry, as key: Key, in database: Int) {
         let entry = detached.release(as: key, to: memory)
         if entry.isOutside { entry.payload.didMove(to: self, slot: key.slot) }

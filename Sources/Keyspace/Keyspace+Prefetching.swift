@@ -7,7 +7,7 @@ extension Keyspace {
     /// Hashes `keys` and prefetches what their lookups will read: first all buckets, then all entries with matching
     /// tags, and finally the elements that will be looked up in large collections.
     public func prepare(_ keys: KeyBatch, in database: Int) {
-        // There are two loops, because one loop with a call in it would have fewer registers.
+        // Each branch inlines its own loop, so that the call of `hashSlot` costs no registers outside a cluster.
         if usesHashSlots {
             prepare(keys, in: database) { bytes, _ in hashSlot(of: bytes) }
         } else {
@@ -42,8 +42,8 @@ extension Keyspace {
     @inline(__always)
     func prefetchEntry(of key: Key, in database: Int) { self[database][key.slot].prefetchEntry(key.hash) }
 
-    /// Prefetches elements if several in a row belong to the same collection. For a single element there would be no
-    /// other work to do while its entry is loaded.
+    /// Prefetches consecutive elements of the batch that belong to the same collection. A single element is skipped,
+    /// because there would be no other memory access to overlap with.
     @inline(never)
     private func prefetchElements(of keys: KeyBatch, in database: Int) {
         var start = 0
@@ -89,7 +89,7 @@ extension ElementTable {
     @inline(__always)
     fileprivate func prefetchBucket(_ hash: UInt64) { unsafe prefetchBucket(at: slot(of: hash)) }
 
-    /// The same for the bucket at a place in the directory.
+    /// Prefetches the first three cache lines of the bucket that the directory word `slot` points to.
     @unsafe @inline(__always)
     func prefetchBucket(at slot: UnsafeMutablePointer<UInt>) {
         guard let bucket = unsafe Bucket(slot) else { return }

@@ -1,4 +1,5 @@
-// Iterates over keys for SCAN, KEYS, the keys of a slot, and a random key. Expired keys are removed on the way.
+// Iterates over keys for SCAN, KEYS, the keys of a slot, and a random key. On a primary, an iteration removes the
+// expired keys that it finds.
 
 internal import Protocol
 
@@ -103,7 +104,7 @@ extension Keyspace {
         entry.hasExpiry && entry.expiryTime < now && lazyExpiry != .ignore
     }
 
-    /// Removes the expired keys of a chain, if this is allowed, and visits the others.
+    /// Visits the unexpired keys of a chain. First removes the expired keys if `lazyExpiry` is `.remove`.
     private func visit(_ chain: Bucket, slot: Int, in database: Int, while body: (Entry) -> Bool) {
         if chain.mayContainVolatile, lazyExpiry == .remove { removeExpired(in: chain, slot: slot, of: database) }
         chain.forEachPosition { place in isExpired(place.entry) || body(place.entry) }
@@ -138,7 +139,7 @@ extension Keyspace {
         }
     }
 
-    /// Lets a table shrink. This is not allowed while a caller iterates over it.
+    /// Begins to shrink the table of `slot` if it is sparse. Must not be called during an iteration over the table.
     func finishPass(slot: Int, in database: Int) {
         self[database][slot].shrinkIfSparse(in: environment)
         listIfResizing(slot: slot, in: database)

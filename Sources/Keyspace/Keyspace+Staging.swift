@@ -1,4 +1,4 @@
-// Loads new data beside the present ones, and exchanges them in one step.
+// Staged databases: a new data set is loaded beside the current one, and then replaces it in one step.
 //
 // Each database has a staged one, into which its future content is loaded. No command, count, iteration, expiry or eviction
 // sees the staged databases, but they use the same memory. Only defragmentation visits them, because it moves blocks of

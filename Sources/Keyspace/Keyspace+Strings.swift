@@ -56,10 +56,10 @@ extension Keyspace {
         return setText(key, in: database, to: value, expiry: expiry)
     }
 
-    /// Overwrites a text with one of the same length, as most writes do. Returns false if `lookUpQuickly` does not find
-    /// the entry or the lengths differ.
+    /// Overwrites a string in place with `text` of the same length. Returns false, and changes nothing, if this fast
+    /// path does not apply. The caller must then use `setText`.
     ///
-    /// This function makes no calls and returns no entry, so it saves few registers, like `lookUpQuickly`.
+    /// Like `lookUpQuickly`, this function makes no calls, so it has to push few registers to the stack.
     @usableFromInline @inline(never)
     func overwrite(_ key: Key, in database: Int, with text: Bytes) -> Bool {
         guard recordsClock, let entry = lookUpQuickly(key, in: database), entry.overwrite(text) else { return false }
@@ -130,8 +130,8 @@ extension Keyspace {
 }
 
 extension Keyspace {
-    /// Whether a string of `byteCount` bytes fits into its entry. An expiry is always included, so that EXPIRE never
-    /// has to move the string out of the entry.
+    /// Whether a string of `byteCount` bytes fits into its entry. The size of an expiry is always counted, so that
+    /// EXPIRE never has to move the string out of the entry.
     @inline(__always)
     private static func fits(_ byteCount: Int, keyCount: Int) -> Bool {
         Entry.byteCount(keyCount: keyCount, hasExpiry: true, payload: byteCount) <= Entry.largest
@@ -150,7 +150,8 @@ extension Keyspace {
         return put(.outside(block), rule: rule, under: key, at: place, in: database)
     }
 
-    /// This is inlined where the kind of payload is known. It halves the instructions of a SET over a value of the same
+    /// Stores `payload` under `key`, applies `rule` to the expiry, and returns whether the key is new. Inlining
+    /// specializes the code for the kind of payload, which halves the instructions of a SET over a value of the same
     /// size.
     @inline(__always)
     private func put(
@@ -178,8 +179,8 @@ extension Keyspace {
         return previous == nil
     }
 
-    /// Makes the string under `key` raw and extends it to at least `byteCount` bytes. The new bytes are not
-    /// initialized.
+    /// Converts the string under `key` to the encoding `.raw` and extends it to at least `byteCount` bytes. The new
+    /// bytes are not initialized.
     ///
     /// - Returns: the string and its previous length.
     private func makeRaw(_ key: Key, in database: Int, byteCount: Int) -> (MutableBytes, previousCount: Int) {
@@ -262,8 +263,8 @@ extension Entry {
         return unsafe MutableBytes(base: base + valueOffset(header), count: Header.valueCount(header))
     }
 
-    /// Changes the length of the string in the entry to `count`. Returns false if the allocation does not have the
-    /// right size.
+    /// Changes the length of the string in the entry to `count`. Returns false if the entry would need another size
+    /// class.
     fileprivate func resizeInline(to count: Int) -> Bool {
         let present = byteCount
         let wanted = present - Header.valueCount(header) + count

@@ -68,7 +68,7 @@ public final class Keyspace {
     var fieldExpiryDatabase = 0
     /// The number of hashes that are listed as volatile, in all databases together.
     var listedHashCount = 0
-    /// The hidden slots that may have volatile hashes. These are listed when the slot becomes visible.
+    /// The hidden slots that may have hashes with expiring fields. `reveal` adds these hashes to `volatileHashes`.
     var slotsWithUnlistedHashes: Set<Int> = []
 
     /// The policy for evicting keys when memory is short. Nil: no key is evicted.
@@ -84,14 +84,14 @@ public final class Keyspace {
 
     /// The current defragmentation pass.
     var defragmentation: Defragmentation?
-    /// The numbers of keys that all passes have reached.
+    /// The numbers of keys that defragmentation has moved or left in place.
     var defragmentedKeys = DefragmentationTally()
 
     /// The tables that are being resized, by database and slot. Some may be finished already.
     var resizing: [(database: Int, slot: Int)] = []
     /// The walk of a snapshot through this partition; nil if no snapshot needs it.
     var snapshotWalk: SnapshotWalk?
-    /// The copies whose values were removed from their keys.
+    /// The unfinished snapshot copies of large values that were removed from their keys. Each copy owns its value.
     var removedCopies: [GradualCopy] = []
     var lazyFreeList = LazyFreeList()
     /// The kinds of removals that leave large values to `collectGarbage`.
@@ -177,10 +177,10 @@ public final class Keyspace {
 
     /// Makes up to `limit` blocks usable again that were freed by other partitions.
     ///
-    /// - Returns: whether more of them may be left.
+    /// - Returns: whether more such blocks may be left.
     public func collectReturnedBlocks(atMost limit: Int) -> Bool { memory.collectReturnedBlocks(atMost: limit) }
 
-    /// The database with a number that was checked before.
+    /// The database with the number `database`. Traps if the number is out of range.
     subscript(database: Int) -> Database {
         @inline(__always) unsafeAddress { unsafe UnsafePointer(address(of: database)) }
         @inline(__always) unsafeMutableAddress { unsafe address(of: database) }
@@ -206,17 +206,17 @@ public final class Keyspace {
     /// Returns the entry of `key`, or nil if the key does not exist or has expired. Records the access if `touching` is
     /// true.
     ///
-    /// This function is inlined, so that the caller keeps `key` in case the quick lookup fails.
+    /// This function is inlined, so that `lookUpQuickly` need not preserve `key` for the slow path.
     @inlinable @inline(__always)
     public func lookUp(_ key: Key, in database: Int, touching: Bool = true) -> Entry? {
         lookUpQuickly(key, in: database, touching: touching) ?? lookUpOnSlowPath(key, in: database, touching: touching)
     }
 
-    /// Returns the entry of `key` if it is a simple case: the entry is in the first bucket of its chain, it has no
-    /// expiry, and no access must be counted. Nil does not mean that the key is absent.
+    /// The fast path of `lookUp`. It finds only entries in the first bucket of a chain that have a short key and no
+    /// expiry. With `touching`, it also requires `recordsClock`. Nil does not mean that the key is absent.
     ///
-    /// Nearly all lookups end here. This function calls no other function, so it saves no registers. It takes half the
-    /// instructions of `find`.
+    /// Nearly all lookups end here. This function makes no calls, so it pushes no registers to the stack. It takes half
+    /// the instructions of `find`.
     @usableFromInline @inline(never)
     func lookUpQuickly(_ key: Key, in database: Int, touching: Bool) -> Entry? {
         guard let entry = lookUpQuickly(key, in: database) else { return nil }
@@ -234,7 +234,7 @@ public final class Keyspace {
         return entry
     }
 
-    /// Returns the entry of `key` if it is a simple case. This does not record the access.
+    /// The fast path of `lookUp`, without recording the access. Nil does not mean that the key is absent.
     @inline(__always)
     func lookUpQuickly(_ key: Key, in database: Int) -> Entry? {
         self[database][key.slot].lookUpQuickly(key.bytes, hash: key.hash)
@@ -334,7 +334,7 @@ public final class Keyspace {
     /// The number of keys in all databases.
     public var totalCount: Int { (0..<databaseCount).reduce(0) { $0 + self[$1].keyCount } }
 
-    /// Sets the counters to zero that CONFIG RESETSTAT resets.
+    /// Resets the counters for CONFIG RESETSTAT.
     public func resetStatistics() {
         (expiredCount, expiredFieldCount, evictedCount) = (0, 0, 0)
         defragmentedKeys = DefragmentationTally()
@@ -408,7 +408,7 @@ public final class Keyspace {
         return count
     }
 
-    /// Removes all keys of all databases, and returns their number.
+    /// Removes all keys of all databases. Returns the number of removed keys that were visible.
     @discardableResult
     public func flushAll(lazily: Bool) -> Int {
         (0..<databaseCount).reduce(0) { $0 + flush($1, lazily: lazily) }
@@ -421,7 +421,7 @@ public final class Keyspace {
         var table = self[database][slot]
         let count = table.count
         var empty = Table()
-        empty.isListedForResize = table.isListedForResize  // The list contains the slot, and stays as it is.
+        empty.isListedForResize = table.isListedForResize  // `resizing` keeps its record of this slot.
         empty.isHidden = table.isHidden
         self[database][slot] = empty
         self[database].adjust(slot: slot, keys: -count, volatile: -table.volatileCount)

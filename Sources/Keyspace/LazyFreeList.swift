@@ -55,8 +55,8 @@ struct LazyFreeList {
         }
     }
 
-    /// Frees the next entries of a table, but moves their large values to `values`. These are freed before the next
-    /// entries.
+    /// Frees the next entries of a table. Large values are moved to `values`, which `collect` frees before it continues
+    /// with the table.
     private mutating func collectFromTable(_ left: inout Int, _ memory: Memory) {
         var (table, found, freed) = (tables.removeLast(), [Aggregate](), 0)
         let isGone = table.freeSlice(budget: &left, memory: memory) { entry in
@@ -81,7 +81,7 @@ extension Entry {
         return aggregate
     }
 
-    /// The limit of Redis: smaller values do not count as lazily freed.
+    /// Values with at most this `freeingEffort` are freed at once. Redis has the same threshold.
     private static let leastEffortToDefer = 64
 }
 

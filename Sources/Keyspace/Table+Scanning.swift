@@ -79,9 +79,9 @@ extension Table {
 
     /// Returns a random entry, each with the same probability. The table must not be empty.
     ///
-    /// Each attempt draws a random chain and a random position in it, until there is an entry at the position. Taking
-    /// any entry of a random chain would favour entries in short chains. Chains rarely have more entries than there are
-    /// positions to draw from.
+    /// Uses rejection sampling: draws a random chain and a random position until the position has an entry. Taking any
+    /// entry of a random chain would favour entries in short chains. A slight bias remains for the rare chains with
+    /// more than `drawn` entries.
     func randomEntry(using random: inout SplitMix) -> Entry {
         precondition(!isEmpty, "an empty table has no entries")
         let drawn = 3 * Bucket.width
@@ -91,7 +91,7 @@ extension Table {
             guard Int.random(in: 0..<max(drawn, entryCount), using: &random) < entryCount else { continue }
             return chain.entryInChain(Int.random(in: 0..<entryCount, using: &random))
         }
-        // The table is far too large, because it has only begun to shrink. So the next chain with entries is used.
+        // All attempts have failed, because the table is very sparse. Falls back to the next chain with entries.
         var index = Int.random(in: 0..<chainCount, using: &random)
         while chain(index).entryCountInChain == 0 { index = (index + 1) % chainCount }
         return chain(index).entryInChain(Int.random(in: 0..<chain(index).entryCountInChain, using: &random))

@@ -12,8 +12,8 @@ struct TableEnvironment {
     let hasher: KeyHasher
 }
 
-/// The keys of one slot, or of one database. A table whose bytes are all zero is valid and empty, and owns nothing. In
-/// a cluster, a database has 16384 tables in zero pages that were never touched.
+/// The keys of one slot of a database, or the members of a large sorted set. A table whose bytes are all zero is valid
+/// and empty, and owns nothing. In a cluster, a database has 16384 tables in zero pages that were never touched.
 ///
 /// Memory: owns its entries and buckets. They must be freed before the table is discarded. Invariant: see
 /// `checkInvariants`. Thread: the one that has locked the partition.
@@ -231,9 +231,9 @@ extension Table {
         }
     }
 
-    /// Grows a table that is nearly full to the size for `expectedCount` entries, so that fewer entries move than if it
-    /// doubled again and again. The number may be wrong, so the table grows at most eightfold at once. At a tenth of its
-    /// capacity, it is not sparse yet.
+    /// Grows a table that is at least 80% full towards the size for `expectedCount` entries, which rehashes fewer
+    /// entries than repeated doubling. `expectedCount` may be wrong, so the table grows at most eightfold, or to
+    /// `smallestGrown` buckets. After eightfold growth the table is 10% full, which is the limit of `shrinkIfSparse`.
     mutating func grow(towards expectedCount: Int, in environment: TableEnvironment) {
         guard !isResizing, count >= buckets.capacity / 5 * 4 else { return }
         let most = max(Table.smallestGrown, 8 * buckets.count)
@@ -244,9 +244,9 @@ extension Table {
 
     /// Moves old buckets until `entries` entries were moved or `passedPerStep` buckets were passed, whichever is first.
     ///
-    /// A resize always ends before the next one must begin. A growing table of *n* buckets takes 7 *n* keys before it
-    /// must grow again, and moves at least one bucket for each. A shrinking one has 0.7 *n* keys left, and passes more
-    /// than two buckets with each.
+    /// Each `find` calls this during a resize. A table that grows from *n* buckets accepts 7 *n* more keys before it
+    /// must grow again, and moves at least one bucket per key, so the resize ends in time. A shrinking table has up to
+    /// 0.7 *n* keys left, and passes several buckets per lookup.
     mutating func moveBuckets(entries: Int, in environment: TableEnvironment) {
         var moved = 0
         var steps = 0

@@ -1,9 +1,8 @@
-// The types of values. A new type is a new case here. The compiler then shows every place that must handle it.
+// The types and encodings of values, the blocks of long strings, and how entries are created, overwritten and freed.
 
 public import Protocol
 
-/// The type of a value, as TYPE reports it. There are at most 16, numbered from 0 without gaps, because `Entry` relies
-/// on it.
+/// The type of a value, as TYPE reports it. `Entry` requires at most 16 cases, numbered from 0 without gaps.
 @frozen
 public enum ValueType: UInt8, CaseIterable {
     case string = 0
@@ -26,8 +25,8 @@ public enum ValueType: UInt8, CaseIterable {
     }
 }
 
-/// The encoding of a value, as OBJECT ENCODING reports it. There are at most 16, numbered from 0 without gaps, because
-/// `Entry` relies on it.
+/// The encoding of a value, as OBJECT ENCODING reports it. `Entry` requires at most 16 cases, numbered from 0 without
+/// gaps.
 @frozen
 public enum Encoding: UInt8, CaseIterable {
     /// A string that was changed in place, or is longer than `longestEmbedded`.
@@ -104,7 +103,7 @@ enum Payload {
         return UInt64(type.rawValue) | UInt64(encoding.rawValue) << 4 | flags | UInt64(byteCount) << 48
     }
 
-    /// Writes the value part at `destination`, which has room for `byteCount` bytes.
+    /// Writes the `byteCount` bytes of the value part to `destination`.
     @unsafe @inline(__always)
     func write(to destination: UnsafeMutableRawPointer) {
         switch self {
@@ -117,7 +116,7 @@ enum Payload {
 }
 
 /// A string that is too long for its entry: its length, its capacity, then its bytes. While a snapshot copies the
-/// string, a reference to the `StringCopy` replaces the capacity, which is then stored there.
+/// string, a reference to the `StringCopy` replaces the capacity, and the `StringCopy` stores the capacity.
 ///
 /// Memory: owned by the one entry that points to it. Invariant: `0 ≤ count ≤ capacity`, and 16 + `capacity` bytes are
 /// allocated.
@@ -225,8 +224,8 @@ extension Entry {
         return true
     }
 
-    /// Overwrites a text with one of the same length. The entry must have no expiry and no long key. Returns false if
-    /// it does not contain such a text.
+    /// Overwrites the string inside the entry with `text`. Returns false if the type, the encoding or the length
+    /// differs. The entry must have no expiry and no long key.
     @inline(__always)
     func overwrite(_ text: Bytes) -> Bool {
         let header = header

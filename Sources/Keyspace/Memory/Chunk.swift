@@ -4,13 +4,14 @@
 //     0        64     the header
 //     64       …      the blocks; the rest after the last block is unused
 //
-// A caller that frees a block knows its size class. This gives the size of the chunk, and so its address.
+// A caller that frees a block knows its size class, which determines the size of the chunk. Rounding the block's
+// address down to that size gives the address of the chunk.
 
 /// The header of a chunk.
 ///
 /// Invariant: `live` blocks are allocated. The free blocks that were used before are in the list that starts at `free`,
-/// and the memory from the offset `fresh` on was never used. The `Bin` of its size class lists the chunk if it has room
-/// and is not being defragmented.
+/// and the memory from the offset `fresh` on was never used. The `Bin` of its size class lists the chunk if the chunk
+/// has free blocks and is not being defragmented.
 @safe
 struct ChunkHead {
     /// The owner of the blocks. Another partition may hold some of them, but must not change the chunk.
@@ -38,12 +39,12 @@ enum ChunkSize: Int, CaseIterable {
     @inline(__always)
     init(blockByteCount: Int) { self = blockByteCount <= 512 ? .small : blockByteCount <= 2048 ? .medium : .large }
 
-    /// The size as a power of two.
+    /// The base-2 logarithm of the size in bytes.
     @inline(__always) var shift: Int { 14 &+ rawValue &* 2 }
     var byteCount: Int { 1 << shift }
 }
 
-/// A chunk, by the address of its header.
+/// A pointer to a chunk.
 ///
 /// Memory: belongs to a bin or to the region pool. Thread: that of its owner.
 @safe
@@ -124,7 +125,7 @@ struct Chunk {
         unsafe head.pointee.live &-= 1
     }
 
-    /// Whether the owner must handle the chunk after `push`: it is not listed, or it has no allocated blocks left.
+    /// Whether `Memory.updateListing` must follow `push`: the chunk is not in the list of its `Bin`, or is empty.
     var needsListUpdate: Bool {
         @inline(__always) get { unsafe !head.pointee.isListed || head.pointee.live == 0 }
     }

@@ -1,16 +1,16 @@
 // Empties sparsely used chunks: chooses them and moves their blocks.
 //
 // The free blocks of a size class determine how many of its chunks can be emptied. The emptiest chunks are chosen,
-// because they have the fewest blocks to move. They are removed from the list of their class, so that they get no new
-// blocks, and return to the pool when their last block is freed. A caller that knows the pointer to a block asks
-// `Memory.evacuate` to move it. Other blocks stay where they are. At the end, chunks that are still in use are listed
-// again.
+// because they have the fewest blocks to move. The chosen chunks are removed from the list of their class, so that they
+// get no new blocks, and return to the pool when their last block is freed. A caller that knows the pointer to a block
+// asks `Memory.evacuate` to move it. Other blocks stay where they are. At the end, chunks that are still in use are
+// listed again.
 
-/// One run, from the choice of the chunks to its end. The budget of each step is a number of chunks.
+/// Chooses the chunks that one defragmentation pass empties. The budget of each step is a number of chunks.
 ///
-/// Thread: that of the memory. All calls must pass the same memory.
+/// Thread: the one that has locked the partition. All calls must pass the same `Memory`.
 struct Evacuation {
-    /// The chunks of a size class that have room, counted by how full they are.
+    /// The chunks of a size class that have free blocks, counted by how full they are.
     private struct FillHistogram {
         /// The number of free blocks in these chunks.
         var room = 0
@@ -51,9 +51,9 @@ struct Evacuation {
         return visitChunks(of: memory, &budget) { $0.mark($1, of: memory) }
     }
 
-    /// Lists the chunks again that were chosen but not emptied.
+    /// Makes the chunks that were chosen but not emptied available for allocations again.
     ///
-    /// - Returns: whether this is complete.
+    /// - Returns: whether all chunks were visited.
     mutating func end(budget: inout Int, of memory: Memory) -> Bool {
         visitChunks(of: memory, &budget) { memory.relist($1) }
     }
@@ -131,7 +131,7 @@ extension Memory {
     /// Removes a chunk from the list of its class, so that it gets no new blocks.
     fileprivate func beginEmptying(_ chunk: Chunk, _ index: Int) {
         unlist(chunk, index)
-        // A chunk is given back when its last block is freed. This one has no block left.
+        // Freeing the last block returns a chunk to the pool. A chunk that is already empty must be returned here.
         if chunk.liveCount == 0 { return giveBack(chunk) }
         unsafe chunk.head.pointee.isToBeEmptied = true
     }
@@ -154,7 +154,7 @@ extension Memory {
         guard byteCount <= SizeClass.greatest else { return }
         let blockByteCount = SizeClass.byteCount(byteCount)
         let chunk = unsafe Chunk(of: block, blockByteCount: blockByteCount)
-        // The other partition cannot move this block: it does not find the pointers that this partition has.
+        // A block of another partition is always moved, because that partition cannot find the pointer to the block.
         guard unsafe chunk.head.pointee.owner != parts || chunk.head.pointee.isToBeEmptied else {
             unsafe parts.pointee.leftCount += 1
             return

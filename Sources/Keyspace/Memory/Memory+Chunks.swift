@@ -7,14 +7,15 @@ struct Bin {
     /// still in the CPU's caches.
     var recent: UnsafeMutableRawPointer?
     var recentCount = 0
-    /// The first of the chunks that have room. New blocks come from it.
+    /// The head of the list of chunks with free blocks. New blocks come from this chunk.
     var first: UnsafeMutablePointer<ChunkHead>?
     /// A linked list of blocks that other partitions have freed. There may be millions of them, so they are reused or
     /// returned to their chunks one by one.
     var returned: UnsafeMutableRawPointer?
 
     static let recentCountLimit = 16
-    /// Larger blocks return to their chunks at once: a few of them could keep much memory from returning to the kernel.
+    /// The maximum size of a block in `recent`. Larger blocks return to their chunks at once, because a few of them
+    /// could keep much memory from returning to the kernel.
     static let recentByteCountLimit = 512
 }
 
@@ -84,7 +85,7 @@ extension Memory {
 
     /// Takes blocks that other partitions have freed, and returns them to their chunks. Stops after `limit` blocks.
     ///
-    /// - Returns: whether more of them may be left.
+    /// - Returns: whether more such blocks may be left.
     func collectReturnedBlocks(atMost limit: Int) -> Bool {
         var left = limit
         for index in 0..<SizeClass.count {
@@ -107,7 +108,7 @@ extension Memory {
         giveBack(chunk)
     }
 
-    /// Returns all empty chunks of the class `index` to the region pool, and removes the others from the list.
+    /// Empties the list of chunks of the class `index`, and returns the unused chunks to the region pool.
     func endBin(_ index: Int) {
         returnFreeBlocks(index)
         while let head = unsafe bins[index].first {
@@ -125,8 +126,8 @@ extension Memory {
         return chunk
     }
 
-    /// Lists a chunk that has room again. Returns an empty chunk to the region pool if it was being defragmented or if
-    /// another chunk is listed.
+    /// Adds a chunk to the list of its `Bin` after a block was freed, unless the chunk is being defragmented. Returns
+    /// an empty chunk to the region pool, unless it is the only one in the list.
     private func updateListing(_ chunk: Chunk) {
         if unsafe chunk.head.pointee.isToBeEmptied {
             if chunk.liveCount == 0 { giveBack(chunk) }

@@ -1,16 +1,16 @@
 // Allocates a partition's memory, and counts every byte. Small blocks come from the partition's own chunks, large ones
 // from jemalloc, and large bucket arrays from the kernel.
 //
-// jemalloc is not used for small blocks, for three reasons. Only one thread at a time has locked a partition, so no
-// other lock is needed here. jemalloc's size classes leave a tenth of a small block unused. A caller that frees a block
-// here knows its size.
+// Small blocks do not come from jemalloc, for three reasons. The partition's lock already guards this allocator, so it
+// needs no synchronization. jemalloc's size classes leave a tenth of a small block unused. And callers pass the size of
+// a block to `free`, so the size need not be looked up.
 
 internal import CSystem
 
 /// A partition's allocator. It counts the sizes of blocks, not the requested sizes.
 ///
-/// Memory: a copy refers to the same allocator, and `dispose` ends all copies. Thread: the one that has locked the
-/// partition. A block may be freed through the allocator of another partition.
+/// Memory: a copy refers to the same allocator, and `dispose` invalidates all copies. Thread: the one that has locked
+/// the partition. A block may be freed through the allocator of another partition.
 @safe
 struct Memory {
     struct Parts {
@@ -41,8 +41,8 @@ struct Memory {
         unsafe bins.initialize(repeating: Bin(), count: SizeClass.count)
     }
 
-    /// Ends the allocator. All blocks must have been freed or handed over. If other partitions still hold some of them,
-    /// the memory that these need stays allocated.
+    /// Destroys the allocator. All blocks must have been freed or handed over. Regions with blocks that other
+    /// partitions still hold stay mapped.
     func dispose() {
         _ = collectReturnedBlocks(atMost: .max)
         for index in 0..<SizeClass.count { endBin(index) }

@@ -2,12 +2,12 @@
 //
 // Huge pages make lookups among millions of keys faster, because address translation takes less time. They suit this
 // server because it never forks: after a fork, the kernel copies two megabytes when one byte changes. But if the kernel
-// has no free huge page, it may first move other memory, and the partition waits. So huge pages are only used on
+// has no free huge page, it may first compact memory, which stalls the partition. So huge pages are only used on
 // request.
 
 /// Two megabytes, aligned to two megabytes, cut into chunks of one size.
 ///
-/// Invariant: a chunk is either in use or in `free`. `touched` contains the free chunks whose pages may be present.
+/// Invariant: a chunk is either in use or in `free`. `touched` contains the free chunks whose pages may be resident.
 @safe
 private struct Region {
     static let byteCount = Pages.hugeByteCount
@@ -83,7 +83,7 @@ struct RegionPool {
     private var newest: UnsafeMutableRawPointer?
     /// The number of bytes in chunks in use.
     private(set) var chunkBytes = 0
-    /// The number of bytes in free chunks whose pages may be present.
+    /// The number of bytes in free chunks whose pages may be resident.
     private(set) var touchedBytes = 0
     /// The number of the region at which `releasePages` continues.
     private var nextRegionToRelease = 0

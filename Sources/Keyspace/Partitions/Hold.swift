@@ -3,8 +3,7 @@
 /// Locked partitions. They are unlocked when the hold ends.
 ///
 /// Keyspaces can only be reached through a hold. So the compiler refuses code that touches keys without their lock.
-/// Memory: refers to the `Partitions` that it came from, which must outlive it. Thread: the one that has locked the
-/// partitions.
+/// Memory: the `Partitions` that created the hold must outlive it. Thread: the one that has locked the partitions.
 @safe
 public struct Hold: ~Copyable {
     private let keyspaces: UnsafeMutablePointer<Unmanaged<Keyspace>>
@@ -66,7 +65,7 @@ public struct Hold: ~Copyable {
     @inline(__always)
     public func keyspace(ofSlot slot: Int) -> Keyspace { withKeyspace(ofSlot: slot) { $0 } }
 
-    /// Lends the keyspace of `slot` to `body`. Returning it instead would cost a retain and a release.
+    /// Lends the keyspace of `slot` to `body`, which avoids the retain and release of `keyspace(ofSlot:)`.
     @inline(__always)
     public func withKeyspace<Result>(ofSlot slot: Int, _ body: (Keyspace) -> Result) -> Result {
         let index = slot & partitionMask

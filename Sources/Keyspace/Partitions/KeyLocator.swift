@@ -2,7 +2,7 @@
 
 internal import Protocol
 
-/// The seed and the slots that all partitions of a node share.
+/// The hash function and the mapping from keys to slots, which all partitions of a node share.
 struct KeyLocator {
     let hasher: KeyHasher
     /// The number of slots minus one.

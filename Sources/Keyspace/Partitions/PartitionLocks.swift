@@ -6,8 +6,8 @@ internal import Synchronization
 
 /// Locks that are usually held for some hundred nanoseconds, and for seconds by a slow command.
 ///
-/// With one thread there is nothing to lock, and nothing is written.
-/// Memory: `Partitions` owns it and calls `free`. Thread: any.
+/// With one thread (`isShared` is false), locking or unlocking a set does nothing. Memory: `Partitions` owns the locks
+/// and calls `free`. Thread: any.
 @safe
 struct PartitionLocks {
     private struct Lock: ~Copyable {
@@ -46,7 +46,7 @@ struct PartitionLocks {
     /// Locks `set` in ascending order.
     ///
     /// - Parameter spins: whether to wait for some microseconds.
-    /// - Returns: false if one of them is busy; nothing is locked then.
+    /// - Returns: false if a partition is busy; nothing is locked then.
     @inline(__always)
     func tryLock(_ set: PartitionSet, spins: Bool) -> Bool {
         guard isShared else { return true }
@@ -60,7 +60,7 @@ struct PartitionLocks {
         return !isBusy
     }
 
-    /// Locks `set` in ascending order. Waits for busy partitions and keeps the ones before them locked.
+    /// Locks `set` in ascending order. While it waits for a busy partition, the lower partitions stay locked.
     ///
     /// - Returns: false if `mayWait` has ended the wait; nothing is locked then.
     func lock(_ set: PartitionSet, while mayWait: () -> Bool) -> Bool {
@@ -93,7 +93,7 @@ struct PartitionLocks {
         unsafe !lock(index).pointee.isHeld.exchange(true, ordering: .acquiring)
     }
 
-    /// Checks the lock repeatedly for some microseconds.
+    /// Retries to acquire the lock for some microseconds. Returns whether the lock was acquired.
     @inline(never)
     private func lockBySpinning(_ index: Int) -> Bool {
         for _ in 0..<Self.spinLimit {

@@ -8,14 +8,14 @@ public struct PartitionSet: Equatable, Sendable {
 
     public static var none: PartitionSet { PartitionSet(bits: 0) }
 
-    /// The partition with this number alone.
+    /// The set that contains only the partition `index`.
     @inline(__always)
     public static func only(_ index: Int) -> PartitionSet { PartitionSet(bits: 1 << UInt64(truncatingIfNeeded: index)) }
 
     /// The partitions 0 ..< `count`, where `count` is 1 … 64.
     public static func first(_ count: Int) -> PartitionSet { PartitionSet(bits: .max >> UInt64(64 - count)) }
 
-    /// Without the partitions below `index`.
+    /// This set without the partitions below `index`.
     public func from(_ index: Int) -> PartitionSet { PartitionSet(bits: bits & .max << UInt64(index)) }
 
     public var isEmpty: Bool { bits == 0 }

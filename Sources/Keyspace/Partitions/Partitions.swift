@@ -95,7 +95,7 @@ public final class Partitions: @unchecked Sendable {
     /// Locks `set` in ascending order.
     ///
     /// - Parameters:
-    ///   - now: the current time in Unix milliseconds. These keys use it until they are unlocked.
+    ///   - now: the current time in Unix milliseconds. The partitions use this time while they are locked.
     ///   - spins: whether to wait for some microseconds, as long as most commands take.
     /// - Returns: nil if one of the partitions is busy.
     @inline(__always)
@@ -134,7 +134,7 @@ public final class Partitions: @unchecked Sendable {
         for index in 0..<keys.count {
             let key = locator.key(keys[index].bytes)
             keys.place(key, at: index)
-            #if !DEBUG  // Another thread may be changing the table. A prefetch of a wrong address does no harm.
+            #if !DEBUG  // Reads the table without its lock. Prefetching an outdated address does no harm.
                 let partition = partition(ofSlot: key.slot)
                 unsafe keyspaces[partition]._withUnsafeGuaranteedRef { $0.prefetchBucket(of: key, in: database) }
             #endif

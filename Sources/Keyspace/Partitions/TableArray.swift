@@ -1,5 +1,4 @@
-// The tables of all partitions, side by side. If they were spread over the memory, finding a table would cost more than
-// locking it.
+// One contiguous array with the tables of all partitions. Scattered tables would take longer to find than to lock.
 
 /// A table for each slot of each database, in the order of the slots. After them come the tables of the staged
 /// databases (`Keyspace.staged`).

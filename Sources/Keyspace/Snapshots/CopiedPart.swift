@@ -6,39 +6,39 @@ public import Protocol
 public struct CopiedValue: Sendable {
     public let database: Int
     public let key: [UInt8]
-    /// Unix milliseconds.
+    /// The expiry of the key, in Unix milliseconds.
     public let expiry: Int64?
     /// The idle time or the access frequency, if eviction uses it.
     public let access: SavedAccess?
     public let type: ValueType
-    /// The number of elements. The length of a string.
+    /// The number of elements, or the length of a string in bytes.
     public let count: Int
     /// The number of nodes of a list, or of blocks of a stream.
     public let nodeCount: Int
     /// Whether fields of a hash have an expiry.
     public let isVolatile: Bool
-    /// Nil for other types.
+    /// The state and the groups of a stream. Nil for other types.
     public let stream: CopiedStream?
 
     /// Whether the parts must be written in the order of their positions.
     public var isOrdered: Bool { type == .list || type == .string || type == .stream }
 }
 
-/// The access information of a key that files contain.
+/// The idle time or access frequency of a key, as an RDB file stores it.
 public enum SavedAccess: Sendable {
     case idleSeconds(Int)
     case frequency(Int)
 }
 
 extension Keyspace {
-    /// The idle time or access frequency of `entry` that a file contains. Nil if eviction does not use it.
+    /// The idle time or access frequency to save with `entry`. Nil if the eviction policy uses neither.
     public func savedAccess(of entry: Entry) -> SavedAccess? {
         guard evictsByUse else { return nil }
         return recordsFrequency ? .frequency(frequency(entry)) : .idleSeconds(idleSeconds(entry))
     }
 }
 
-/// Some elements of a large value, side by side:
+/// Some elements of a large value, packed into one buffer. Each element has this layout, with sizes in bytes:
 ///
 ///     1 … 10   size of the first text: seven bits in each byte, the lowest ones first; the bit 0x80 means that more
 ///              bytes follow

@@ -1,8 +1,8 @@
-// A copied stream: its state and the names of its groups come first, then its blocks, and then the pending entries.
+// A large stream as a snapshot receives it: first its state and groups, then its blocks, and then its pending entries.
 
 internal import Protocol
 
-/// The properties of a stream at the moment of the snapshot, besides its entries and the pending ones.
+/// The properties of a stream at the moment of the snapshot, without its entries and pending entries.
 public struct CopiedStream: Sendable {
     struct Consumer: Sendable {
         let name: [UInt8]
@@ -40,8 +40,9 @@ public struct CopiedStream: Sendable {
     }
 }
 
-// In a part, the text before a block is its id. A pending entry consists of four words and the name of its consumer:
-// both words of its id, its stamp, and twice the index of its group, plus one if it has a consumer.
+// Each element of a `CopiedPart` has a number and two texts. For a block, the texts are its id and its listpack. For a
+// pending entry, the number is the delivery count, and the second text is the consumer's name. The first text has four
+// words: two for the id, one for the stamp, and one for twice the group's index, plus 1 if there is a consumer.
 
 extension GradualCopy {
     /// Adds a block of a stream. `position` is its rank at the moment of the snapshot.
@@ -90,7 +91,7 @@ extension CopiedPart {
     }
 }
 
-/// The groups of a copied stream as they were. The thread that writes the snapshot builds them from the parts.
+/// The consumer groups of a stream at the moment of the snapshot. The snapshot's thread rebuilds them from the parts.
 ///
 /// Thread: one at a time.
 public final class CopiedGroups {

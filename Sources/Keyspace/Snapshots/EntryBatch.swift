@@ -8,7 +8,7 @@ public final class EntryBatch: @unchecked Sendable {
     private let partition: Partitions
     private let keyspace: Keyspace
     private var entries: [(database: Int, entry: Entry)] = []
-    /// The memory of the copies.
+    /// The memory that the copies use, in bytes.
     public private(set) var byteCount = 0
 
     /// - Parameter partitions: the partitions whose entries are copied. The batch uses the same hashes and slots.

@@ -2,8 +2,8 @@
 //
 // A part is a bucket of a hash table, a node of a list, a member of a sorted set, a block or a pending entry of a
 // stream, or a piece of a string. The workers copy parts in slices. The structure of the value points to its copy.
-// Before it changes a part that was not copied yet, it copies the part. If the value is removed as a whole, the copy
-// becomes its owner, and frees it when all parts are copied.
+// Before the structure changes a part that was not copied yet, that part is copied. If the value is removed as a whole,
+// the copy becomes its owner, and frees it when all parts are copied.
 
 internal import Protocol
 
@@ -33,7 +33,7 @@ public class GradualCopy: @unchecked Sendable {
     public private(set) unowned var keyspace: Keyspace
     /// Whether the value was removed from its key, so that it belongs to this copy.
     private var isOwner = false
-    /// Whether the structure still exists and points here.
+    /// Whether the value's structure still exists and points to this copy.
     private var isAttached = true
     /// The elements that were not passed to `output` yet.
     private var part = CopiedPart(position: 0)
@@ -58,7 +58,7 @@ public class GradualCopy: @unchecked Sendable {
     /// Frees removed parts that were kept for this copy.
     func freeKeptParts() {}
 
-    /// Adds an element, or the node at `position` of a list.
+    /// Adds an element to the current part. `position` matters only for lists, strings and streams (`isOrdered`).
     final func add(_ number: Int64, _ first: Bytes, _ second: Bytes, at position: Int = 0) {
         if part.byteCount >= Self.partByteCount || value.isOrdered && position != part.position + part.count {
             passOn()
@@ -74,7 +74,8 @@ public class GradualCopy: @unchecked Sendable {
 
     // MARK: The life of a copy
 
-    /// Copies the next parts, until `budget` is spent. Returns whether the copy is complete. It then has ended.
+    /// Copies the next parts, until `budget` is spent. Returns whether the copy is complete. If so, `end` has been
+    /// called.
     fileprivate func advance(budget: inout Int) -> Bool {
         guard copyParts(budget: &budget) else { return false }
         passOn()
@@ -96,14 +97,15 @@ public class GradualCopy: @unchecked Sendable {
         }
     }
 
-    /// Must be called before the structure is freed while its value continues to exist in another form.
+    /// Clears the structure's pointer to this copy. Must be called before a change of encoding frees the structure.
     final func detach() {
         guard isAttached else { return }
         isAttached = false
         payload.gradualCopy = nil
     }
 
-    /// Takes over the value, which was removed. Returns false if it can be freed at once.
+    /// Takes ownership of the value, which was removed. Returns false if the snapshot has ended, in which case the
+    /// caller must free the value.
     final func takeOver() -> Bool {
         guard output.isOpen else {
             end()
@@ -223,7 +225,7 @@ extension Keyspace {
 }
 
 extension Aggregate {
-    /// The running copy of this value for a snapshot. The structure keeps it alive.
+    /// The running copy of this value for a snapshot. The structure retains the copy.
     var gradualCopy: GradualCopy? {
         get { unsafe placeOfCopy?.pointee?.takeUnretainedValue() }
         nonmutating set {

@@ -7,7 +7,7 @@ internal import Protocol
 
 final class ListCopy: GradualCopy, @unchecked Sendable {
     private let list: Quicklist
-    /// The index of the next node to copy. All nodes before it are copied or newer.
+    /// The index of the next node to copy. All nodes before it are copied or are newer than the snapshot.
     private var next = 0
     /// Nodes that were removed from the list before they were copied.
     private var removed: [ListNode] = []
@@ -44,7 +44,7 @@ final class ListCopy: GradualCopy, @unchecked Sendable {
         budget -= 1 + bytes.count / 512
     }
 
-    /// Copies the node at `index` if it still has a number.
+    /// Copies the node at `index` if the snapshot still needs it (`copyNumber` is not 0).
     fileprivate func copyNode(_ index: Int, _ budget: inout Int) {
         guard list[index].copyNumber != 0 else { return budget -= 1 }
         copy(list[index], &budget)
@@ -57,7 +57,7 @@ final class ListCopy: GradualCopy, @unchecked Sendable {
 
     func willRemoveNodes(_ range: Range<Int>) { next -= range.clamped(to: 0..<next).count }
 
-    /// Takes a removed node if it is not copied yet. Returns false if the list must free it.
+    /// Takes ownership of a removed node if it is not copied yet. Returns false if the list must free it.
     func keep(_ node: ListNode) -> Bool {
         guard node.copyNumber != 0 else { return false }
         removed.append(node)

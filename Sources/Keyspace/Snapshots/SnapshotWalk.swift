@@ -16,14 +16,14 @@ struct SnapshotWalk {
         let hash: UInt64
     }
 
-    /// A set of marks, which consists of many small sets. So no insertion has to move a million marks.
+    /// A set of marks. It is split into many small sets, so that no insertion has to rehash a million marks.
     struct Marks {
         private var sets: [Set<Mark>] = Array(repeating: [], count: 1024)
         private var count = 0
         var isEmpty: Bool { count == 0 }
 
-        /// Uses high bits of the hash. The low ones select a bucket, so they are equal for many keys that are preserved
-        /// together.
+        /// The index of the set for `mark`. It comes from high bits of the hash, because the keys of one bucket share
+        /// their low bits and are often preserved together.
         private static func index(of mark: Mark) -> Int { Int(mark.hash >> 32 & 1023) }
 
         func contains(_ mark: Mark) -> Bool { sets[Self.index(of: mark)].contains(mark) }
@@ -36,7 +36,7 @@ struct SnapshotWalk {
     }
 
     /// For each database, the number that it had at the beginning. SWAPDB exchanges these numbers. All other properties
-    /// of the walk refer to databases by them.
+    /// of the walk refer to databases by their original numbers.
     var originals: [Int]
     /// Everything before this position was passed.
     var database = 0
@@ -45,7 +45,7 @@ struct SnapshotWalk {
     var cursor: UInt64 = 0
     /// Keys that are not passed yet, but were copied or did not exist at the beginning.
     var preserved = Marks()
-    /// The maximum size of a value with many blocks that is copied in one step. Strings are copied faster, so their limit
+    /// The maximum size in bytes of a collection that is copied in one step. Strings are copied faster, so their limit
     /// is four times as high.
     let greatestWhole: Int
     /// For each hash slot, whether the snapshot contains it. Nil: it contains all keys.
@@ -84,7 +84,7 @@ public enum SnapshotProgress: Sendable {
     case working
     /// A long command has borrowed the next value.
     case waiting
-    /// All keys of the partition were copied.
+    /// The walk has passed all keys of the partition. Copies of large values may still be running.
     case complete
 }
 
@@ -107,7 +107,7 @@ extension Keyspace {
     /// Copies `key` if the snapshot has not seen it yet. Must be called before a key is changed or created.
     public func preserve(_ key: Key, in database: Int, for output: any SnapshotOutput) {
         guard let mark = snapshotWalk?.mark(of: key, in: database) else { return }
-        // `find` could remove the key, because it may have expired.
+        // `find` is not used here, because it would remove an expired key.
         if let entry = self[database][key.slot].entry(of: key.bytes, hash: key.hash) {
             if isLargeForSnapshot(entry) {
                 beginCopy(of: entry, key, in: mark.database, to: output)
@@ -167,7 +167,7 @@ extension Keyspace {
         handOver: (_ database: Int, _ key: [UInt8]) -> Void
     ) -> SnapshotProgress {
         guard var walk = snapshotWalk else { return .complete }
-        snapshotWalk = nil  // Otherwise Swift would copy all marks for each new one.
+        snapshotWalk = nil  // Avoids a copy-on-write of the marks when `walk` changes.
         let (start, byteCount) = ((walk.database, walk.slot, walk.cursor), batch.byteCount)
         var step = SnapshotStep(budget: budget, batch: batch)
         while step.budget > 0, let database = walk.originals.firstIndex(of: walk.database) {
@@ -220,7 +220,7 @@ extension Keyspace {
                 return true
             }
         }
-        // Keys that were passed need no mark.
+        // If the walk must repeat these buckets, marks prevent a second copy. Otherwise the cursor replaces the marks.
         if mustWait {
             for mark in step.marks { walk.preserved.insert(mark) }
         } else {
@@ -234,7 +234,7 @@ extension Keyspace {
 private struct SnapshotStep {
     var budget: Int
     let batch: EntryBatch
-    /// Keys with values that are too large to copy.
+    /// Keys with values that are too large to copy in one step.
     var large: [(database: Int, key: [UInt8])] = []
     /// The marks of the keys in the current buckets. The array is reused, so that memory is not allocated for each
     /// bucket.

@@ -1,7 +1,7 @@
 // Copies a large sorted set member by member, from the highest score to the lowest.
 //
-// Members are entries, but do not use the access bits. So these bits contain the number of the last copy that does not
-// need the member any more: the copy has visited it, or the member is newer than the copy.
+// Each member is stored as an `Entry`, whose access bits are otherwise unused. Here they contain the number of the last
+// copy that must skip the member, because the member is already copied or is newer than the snapshot.
 
 internal import Protocol
 
@@ -9,7 +9,7 @@ final class SortedSetCopy: GradualCopy, @unchecked Sendable {
     private let members: SortedMembers
     /// The number of this copy, which differs from those of earlier copies of the set.
     private let number: UInt64
-    /// The last member that was visited, with its score. The next one is before it.
+    /// The last member that was visited, with its score. The copy continues with the next lower member.
     private var last: (member: [UInt8], score: Double)?
 
     init(
@@ -30,7 +30,7 @@ final class SortedSetCopy: GradualCopy, @unchecked Sendable {
         var visited: ScoredMember?
         members.tree.visit(in: 0..<rank, reversed: true) { element in
             preserve(element)
-            budget -= 2 + element.member.count / 512  // Each member is somewhere else in memory.
+            budget -= 2 + element.member.count / 512  // Each member costs a cache miss.
             rank -= 1
             visited = element
             return budget > 0

@@ -1,9 +1,9 @@
 // Copies a large stream: first its blocks, and then the pending entries of its groups.
 //
-// At its beginning, the copy numbers the blocks, like the nodes of a list. A block loses its number when it is copied,
-// which happens before its entries change. Pending entries are visited in the order of their ids. Before one of them
-// changes, it is copied, and the walk skips it later. The walk also skips new ones. Groups and blocks that are removed
-// stay until they are copied.
+// At its beginning, the copy numbers the blocks (`copyNumber`). A block loses its number when it is copied, which
+// happens before its entries change. A walk visits the pending entries in the order of their ids. A pending entry that
+// is about to change is copied early. The walk skips such entries, and new ones. Removed groups and blocks stay
+// allocated until they are copied.
 
 internal import Protocol
 
@@ -23,7 +23,7 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
     }
 
     private let log: StreamLog
-    /// The rank of the next block to copy. All blocks before it are copied or newer.
+    /// The rank of the next block to copy. All blocks before it are copied or are newer than the snapshot.
     private var nextBlock = 0
     private var removedBlocks: [StreamBlock] = []
     private var walks: [PendingWalk] = []
@@ -31,7 +31,7 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
     private var currentWalk = 0
     private var removedGroups: [StreamGroup] = []
     private var removedBytes = 0
-    /// The position of the next pending entry among all parts. The blocks are before them.
+    /// The position of the next pending entry among all parts. Pending entries follow the blocks.
     private var nextPosition: Int
 
     init(
@@ -73,7 +73,7 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
         budget -= 1 + block.pack.byteCount / 512
     }
 
-    /// Copies the block at `rank` if it still has a number.
+    /// Copies the block at `rank` if the snapshot still needs it (`copyNumber` is not 0).
     fileprivate func copyBlock(at rank: Int, _ budget: inout Int) {
         let place = log.blocks.place(atRank: rank)
         guard place.element.copyNumber != 0 else { return budget -= 1 }
@@ -81,7 +81,8 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
         place.leaf[place.index].copyNumber = 0
     }
 
-    /// Takes a block that was removed from `rank` if it is not copied yet. Returns false if the stream must free it.
+    /// Takes ownership of a block that was removed from `rank` if it is not copied yet. Returns false if the stream
+    /// must free it.
     fileprivate func keep(_ block: StreamBlock, from rank: Int) -> Bool {
         if rank < nextBlock { nextBlock -= 1 }
         guard block.copyNumber != 0 else { return false }
@@ -112,19 +113,20 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
         nextPosition += 1
     }
 
-    /// Copies a pending entry that is about to change. If there is none, the walk will skip the new one.
+    /// Copies the pending entry `id` before it changes, if it exists, and makes the walk skip `id`.
     fileprivate func preserve(_ id: StreamID, of group: StreamGroup) {
         guard let index = index(of: group), walks[index].needs(id) else { return }
         if let entry = group.pendingEntry(id) { copy(entry, of: index) }
         walks[index].skipped.insert(id, at: IDOrder.Bound(before: id), memory: memory)
     }
 
-    /// The walk through `group`, unless it is complete or the group is newer than the copy.
+    /// The index of the walk through `group`. Nil if the walk is complete or the group is newer than the snapshot.
     private func index(of group: StreamGroup) -> Int? {
         walks[currentWalk...].firstIndex { $0.group == group }
     }
 
-    /// Takes a removed group if its pending entries are not copied yet. Returns false if the stream must free it.
+    /// Takes ownership of a removed group if its pending entries are not copied yet. Returns false if the stream must
+    /// free it.
     fileprivate func keep(_ group: StreamGroup) -> Bool {
         guard index(of: group) != nil else { return false }
         removedGroups.append(group)

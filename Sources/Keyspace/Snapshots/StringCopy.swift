@@ -1,13 +1,13 @@
 // Copies a long string in pieces.
 //
-// The block of the string refers to its copy where it usually stores its capacity. Only the pieces that SETRANGE and
-// similar commands overwrite are copied before their turn. APPEND changes none of them.
+// During the copy, the capacity word of the `StringBlock` holds a pointer to the copy. A piece is copied early if
+// SETRANGE or a similar command is about to overwrite it. APPEND overwrites no piece.
 
 internal import Protocol
 
 final class StringCopy: GradualCopy, @unchecked Sendable {
     private let block: StringBlock
-    /// The capacity of the block.
+    /// The capacity of the block, saved here while the block's capacity word points to this copy.
     let capacity: Int
     /// All pieces before this one are copied.
     private var next = 0
@@ -62,7 +62,7 @@ extension StringBlock {
     /// Must be called before the bytes in `range` change.
     func preserve(_ range: Range<Int>) { stringCopy?.preserve(range) }
 
-    /// The copy that a snapshot is making. The block keeps it alive.
+    /// The copy that a snapshot is making. The block retains the copy.
     var stringCopy: StringCopy? {
         get {
             guard let copy = unsafe unmanagedCopy else { return nil }
@@ -81,7 +81,7 @@ extension StringBlock {
         }
     }
 
-    /// The highest bit of the second word. Neither capacities nor addresses have it.
+    /// Set in the block's second word if the word points to a copy. No capacity or address has this bit set.
     private static let copyMark: UInt = 1 << 63
 
     private var unmanagedCopy: Unmanaged<StringCopy>? {

@@ -1,7 +1,8 @@
 // Copies a table of elements bucket by bucket.
 //
-// The copy has the buckets that existed at its beginning. Their numbers stay the same while the table grows and
-// shrinks, because only the last bucket is ever added or removed. Before elements enter or leave a bucket, it is copied.
+// The copy covers the buckets that existed at its beginning. Their numbers stay the same while the table grows and
+// shrinks, because only the last bucket is ever added or removed. Before elements enter or leave a bucket, it is
+// copied.
 
 internal import Protocol
 
@@ -31,7 +32,7 @@ final class TableCopy: GradualCopy, @unchecked Sendable {
     override func copyParts(budget: inout Int) -> Bool {
         while next < bucketCount {
             guard budget > 0 else { return false }
-            // Copying the buckets in between takes about as long as reading one from memory.
+            // Prefetches four buckets ahead, because copying four buckets takes about as long as one cache miss.
             if next + 4 < bucketCount { unsafe table.prefetchBucket(at: table.slot(at: next + 4)) }
             if copied[next / 64] & 1 << UInt64(next % 64) == 0 { copyBucket(next, &budget) }
             next += 1

@@ -1,8 +1,8 @@
-// The pending entries of a group in the order of their deliveries. A claim for the entries that were idle longest takes
-// them from the front.
+// An index of a consumer group's pending entries by delivery time. It serves claims for the entries that have been idle
+// longest.
 //
-// Entries that were released are before all others, in the order in which they were released. A group only has this
-// tree after its first such claim. Other groups save its 24 bytes for each pending entry.
+// Entries that their consumers have released come first, in the order of their release. A group builds the index at its
+// first such claim, because the index costs 24 bytes for each pending entry.
 
 /// The sort key of a pending entry.
 struct Delivery: BitwiseCopyable, Comparable {

@@ -8,7 +8,8 @@
 //
 //     outside    1   tag
 //                1   bits 0–6: 127; bit 7: has an expiry
-//                8   address of a block: size of the field (8), size of the value (8), expiry if any (8), field, value
+//                8   address of a block: size of the field (8), size of the value (8), expiry or unused (8), field,
+// value
 //
 // Long elements have their own blocks, so that a search through a bucket reads only a few cache lines.
 
@@ -162,7 +163,8 @@ struct StoredElement {
         return heads + (element.expiry != nil ? 8 : 0) + element.field.count + element.value.count
     }
 
-    /// Writes `element`, whose bytes must not belong to this bucket. There must be room for it.
+    /// Writes `element`, whose bytes must not belong to this bucket. The caller must have reserved
+    /// `byteCount(of:holdsValue:)` bytes.
     ///
     /// - Returns: the bytes of partition memory that the element uses outside the bucket.
     @inline(__always)
@@ -202,8 +204,8 @@ struct StoredElement {
     /// The offset of the expiry in an element inside the bucket, whether or not it has one.
     var expiryOffset: Int { headByteCount }
 
-    /// Writes the expiry. An element in its own block always has room for it. In a bucket, the caller must have added
-    /// or removed the room before.
+    /// Sets or clears the expiry. An outside element always has a field for the expiry. For an element inside the
+    /// bucket, the caller must first insert or remove the eight bytes.
     func store(expiry: Int64?) {
         let expires: UInt8 = expiry != nil ? Self.expires : 0
         unsafe base.storeBytes(of: head & Self.outside | expires, toByteOffset: 1, as: UInt8.self)

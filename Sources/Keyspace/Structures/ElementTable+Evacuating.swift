@@ -35,7 +35,7 @@ extension ElementTable {
         }
     }
 
-    /// Returns the number of examined blocks.
+    /// Defragments one bucket and the blocks of its long elements. Returns the cost to subtract from the budget.
     @unsafe
     private func evacuateBucket(_ slot: UnsafeMutablePointer<UInt>, in memory: Memory) -> Int {
         guard let bucket = unsafe Bucket(slot) else { return 1 }

@@ -27,7 +27,7 @@ extension ElementTable {
 
     var bucketCount: Int { @inline(__always) get { unsafe head.pointee.bucketCount } }
 
-    /// The place of the bucket for `hash` in the directory.
+    /// The directory word that points to the bucket for `hash`.
     @unsafe @inline(__always)
     func slot(of hash: UInt64) -> UnsafeMutablePointer<UInt> { unsafe slot(at: index(of: hash)) }
 
@@ -41,7 +41,7 @@ extension ElementTable {
         return index < bucketCount ? index : index & (mask >> 1)
     }
 
-    /// The place of the bucket with the number `index` in the directory.
+    /// The directory word that points to the bucket with the number `index`.
     @unsafe @inline(__always)
     func slot(at index: Int) -> UnsafeMutablePointer<UInt> {
         let directory = unsafe head.pointee.directory
@@ -131,8 +131,8 @@ extension ElementTable {
             + pageCount * SizeClass.byteCount(Self.pageSlots * 8)
     }
 
-    /// The number of the parent: the bucket `index` takes its elements from there, and returns them when it is removed.
-    /// The two numbers differ only in the highest bit.
+    /// The number of the bucket that the bucket `index` is split from and merged back into: `index` without its highest
+    /// bit.
     private static func parent(of index: Int) -> Int { index ^ highestBit(of: index) }
 
     private static func highestBit(of index: Int) -> Int { 1 << (Int.bitWidth - 1 - index.leadingZeroBitCount) }
@@ -160,7 +160,7 @@ extension ElementTable {
         if isCrowded { split(in: environment) }
     }
 
-    /// Adds a bucket and moves its elements there from its parent.
+    /// Adds a bucket, and moves the elements that now hash to it out of its parent bucket.
     private func split(in environment: TableEnvironment) {
         let (index, memory, holdsValue) = (bucketCount, environment.memory, holdsValues)
         preserveBucket(Self.parent(of: index))

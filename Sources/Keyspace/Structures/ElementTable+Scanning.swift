@@ -50,9 +50,9 @@ extension ElementTable {
 
     /// The place of a random element, each with the same probability. The table must not be empty.
     ///
-    /// Each attempt draws a random bucket and a random position in it, until there is an element at the position.
-    /// Taking any element of a random bucket would favour elements in small buckets. Buckets rarely have more elements
-    /// than there are positions to draw from.
+    /// Uses rejection sampling: draws a random bucket and a random position until the position has an element. Taking
+    /// any element of a random bucket would favour elements in small buckets. A slight bias remains for the rare
+    /// buckets with more than `drawn` elements.
     func randomPlace(using random: inout SplitMix) -> ElementPosition {
         precondition(count > 0, "an empty table has no elements")
         let drawn = 3 * count / bucketCount + 4
@@ -65,7 +65,7 @@ extension ElementTable {
                 return unsafe ElementPosition(slot: slot, offset: bucket.offset(of: rank, holdsValue: holdsValues))
             }
         }
-        // The table is far too large, so the next bucket with elements is used.
+        // All attempts have failed, because the table is very sparse. Falls back to the next bucket with elements.
         var index = Int.random(in: 0..<bucketCount, using: &random)
         while unsafe slot(at: index).pointee == 0 { index = (index + 1) % bucketCount }
         return unsafe ElementPosition(slot: slot(at: index), offset: Self.bucketHeadByteCount)
@@ -113,7 +113,8 @@ extension ElementTable {
         return nil
     }
 
-    /// The first element of a bucket that expired before `now`. Records the expiries of the elements before it.
+    /// The first element of a bucket that expired before `now`. Updates `sweepEarliest` with the expiries of the
+    /// preceding elements.
     @unsafe
     private func findExpired(before now: Int64, in slot: UnsafeMutablePointer<UInt>) -> ElementPosition? {
         guard let bucket = unsafe Bucket(slot) else { return nil }

@@ -2,10 +2,10 @@
 //
 // A bucket is one block that contains its elements side by side (see `Element.swift` for their layout). So an element
 // costs its bytes, two or three more, and its share of one allocation. Most hash tables spend an allocation and a
-// pointer on each element. The table grows by linear hashing: when it is crowded, one bucket is added. It takes its
-// elements from the one bucket whose number differs only in the highest bit. So a change never has to move more than
-// one or two buckets, and there is no second table during growth. The load, and with it the memory per element, is the
-// same at every size.
+// pointer on each element. The table grows by linear hashing: when it is crowded, one bucket is added. The new bucket
+// takes its elements from the one bucket whose number differs only in the highest bit. So a change never has to move
+// more than one or two buckets, and there is no second table during growth. The load, and with it the memory per
+// element, is the same at every size.
 //
 //     bucket     2   size of the bucket in bytes, including this field
 //                …   the elements; an empty bucket has no block
@@ -14,10 +14,10 @@
 
 internal import Protocol
 
-/// A table of elements, by the address of its header.
+/// A pointer to the header of a table of elements.
 ///
-/// The place of an element is valid until the next change. Data that is passed to a change must not belong to this
-/// table.
+/// An `ElementPosition` is valid until the next change. Bytes that are passed to a mutating function must not point
+/// into this table.
 ///
 /// Memory: the header, the directory, the buckets and the blocks of long elements belong to the value that points to
 /// the header. `usedBytes` is exact. Invariant: see `checkInvariants`. Thread: the one that has locked the partition.
@@ -43,14 +43,15 @@ struct ElementTable {
         var usedBytes = 0
         /// The number of buckets that the current search for expired elements has passed.
         var sweepIndex = 0
-        /// No element that the search has left in these buckets expires before this time.
+        /// No element in the buckets before `sweepIndex` expires before this time.
         var sweepEarliest = Int64.max
-        /// The time with which the keyspace lists the hash of this table as volatile. Nil: the hash is not listed.
+        /// The time that `Database.volatileHashes` stores for the hash with this table. Nil if the hash is not in that
+        /// index.
         var listedExpiry: Int64?
         let holdsValues: Bool
         /// The addresses of the buckets, or the addresses of pages with them: see `ElementTable+Resizing.swift`.
         var directory: UnsafeMutableRawPointer
-        /// The number of buckets, or of pages, for which the directory has room.
+        /// The number of bucket pointers, or of page pointers, that fit into the directory.
         var directoryCapacity: Int
     }
 
@@ -68,8 +69,8 @@ struct ElementTable {
     }
 
     static let bucketHeadByteCount = 2
-    /// The maximum size of a bucket: a hundred times the usual size. Only a client that knew the seed of the hashes
-    /// could reach it.
+    /// The maximum size of a bucket in bytes, which is hundreds of times the usual size. Only a client that knew the
+    /// hash seed could make a bucket this large.
     private static let greatestBucket = Int(UInt16.max)
 
     /// The table with an existing header.
@@ -263,7 +264,7 @@ struct ElementTable {
         unsafe truncate(slot, to: bucket.byteCount - count, memory: memory)
     }
 
-    /// Shortens a bucket to its first `byteCount` bytes. Frees the bucket if these contain no elements.
+    /// Shortens a bucket to its first `byteCount` bytes. Frees the bucket if no element is left.
     @unsafe
     func truncate(_ slot: UnsafeMutablePointer<UInt>, to byteCount: Int, memory: Memory) {
         guard let bucket = unsafe Bucket(slot) else { return }
@@ -290,7 +291,7 @@ struct ElementTable {
 }
 
 extension ElementTable {
-    /// A bucket with elements, by its address.
+    /// A pointer to a bucket that is not empty.
     @safe
     struct Bucket {
         let base: UnsafeMutableRawPointer

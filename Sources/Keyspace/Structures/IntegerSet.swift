@@ -11,7 +11,7 @@
 
 public import Protocol
 
-/// A sorted set of integers, by the address of its block, which a change may move.
+/// A pointer to a block of sorted integers. A change may reallocate the block.
 ///
 /// Memory: the block belongs to the value that points to it. It was allocated for `byteCount` bytes, so its size class
 /// follows from its first word. Invariant: the elements ascend, and there are no duplicates.
@@ -128,12 +128,12 @@ public struct IntegerSet {
         return true
     }
 
-    /// Gives all elements the width that `number` needs, if they have less.
+    /// Widens all elements if `number` does not fit into their current width.
     private mutating func widen(for number: Int64, memory: Memory) {
         let (count, width, wanted) = (count, width, Self.width(of: number))
         guard wanted > width else { return }
         unsafe base = memory.resize(base, from: byteCount, to: Self.headerByteCount + count * wanted)
-        // The last one is moved first, so that no element is overwritten before it is read.
+        // The last element is moved first, so that no element is overwritten before it is read.
         for index in stride(from: count - 1, through: 0, by: -1) {
             store(element(index, width: width), at: index, width: wanted)
         }

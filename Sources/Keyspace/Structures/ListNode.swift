@@ -62,8 +62,8 @@ public enum ListNodeContent {
 
 /// A node as the quicklist stores it: two words.
 ///
-/// Memory: the block belongs to the list. Invariant: the lowest bits of a block's address are always zero. Here they
-/// contain the kind.
+/// Memory: the block belongs to the list. Blocks are aligned to eight bytes, so the lowest three bits of `word` can
+/// store the `Kind`.
 @safe
 struct ListNode {
     enum Kind: UInt {
@@ -82,7 +82,7 @@ struct ListNode {
 
     private init(_ kind: Kind, _ base: UnsafeMutableRawPointer, count: Int) {
         word = UInt(bitPattern: base) | kind.rawValue
-        storedCount = UInt32(truncatingIfNeeded: count)  // A block has less than 4 GiB, and no element is empty.
+        storedCount = UInt32(truncatingIfNeeded: count)  // The count fits, because a block has less than 4 GiB.
     }
 
     /// The number of elements.
@@ -152,7 +152,8 @@ struct ListNode {
 
     // MARK: Copies for snapshots
 
-    /// The content as it is stored, and its form: the kind, and above it the uncompressed size.
+    /// The stored bytes, which may be compressed. `form` has the `Kind` in bits 0–2, and the uncompressed size of a
+    /// compressed node in the higher bits.
     var stored: (form: Int64, bytes: Bytes) {
         switch kind {
         case .listpack: (0, pack.block)
@@ -162,7 +163,7 @@ struct ListNode {
         }
     }
 
-    /// Lends the content of a node whose `stored` was copied.
+    /// Decodes a copy of a node's `stored` property, and lends the content to `body`.
     static func withContent(ofCopy bytes: Bytes, form: Int64, _ body: (ListNodeContent) -> Void) {
         switch unsafe Kind(rawValue: UInt(form) & kindMask).unsafelyUnwrapped {
         case .listpack: body(.listpack(Listpack(reading: bytes)))
@@ -212,12 +213,12 @@ struct ListNode {
 
     var isCompressed: Bool { kind == .compressedListpack || kind == .compressedPlain }
 
-    /// A node with fewer bytes than `leastByteCount` is not compressed, and neither is one for which this saves less
-    /// than `leastSaving`.
+    /// A node is compressed only if it has at least `leastByteCount` bytes and shrinks by at least `leastSaving` bytes.
     private static let leastByteCount = 48
     private static let leastSaving = 8
 
-    /// Returns the node in compressed form, and frees the old block. Nil if compression saves too little.
+    /// Returns the node in compressed form, and frees the old block. Nil if the node is already compressed, or if
+    /// compression saves too little.
     func compressed(memory: Memory) -> ListNode? {
         guard !isCompressed else { return nil }
         let isListpack = kind == .listpack

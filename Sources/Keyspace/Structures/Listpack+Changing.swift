@@ -1,7 +1,7 @@
 // Changes a listpack without marks: inserts, replaces and removes elements. The block may move.
 
 extension Listpack {
-    /// Whether `byteCount` more bytes fit into the listpack. They must also fit in its full form.
+    /// Whether the full form of the listpack is sure to stay within `greatestByteCount` with `byteCount` more bytes.
     func hasRoom(for byteCount: Int) -> Bool { fullByteCountBounds.upperBound + byteCount <= Self.greatestByteCount }
 
     /// Inserts `element` before the one at `offset`, or at the end.

@@ -1,4 +1,4 @@
-// Checks whether bytes are a valid listpack. They may be untrusted, or in tests the bytes of a listpack in memory.
+// Validates listpacks: untrusted bytes from files and clients, and listpacks in memory for tests.
 
 public import Protocol
 

@@ -1,4 +1,5 @@
-// Converts listpacks from one form into another. RDB files contain the full form.
+// Converts listpacks between the full, bare and marked forms (see `Listpack.swift`), and computes their size in each
+// form. RDB files contain the full form.
 
 public import Protocol
 

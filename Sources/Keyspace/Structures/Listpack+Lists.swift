@@ -1,8 +1,8 @@
 // Listpack operations for lists: changes at both ends, iteration in both directions, access by index, and search for
 // equal elements.
 //
-// The listpack of a list has the bare form while it is short, because a search for the last element then costs almost
-// nothing. From some hundred bytes on, it has the marked form.
+// The listpack of a list has the bare form up to 256 bytes, because a search for the last element then costs almost
+// nothing. A larger listpack has the marked form (`MarkedListpack`), which stores the offset of every 64th element.
 
 public import Protocol
 
@@ -76,11 +76,11 @@ extension Listpack {
 extension Listpack {
     /// The maximum size of a list's listpack without marks.
     private static let greatestUnmarkedByteCount = 256
-    /// A marked listpack loses its marks at this size. It is half the size at which it gets them. Otherwise the next
-    /// change might add them again.
+    /// A marked listpack loses its marks at this size. The gap to `greatestUnmarkedByteCount` keeps the form from
+    /// switching back and forth.
     private static let leastMarkedByteCount = 128
 
-    /// Creates the listpack of a list with the elements of `other`, which may be lent bytes.
+    /// Creates the listpack of a list with a copy of the elements of `other`.
     init(ofList other: Listpack, memory: Memory) {
         self = other.copy(in: .bare, to: memory)
         markIfLarge(memory)
@@ -196,7 +196,7 @@ extension Listpack {
             if sought.isEqual(to: self[here]) { found.append(here - firstOffset) }
             offset = next(after: here)
         }
-        // From the last to the first, so that the other offsets stay valid.
+        // Removes the last match first, so that the offsets of the earlier matches stay valid.
         let removed = found.suffix(most)
         for offset in removed.reversed() {
             if form == .marked {

@@ -1,4 +1,5 @@
-// Elements side by side in one block: small collections, nodes of lists, and blocks of streams.
+// A listpack stores elements side by side in one block. Small collections, nodes of lists and blocks of streams are
+// listpacks. There are three forms: full, bare and marked.
 //
 //     offset   bytes
 //     0        4       size of the whole block in bytes, lowest byte first; the two highest bits contain the form
@@ -27,13 +28,13 @@
 
 internal import Protocol
 
-/// A listpack, by the address of its block, which a change may move.
+/// A pointer to a listpack. A change may reallocate the block.
 ///
 /// An element is identified by the offset of its first byte, which is valid until the next change. The canonical text
 /// of a 64-bit integer is stored as the number.
 ///
 /// Memory: the block belongs to the value that points to it. It was allocated for `byteCount` bytes, so its size class
-/// follows from its first word. Invariant: see `isValid`.
+/// follows from its first word. Invariant: see `isIntact`.
 @safe
 public struct Listpack {
     /// The raw values are those of the two highest bits in the size field.
@@ -59,8 +60,7 @@ public struct Listpack {
     init(base: UnsafeMutableRawPointer) {
         unsafe self.base = base
         let word = UInt32(littleEndian: unsafe base.loadUnaligned(as: UInt32.self))
-        // The cases are numbered from 0 without gaps, so the number is the case and no lookup is needed. Only valid
-        // cases are stored.
+        // The bit cast is safe, because the cases are numbered from 0 without gaps and only valid numbers are stored.
         form = unsafe unsafeBitCast(UInt8(truncatingIfNeeded: word >> Self.formShift), to: Form.self)
     }
 
@@ -167,7 +167,7 @@ public struct Listpack {
 
     var first: Int? { isEmpty ? nil : firstOffset }
 
-    /// The offset of the last element. A bare listpack must be searched for it.
+    /// The offset of the last element. Takes O(*n*) in the bare form.
     var last: Int? {
         if isEmpty { return nil }
         switch form {
@@ -301,8 +301,8 @@ public struct Listpack {
     private func holds(_ text: Bytes, _ number: Int64?, at offset: Int) -> Bool {
         let head = byte(offset)
         if number == nil, head < 0xE0 {
-            // The first byte contains the length of a short text. It differs from most other elements and from all
-            // short numbers.
+            // The head of a short text contains its length, so one comparison rules out other lengths and small
+            // numbers.
             guard text.count < 64, head == 0x80 | UInt8(truncatingIfNeeded: text.count) else { return false }
             return content(at: offset + 1, count: text.count).isEqual(to: text)
         }
@@ -334,7 +334,7 @@ public struct Listpack {
     /// The end of the content of the element at `offset`. In the full form, the length follows there.
     ///
     /// Every iteration calls this function. The additions need no overflow check, because a block is far smaller than
-    /// the maximum.
+    /// `Int.max`.
     @inline(__always)
     func contentEnd(of offset: Int) -> Int {
         let head = byte(offset)

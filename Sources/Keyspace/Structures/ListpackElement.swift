@@ -2,7 +2,7 @@
 
 internal import Protocol
 
-/// An element that will be written into a listpack. It knows its size there.
+/// An element that will be written into a listpack, with its encoded size.
 struct ListpackElement {
     private let value: StringValue
     /// The size of head and content. This is the whole element, except in the form `.full`.
@@ -77,7 +77,7 @@ struct ListpackElement {
 
 extension Listpack {
     /// The size of the length after an element whose head and content have `byteCount` bytes. The limits are those of
-    /// Redis: 16383 and similar values would fit, but take one byte more.
+    /// Redis: 16383, for example, takes three bytes although it would fit into two.
     @inline(__always)
     static func backLengthByteCount(_ byteCount: Int) -> Int {
         if byteCount <= 127 { return 1 }

@@ -1,5 +1,5 @@
-// Changes a marked listpack. A change at an end moves no other elements unless the room there is used up. A change in
-// the middle needs no search.
+// Changes a marked listpack (see `MarkedListpack.swift` for marks and ordinals). A change at either end moves the other
+// elements only if the block has too little or too much free space.
 
 extension MarkedListpack {
     // MARK: The ends
@@ -45,7 +45,7 @@ extension MarkedListpack {
         let left = pack.storedCount &- count
         if marksEnd.backLengthSurplus > 0 { marksEnd.backLengthSurplus -= surplus(of: Int(marksEnd.first)..<cut) }
         marksEnd.first = UInt16(cut)
-        // The first ordinal minus one shows how many marks were removed.
+        // The new first ordinal minus one, divided by 64, is the number of marks on removed elements.
         let removedMarks = (Int(marksEnd.lastOrdinal) &- left) >> Self.markShift
         if removedMarks > 0 {
             moveMarks(from: removedMarks, by: -removedMarks, among: marksEnd.markCount)
@@ -84,7 +84,7 @@ extension MarkedListpack {
 
     /// Inserts `element` before the one at `offset`, which must not be the first.
     ///
-    /// The ordinals of the elements before it decrease by one. So their marks move to the next elements.
+    /// The ordinals of the preceding elements decrease by one, so each mark among them advances by one element.
     mutating func insert(_ element: ListpackElement, at offset: Int, memory: Memory) {
         let elementByteCount = element.byteCount(in: .marked)
         let after = endOffset - offset
@@ -108,7 +108,7 @@ extension MarkedListpack {
 
     /// Removes the element at `offset`.
     ///
-    /// The ordinals of the elements after it decrease by one. So their marks move to the next elements.
+    /// The ordinals of the following elements decrease by one, so each mark from `offset` on advances by one element.
     mutating func remove(at offset: Int, memory: Memory) {
         var marksEnd = marksEnd
         let next = pack.contentEnd(of: offset)
@@ -158,12 +158,12 @@ extension MarkedListpack {
         return index
     }
 
-    // MARK: Room
+    // MARK: Free space
 
-    /// The maximum offset in 16 bits. It is enough for all elements, but not for all free room of the largest block.
+    /// The greatest offset that fits into 16 bits. Free space beyond this offset cannot be used for elements.
     private static let greatestEndOffset = Int(UInt16.max)
 
-    /// Ensures that there is room for `byteCount` bytes at this end of the elements, and for one more mark.
+    /// Ensures that `byteCount` bytes are free at the given end of the elements, and that one more mark fits.
     @inline(__always)
     private mutating func makeRoom(for byteCount: Int, at end: ListEnd, _ memory: Memory) {
         let marksEnd = marksEnd
@@ -178,10 +178,10 @@ extension MarkedListpack {
         moveElements(toMakeRoomFor: byteCount, at: end, memory)
     }
 
-    /// Moves all free room to this end. Uses a larger block if there is too little room.
+    /// Moves the elements so that all free space is at `end`. Allocates a larger block if necessary.
     ///
-    /// If there is enough room, but at the other end, elements are probably added here and removed there. Then the
-    /// block gets a sixteenth more room, so that elements are moved less often.
+    /// If there is enough free space, but at the opposite end, the list is probably used as a queue. The block then
+    /// gets a sixteenth of spare capacity, so that elements are moved less often.
     @inline(never)
     private mutating func moveElements(toMakeRoomFor byteCount: Int, at end: ListEnd, _ memory: Memory) {
         let needed = neededByteCount + byteCount + Self.markByteCount
@@ -192,16 +192,17 @@ extension MarkedListpack {
         relocate(to: wholeByteCount, first: min(Listpack.headerByteCount + room, greatestFirst), memory)
     }
 
-    /// Moves the listpack to a smaller block if there is much free room.
+    /// Moves the listpack to a smaller block if more than a quarter of the block is free.
     @inline(__always)
     private mutating func giveBackRoom(_ memory: Memory) {
         let byteCount = byteCount
-        // This is more than `moveElements` leaves. Otherwise the next change would request it again.
+        // The threshold exceeds the spare capacity that `moveElements` adds, so the block does not grow and shrink in
+        // turn.
         guard byteCount &- neededByteCount > byteCount >> 2 else { return }
         relocate(to: SizeClass.byteCount(neededByteCount), first: Listpack.headerByteCount, memory)
     }
 
-    /// The size of the listpack without free room.
+    /// The size of the listpack without free space.
     private var neededByteCount: Int {
         @inline(__always) get {
             let marksEnd = marksEnd
@@ -269,8 +270,8 @@ extension MarkedListpack.MarksEnd {
     @inline(__always)
     private static func mask(_ count: Int) -> UInt64 { 1 << UInt64(8 * count) &- 1 }
 
-    /// Forgets all sizes except those of the last `count` elements. Otherwise they would be used for elements that are
-    /// added at the head later.
+    /// Forgets all sizes except those of the last `count` elements. Otherwise the outdated sizes would be used for
+    /// elements that are added at the head later.
     @inline(__always)
     mutating func forgetLast(but count: Int) {
         if count < Self.knownCount { lastByteCounts &= Self.mask(count) }

@@ -1,10 +1,11 @@
-// The marked form of a listpack. Its marks make both ends and every index quick to find. They cost a thirtieth of a
-// byte for each element, while the lengths in the full form take a byte or more.
+// The marked form of a listpack. A mark stores the offset of every 64th element, so that both ends and every index are
+// quick to find. Marks cost 1/32 byte per element, while the full form stores a length of at least one byte after each
+// element.
 //
 //     offset      bytes
-//     6           …        free room
+//     6           …        free space
 //     first       …        the elements
-//     end         …        free room
+//     end         …        free space
 //     …           2 each   marks: the offset of every 64th element, the last one first
 //     whole − 16  8        the sizes of the last eight elements, that of the last one in the lowest byte; 0: above 255,
 //                          or unknown
@@ -15,18 +16,19 @@
 //     whole − 2   2        the ordinal of the last element
 //
 // Elements have consecutive ordinals. The first ordinal is 1 … 64, and the marks are at 64, 128 and so on. A change at
-// one end does not move the other elements, and changes their ordinals only by multiples of 64. So it needs no search.
+// one end does not move the other elements, and changes their ordinals only by multiples of 64. So such a change needs
+// no search.
 //
-// The block fills a whole size class, so the free room costs nothing.
+// `whole` is the size of the block, which fills its size class. The rounding provides free space at no extra cost.
 
-/// A listpack in the marked form, by the address of its block, which a change may move.
+/// A pointer to a listpack in the marked form. A change may reallocate the block.
 ///
 /// Memory: the block belongs to the value that points to it. Invariant: see `hasRightMarks`.
 @safe
 struct MarkedListpack {
     var base: UnsafeMutableRawPointer
 
-    /// The data after the marks.
+    /// The trailer: the last 16 bytes of the block.
     struct MarksEnd {
         static let byteCount = 16
 
@@ -41,7 +43,7 @@ struct MarkedListpack {
 
         var markCount: Int { @inline(__always) get { Int(lastOrdinal) >> markShift } }
 
-        /// Updates the data for a new last element.
+        /// Updates the trailer for a new last element.
         @inline(__always)
         mutating func noteLast(byteCount: Int) {
             lastByteCounts = lastByteCounts << 8 | (byteCount < 256 ? UInt64(byteCount) : 0)
@@ -56,7 +58,7 @@ struct MarkedListpack {
         }
     }
 
-    /// The number of elements from one mark to the next, as a power of two.
+    /// The base-2 logarithm of the number of elements from one mark to the next.
     static let markShift = 6
     static let markStride = 1 << markShift
     static let markByteCount = 2
@@ -143,7 +145,7 @@ struct MarkedListpack {
 
     /// Adds marks to a bare listpack, which is read once for this. Takes over its block.
     ///
-    /// Fails if the listpack is too large. It then stays as it is.
+    /// Returns nil, and leaves `bare` unchanged, if the listpack is too large.
     init?(marking bare: Listpack, memory: Memory) {
         precondition(bare.form == .bare)
         guard Self.canMark(bare) else { return nil }
@@ -190,7 +192,8 @@ struct MarkedListpack {
         return pack.offset(index &- start.index, elementsAfter: start.offset)
     }
 
-    /// The place at which a search for the element at `index` begins: the last mark up to it, or the first element.
+    /// The position at which a search for the element at `index` begins: the last mark at or before `index`, or else
+    /// the first element.
     func nearestMark(to index: Int) -> (index: Int, offset: Int) {
         let marksEnd = marksEnd
         let ordinal = Int(marksEnd.lastOrdinal) &- (pack.storedCount &- 1 &- index)

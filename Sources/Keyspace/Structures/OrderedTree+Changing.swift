@@ -1,9 +1,9 @@
 // Changes an ordered tree: splits and joins nodes, and updates the nodes above them.
 //
-// A full leaf first moves elements to the emptier of its neighbours, and is only split if they are full. So leaves are
-// seven eighths full even if elements are inserted in random order. If they are inserted at one end, as with rising
-// scores, leaves stay full. A node is joined with a neighbour when both together fill three quarters of a node. If they
-// were joined as soon as they fit, the next insertion would split them again.
+// A full leaf first moves elements to its emptier neighbour, and is only split if both neighbours are nearly full. So
+// leaves are seven eighths full even if elements are inserted in random order. With insertions at one end, as with
+// rising scores, leaves stay full. A node is joined with a neighbour when both together fill at most three quarters of
+// a node. If nodes were joined as soon as they fit, the next insertion would split them again.
 
 extension OrderedTree {
     mutating func insertFirst(_ element: Element, memory: Memory) {
@@ -56,8 +56,8 @@ extension OrderedTree {
         return leaf
     }
 
-    /// Whether a place is at the beginning or the end of the tree, or near it. With scores that mostly rise, most
-    /// insertions are.
+    /// Whether `path` leads to the last quarter of the last leaf or to the first quarter of the first leaf. This is the
+    /// usual case if scores mostly rise.
     private func isAtAnEnd(_ path: Path) -> Bool {
         if path.leaf.next == nil { return path.index >= Leaf.capacity * 3 / 4 }
         return path.leaf.previous == nil && path.index <= Leaf.capacity / 4
@@ -82,8 +82,8 @@ extension OrderedTree {
         add(right, rightOf: path, memory: memory)
     }
 
-    /// Inserts `leaf` into the node above, to the right of the leaf of `path`. So far, its elements were counted for
-    /// that leaf.
+    /// Links the new `leaf` into the tree, to the right of `path.leaf`, and splits inner nodes as needed. On entry, the
+    /// inner nodes still count the elements of `leaf` as part of `path.leaf`.
     private mutating func add(_ leaf: Leaf, rightOf path: Path, memory: Memory) {
         var added = unsafe leaf.base
         for level in 0..<height {
@@ -151,13 +151,13 @@ extension OrderedTree {
         )
     }
 
-    /// Moves some elements of a full leaf to the emptier neighbour under the same node. Returns false if it has too
-    /// little room.
+    /// Moves some elements of a full leaf to its emptier sibling. Returns false if no adjacent sibling can take two
+    /// elements.
     private func shiftToNeighbour(on path: Path) -> Bool {
         guard height > 0 else { return false }
         let (parent, index, leaf) = (path.inner(1), path.indices[1], path.leaf)
         let (roomLeft, roomRight) = (room(in: index - 1, under: parent), room(in: index + 1, under: parent))
-        // With room for only one, the neighbour would be full, and the new element might belong there.
+        // A neighbour with one free position would be full after the move, but the new element might belong there.
         guard max(roomLeft, roomRight) >= 2 else { return false }
         if roomRight >= roomLeft {
             let right = unsafe Leaf(base: parent.child(index + 1))

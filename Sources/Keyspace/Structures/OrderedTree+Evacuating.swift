@@ -33,7 +33,7 @@ extension OrderedTree {
 
     /// Moves the leaf, and the nodes above for which it is the first leaf. So each node is moved only once.
     private mutating func evacuateNodes(on path: inout Path, memory: Memory) {
-        // Upper nodes are moved first, so that the pointer to a node is at its final address when it is updated.
+        // Parents are moved first, so that a child's new address is written into the parent's final block.
         for level in stride(from: height, through: 1, by: -1) {
             let isFirst = (1...level).allSatisfy { path.indices[$0] == 0 }
             guard isFirst, let node = unsafe path.nodes[level] else { continue }

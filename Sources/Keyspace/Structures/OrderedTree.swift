@@ -32,7 +32,7 @@ extension TreeContent {
 }
 
 /// A position between the elements of a tree. It is after the elements for which `isAfter` is true, and before all
-/// others. If it is after an element, it must be after all elements before that one.
+/// others. If `isAfter` is true for an element, it must be true for all preceding elements.
 protocol TreeBound<Content> {
     associatedtype Content: TreeContent
 
@@ -81,7 +81,8 @@ struct OrderedTree<Content: TreeContent> {
     var leafCount = 0
     var innerCount = 0
 
-    /// More levels than fit into any memory, since a node seldom has fewer than twenty children.
+    /// The maximum number of levels. No tree in memory reaches it, because a node seldom has fewer than twenty
+    /// children.
     static var greatestHeight: Int { 12 }
 
     var isEmpty: Bool { count == 0 }

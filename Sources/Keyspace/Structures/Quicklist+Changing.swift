@@ -218,7 +218,7 @@ extension Quicklist {
     private func joinNext(to index: Int, _ limit: ListNodeLimit, _ memory: Memory) -> Bool {
         let (node, next, room) = (self[index], self[index + 1], limit.byteCount / 2)
         guard node.kind == .listpack, next.kind == .listpack, node.count + next.count <= limit.count / 2,
-            // This needs no search, and most nodes are too large.
+            // Checks the cheap lower bounds first, which rule out most nodes.
             node.pack.fullByteCountBounds.lowerBound + next.pack.fullByteCountBounds.lowerBound <= room,
             node.pack.byteCount(in: .full) + next.pack.byteCount(in: .full) <= room
         else { return false }

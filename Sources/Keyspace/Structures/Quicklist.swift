@@ -22,7 +22,7 @@ public enum ListEnd: Sendable {
     public var opposite: ListEnd { self == .head ? .tail : .head }
 }
 
-/// A list, by the address of its header.
+/// A pointer to the header of a long list.
 ///
 /// Memory: header, ring and nodes belong to the entry that points to the header. Invariant: see `checkInvariants`.
 @safe

@@ -41,8 +41,8 @@ enum ScoreOrder: TreeContent {
     @inline(__always)
     static func separator(of element: ScoredMember) -> Separator { Separator(score: element.score, element: element) }
 
-    /// The size of an address in a leaf. Addresses have at most 48 bits. Without the other bits, a leaf has room for a
-    /// third more.
+    /// The size of an address in a leaf. Addresses have at most 48 bits, and a leaf holds a third more of them than it
+    /// would with eight bytes each.
     static var elementByteCount: Int { 6 }
 
     @inline(__always)
@@ -70,7 +70,7 @@ struct SortedMembers {
     private struct Parts {
         /// The copy that a snapshot is making (`SortedSetCopy`).
         var copy: Unmanaged<GradualCopy>?
-        /// The number of the last copy: 24 bits, and never 0.
+        /// The number of the latest snapshot copy, in 24 bits. 0 before the first copy.
         var copyNumber: UInt64 = 0
         var index = Table()
         var tree = OrderedTree<ScoreOrder>()
@@ -99,7 +99,7 @@ struct SortedMembers {
 
     var copy: Unmanaged<GradualCopy>? { @inline(__always) get { unsafe parts.copy } }
 
-    /// Counts the copies for snapshots, and returns the number of the next one.
+    /// Advances `copyNumber` and returns it. The result is never 0.
     func nextCopyNumber() -> UInt64 {
         parts.copyNumber = parts.copyNumber % 0xFF_FFFF + 1
         return parts.copyNumber

@@ -6,7 +6,7 @@
 //     flags  ms  sequence  m  field 1  value 1 … value m  size     an entry with its own fields
 //
 // `ms` and `sequence` are differences from the id of the block, which is the id of its first entry. `size` is the
-// number of elements before it in its entry. It serves to read a block in the full form backwards. A deleted entry
+// number of the entry's other listpack elements, and serves to read a block in the full form backwards. A deleted entry
 // stays in its place and has a flag.
 
 internal import Protocol

@@ -2,8 +2,9 @@
 // acknowledged.
 //
 // Pending entries are in two trees. The tree of the group contains their full records, and the tree of their consumer
-// only their ids. An entry that a consumer has released (XNACK) has no consumer. It is only in the first tree until a
-// consumer claims it. Groups that need the order of the deliveries have a third tree for it (`DeliveryOrder.swift`).
+// only their ids. An entry that a consumer has released (XNACK) has no consumer. Such an entry is only in the tree of
+// the group until a consumer claims it. Groups that need the order of the deliveries have a third tree for it
+// (`DeliveryOrder.swift`).
 
 public import Protocol
 
@@ -34,8 +35,8 @@ struct NameBound<Record: NamedRecord>: TreeBound {
 /// An entry that was delivered but not acknowledged.
 public struct PendingEntry: BitwiseCopyable {
     public let id: StreamID
-    /// The time of the delivery, in Unix milliseconds. If the entry was released, this is its number among all those
-    /// that were released. Such a number is lower than the time of any real delivery.
+    /// The time of the delivery, in Unix milliseconds. For a released entry, this is the sequence number of the release
+    /// in its group, which is lower than the time of any real delivery.
     private(set) var stamp: Int64
     public var deliveryCount: Int64
     /// Nil if the entry was released.
@@ -55,12 +56,12 @@ public struct PendingEntry: BitwiseCopyable {
     /// The time since the delivery, in milliseconds. −1 if the entry was released.
     public func idleTime(at now: Int64) -> Int64 { consumer == nil ? -1 : max(0, now &- stamp) }
 
-    /// Returns the entry as one that was released. `number` is its number among these.
+    /// Returns the entry without a consumer. `number` is the sequence number of the release in its group.
     func released(number: Int64) -> PendingEntry {
         PendingEntry(id: id, deliveryTime: number, deliveryCount: deliveryCount, consumer: nil)
     }
 
-    /// Counts another delivery. The maximum count stays as it is.
+    /// Increments `deliveryCount`, unless it is `Int64.max`.
     public mutating func countDelivery() {
         if deliveryCount < .max { deliveryCount += 1 }
     }
@@ -182,8 +183,8 @@ public struct StreamGroup: NamedRecord, Equatable {
     }
     /// The number of entries up to `lastID` that were ever added to the stream. Nil if it is unknown.
     ///
-    /// A negative number is stored as nil. It comes from an overflow or a damaged payload. Replicas would refuse it in
-    /// XGROUP SETID.
+    /// An overflow or a damaged payload can produce a negative number. Such a number is stored as nil, because replicas
+    /// would refuse it in XGROUP SETID.
     public var entriesRead: Int64? {
         get { unsafe base.pointee.entriesRead }
         nonmutating set { unsafe base.pointee.entriesRead = newValue.flatMap { $0 < 0 ? nil : $0 } }
@@ -261,8 +262,8 @@ public struct StreamGroup: NamedRecord, Equatable {
         return true
     }
 
-    /// Moves the entries of one tree: all pending entries, the order of the deliveries, the consumers, or the pending entries
-    /// of one consumer.
+    /// Defragments the tree with the given number: all pending entries, the order of the deliveries, the consumers, or
+    /// the pending entries of one consumer.
     private func evacuateTree(_ number: Int, from index: inout Int, budget: inout Int, memory: Memory) -> Bool {
         switch number {
         case 0: return pending.evacuateSlice(from: &index, budget: &budget, memory: memory)

@@ -52,7 +52,7 @@ public struct StreamID: BitwiseCopyable, Hashable, Comparable, Sendable {
 
 extension StreamID {
     private static let hyphen = UInt8(ascii: "-")
-    /// The maximum length of a text, as in Redis.
+    /// The maximum length of an id as text, as in Redis.
     private static let longestText = 127
 
     /// Parses `text`: two numbers with a hyphen between them, or only the first one.
@@ -94,7 +94,7 @@ extension StreamID {
 }
 
 /// Parses a number like C's `strtoull`, but without a minus sign. White space, a plus sign and leading zeros are
-/// allowed before it.
+/// allowed before the digits.
 private func parseLoosely(_ text: Bytes) -> UInt64? {
     if let number = parseUnsigned(text) { return number }
     var start = 0

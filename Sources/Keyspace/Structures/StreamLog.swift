@@ -50,7 +50,7 @@ struct StreamLog {
         nonmutating set { parts.producers = newValue }
     }
 
-    /// The bytes of partition memory that the stream uses. Groups and consumers are few, so they are added up in
+    /// The bytes of partition memory that the stream uses. Groups and consumers are few, so their sizes are added up in
     /// each call.
     var usedBytes: Int {
         var sum = SizeClass.byteCount(MemoryLayout<Parts>.size) + parts.blocks.usedBytes + parts.packBytes
@@ -179,7 +179,7 @@ struct StreamLog {
     }
 
     /// The effort to free the stream, as Redis counts it: its blocks, its groups and their pending entries. The
-    /// idempotent ids of producers are added.
+    /// idempotent ids of producers count, too.
     var freeingEffort: Int {
         var effort = max(1, blocks.count)
         forEachGroup { effort += 1 + $0.pendingCount }

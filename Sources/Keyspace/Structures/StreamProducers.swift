@@ -7,7 +7,7 @@
 
 internal import Protocol
 
-/// How long the names of messages are remembered, and how many of each producer.
+/// How long the names of messages are remembered, and how many names per producer.
 public struct MessageLimits: Sendable, Equatable {
     public var seconds: Int
     public var count: Int
@@ -141,7 +141,8 @@ struct StreamProducers: BitwiseCopyable {
     }
 }
 
-/// The numbers of messages with names that were added and repeated since the creation of the stream.
+/// The numbers of XADD IDMP messages that were added, and that were recognized as duplicates, since the stream was
+/// created.
 public struct MessageCounts: Equatable, Sendable {
     public internal(set) var added: Int64 = 0
     public internal(set) var repeated: Int64 = 0

@@ -104,7 +104,7 @@ struct TreeLeaf<Content: TreeContent>: Equatable {
         return low
     }
 
-    /// Inserts `element` before the one at `index`. There must be room.
+    /// Inserts `element` before the one at `index`. The leaf must not be full.
     func insert(_ element: Element, at index: Int) {
         let count = count
         assert(index >= 0 && index <= count && count < Self.capacity)
@@ -120,7 +120,7 @@ struct TreeLeaf<Content: TreeContent>: Equatable {
         self.count = count - range.count
     }
 
-    /// Moves the elements from `index` on to the front of `other`, which must have room.
+    /// Moves the elements from `index` on to the front of `other`, which must have enough free capacity.
     func moveEnd(from index: Int, toFrontOf other: Self) {
         let (moved, present) = (count - index, other.count)
         assert(moved >= 0 && moved + present <= Self.capacity)
@@ -130,7 +130,7 @@ struct TreeLeaf<Content: TreeContent>: Equatable {
         count = index
     }
 
-    /// Moves the first `moved` elements to the end of `other`, which must have room.
+    /// Moves the first `moved` elements to the end of `other`, which must have enough free capacity.
     func moveFront(_ moved: Int, toEndOf other: Self) {
         let present = other.count
         assert(moved <= count && moved + present <= Self.capacity)
@@ -251,7 +251,7 @@ struct TreeInner<Content: TreeContent> {
         return index
     }
 
-    /// Inserts a child before the one at `index`. There must be room.
+    /// Inserts a child before the one at `index`. The node must not be full.
     func insert(_ child: UnsafeMutableRawPointer, elementCount: Int, separator: Separator, at index: Int) {
         let count = count
         assert(index >= 0 && index <= count && count < Self.capacity)
@@ -274,7 +274,7 @@ struct TreeInner<Content: TreeContent> {
         self.count = count - 1
     }
 
-    /// Moves the children from `index` on to the end of `other`, which must have room.
+    /// Moves the children from `index` on to the end of `other`, which must have enough free capacity.
     func moveEnd(from index: Int, toEndOf other: Self) {
         let (moved, present) = (count - index, other.count)
         assert(moved >= 0 && moved + present <= Self.capacity)

@@ -1,7 +1,7 @@
 // Moves the blocks of a collection out of chunks that are being defragmented, a few at a time.
 
-/// The position in a collection at which the move continues. Each structure uses it in its own way, and skips what no
-/// longer exists.
+/// The position in a collection at which defragmentation continues. Each structure defines what the fields mean. The
+/// collection may shrink between slices, so a position may be past its end.
 struct EvacuationProgress {
     /// In a stream: the blocks, the groups, and then each group. In a sorted set: the members, and then the buckets.
     var part = 0
@@ -24,7 +24,8 @@ extension Aggregate {
         }
     }
 
-    /// Moves the blocks after the first one if their chunks are being defragmented, until `budget` is spent.
+    /// Moves blocks out of chunks that are being defragmented, until `budget` is spent. The caller moves the block that
+    /// the entry points to.
     ///
     /// - Returns: whether the end was reached.
     func evacuateSlice(from place: inout EvacuationProgress, budget: inout Int, in environment: TableEnvironment)

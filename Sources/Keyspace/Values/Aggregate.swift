@@ -25,7 +25,8 @@ public struct Aggregate {
 }
 
 extension Aggregate {
-    /// The bytes of partition memory that the aggregate uses. Takes constant time.
+    /// The bytes of partition memory that the aggregate uses. Takes constant time, except for a stream, which adds up
+    /// its groups, consumers and producers.
     var usedBytes: Int {
         switch encoding {
         case .listpack: return unsafe Listpack(base: base).usedBytes
@@ -61,8 +62,8 @@ extension Aggregate {
         return true
     }
 
-    /// The effort to free the aggregate, as Redis counts it: 1 for a single block, the number of nodes for a list, and
-    /// otherwise the number of elements.
+    /// The effort to free the aggregate, as Redis counts it: 1 for a single block, the number of nodes for a list,
+    /// `StreamLog.freeingEffort` for a stream, and otherwise the number of elements.
     var freeingEffort: Int {
         switch encoding {
         case .listpack, .integerSet: return 1
@@ -138,7 +139,7 @@ extension Entry {
 /// element also removes the key. Thread: that of the keyspace.
 public protocol AggregateValue {
     static var type: ValueType { get }
-    /// Creates an aggregate without elements, in the encoding for the smallest ones.
+    /// Creates an empty aggregate in its most compact encoding.
     static func makeEmpty(in keyspace: Keyspace) -> Aggregate
 
     /// - Parameter entry: holds a value of this type. It is in `keyspace`, or detached from it.

@@ -12,8 +12,8 @@ extension HashValue {
         return set(field, to: value, expiry: expiry.map(ExpiryRule.at) ?? .discard)
     }
 
-    /// Replaces this hash, which must be empty, by the one in `bytes`, an untrusted listpack. Returns false if they do
-    /// not contain a hash.
+    /// Replaces this hash, which must be empty, by the one in `bytes`, an untrusted listpack. Returns false if the
+    /// listpack is not a valid hash.
     public func load(listpack bytes: Bytes) -> Bool {
         guard Listpack.isValid(bytes), count == 0 else { return false }
         let loaded = Listpack(loading: bytes, memory: keyspace.memory)
@@ -36,7 +36,7 @@ struct FieldShape {
 }
 
 extension Listpack {
-    /// Returns nil if a value is missing or a field occurs twice.
+    /// Measures a listpack of fields and values. Returns nil if a value is missing or a field occurs twice.
     ///
     /// - Complexity: O(*n* log *n*). Duplicates are found by sorting the fields' hash codes, because a listpack has no
     ///   hash table.

@@ -80,7 +80,7 @@ extension HashValue {
             for _ in 0..<count { drawCounted(body) }
             return
         }
-        // Repeated draws could take very long if nearly all fields have expired.
+        // Collects the unexpired fields first, because retrying could take very long if nearly all fields have expired.
         var living: [(field: StringValue, value: StringValue)] = []
         forEach { field, value in
             living.append((field, value))
@@ -92,7 +92,7 @@ extension HashValue {
         }
     }
 
-    /// Visits a random field of all that are counted.
+    /// Visits a random field, without checking its expiry.
     private func drawCounted(_ body: (_ field: StringValue, _ value: StringValue) -> Void) {
         guard isSmall else {
             let element = table[table.randomPlace(using: &keyspace.random)]
@@ -114,7 +114,7 @@ extension HashValue {
         }
         var (left, wanted) = (total, min(count, total))
         forEach { field, value in
-            // Of the `left` fields, `wanted` are still needed. So each is chosen with the same probability.
+            // Selection sampling: choosing with the probability `wanted / left` gives a uniform sample.
             if keyspace.randomIndex(below: left) < wanted {
                 body(field, value)
                 wanted -= 1

@@ -104,7 +104,7 @@ public struct HashValue: AggregateValue {
         return place == nil || isExpired
     }
 
-    /// Returns whether the field is new, or nil if it does not fit into the listpack.
+    /// Sets a field in the listpack. Returns whether the field is new, or nil if the listpack would exceed its limits.
     private func setSmall(_ field: Bytes, _ value: Bytes) -> Bool? {
         let limits = keyspace.limits
         guard max(field.count, value.count) <= limits.hashListpackByteCount else { return nil }
@@ -134,8 +134,8 @@ public struct HashValue: AggregateValue {
 
     // MARK: Expiry of fields
 
-    /// Sets the expiry of `field`, in Unix milliseconds. It expires when the time is later than this. Nil: it never
-    /// expires. `found` must be the current result of a search for `field`.
+    /// Sets the expiry of `field`, in Unix milliseconds. Nil removes the expiry. `found` must be the current result of
+    /// a search for `field`.
     public func setExpiry(_ expiry: Int64?, of field: Bytes, _ found: Found) {
         switch found.place {
         case .element(let place): table.setExpiry(expiry, at: place, memory: keyspace.memory)

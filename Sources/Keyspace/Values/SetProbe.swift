@@ -1,11 +1,10 @@
-// Many membership tests on one set. If the set is a listpack, they use a temporary index.
+// Speeds up repeated membership tests on one set, with a temporary index if the set is a listpack.
 
 internal import Protocol
 
-/// A set for many membership tests. The set must not change while this exists.
+/// A set for many membership tests. The set must not change while the probe exists.
 ///
-/// Each test would search the whole listpack. If there are several members and tests, it is faster to build an index
-/// first.
+/// Without an index, each test searches the whole listpack.
 public struct SetProbe {
     private let set: SetValue
     /// A hash table with open addressing. It contains the offsets of the members in the listpack, and 0 in free places.

@@ -189,7 +189,7 @@ public struct SetValue: AggregateValue {
         }
         var (left, wanted) = (total, min(count, total))
         forEach { member in
-            // Of the `left` members, `wanted` are still needed. So each is chosen with the same probability.
+            // Selection sampling: choosing with the probability `wanted / left` gives a uniform sample.
             if keyspace.randomIndex(below: left) < wanted {
                 body(member)
                 wanted -= 1
@@ -238,12 +238,12 @@ public struct SetValue: AggregateValue {
 // MARK: - Encodings
 
 extension SetValue {
-    /// The maximum number of integers in a sorted array, whatever the limits say. An insertion in the middle moves half
-    /// of them.
+    /// The maximum number of integers in a sorted array, whatever `set-max-intset-entries` is.
     private static let mostIntegers = 1 << 29
 
     /// Chooses the encoding for `count` members that are about to be inserted, of which `first` is the first. An empty
-    /// set gets the encoding that suits them. Another set is only converted if the insertions would convert it anyway.
+    /// set gets the encoding that suits these members. Any other set becomes a table if `count` alone exceeds the limit
+    /// of its encoding.
     public func prepare(for count: Int, beginningWith first: Bytes) {
         let limits = keyspace.limits
         switch form {
@@ -313,7 +313,7 @@ extension SetValue {
         return true
     }
 
-    /// Inserts a member that is not an integer. This needs another encoding.
+    /// Converts a set of integers to a listpack or a table, and inserts a member that is not an integer.
     private func insert(text: Bytes, into integers: IntegerSet) -> Bool {
         let limits = keyspace.limits
         let longest = integers.count == 0 ? 0 : max(digits(integers[0]), digits(integers[integers.count - 1]))
@@ -383,7 +383,7 @@ extension Element {
 
 extension Keyspace {
     /// Visits `count` different random elements of a table, each with the same probability. The table must have far
-    /// more.
+    /// more than `count` elements.
     func forEachOfSample(of table: ElementTable, count: Int, _ body: (Element) -> Void) {
         let drawn = ElementTable(holdingValues: false, memory: memory)
         defer { drawn.free(to: memory) }

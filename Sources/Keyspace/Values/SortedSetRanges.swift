@@ -30,7 +30,7 @@ public struct MemberRange {
     }
 }
 
-/// A bound that can be searched for in both encodings.
+/// A bound that can be searched for in a tree and in a listpack.
 protocol SortedSetBound: TreeBound where Content == ScoreOrder {
     func isAfter(_ pack: Listpack, memberAt offset: Int) -> Bool
 }

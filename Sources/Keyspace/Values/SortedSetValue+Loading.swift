@@ -14,8 +14,8 @@ extension SortedSetValue {
         return true
     }
 
-    /// Replaces this set, which must be empty, by the one in `bytes`, an untrusted listpack. Returns false if they do
-    /// not contain a sorted set.
+    /// Replaces this set, which must be empty, by the one in `bytes`, an untrusted listpack. Returns false if the
+    /// listpack is not a valid sorted set.
     public func load(listpack bytes: Bytes) -> Bool {
         guard Listpack.isValid(bytes), count == 0 else { return false }
         let loaded = Listpack(loading: bytes, memory: keyspace.memory)
@@ -57,7 +57,7 @@ extension Listpack {
         sortedSetShape(hasher: KeyHasher(seed: 0))?.isOrdered ?? false
     }
 
-    /// Returns nil if the elements are not members with scores.
+    /// Measures a listpack of members and scores. Returns nil if a score is missing or invalid.
     fileprivate func sortedSetShape(hasher: KeyHasher) -> SortedSetShape? {
         var shape = SortedSetShape()
         var hashes: [UInt64] = []

@@ -73,7 +73,7 @@ public struct SortedSetValue: AggregateValue {
         switch found.place {
         case .element(let element): members.setScore(score, of: element, memory: keyspace.memory)
         case .offset(let offset):
-            // The bytes of the member are in the listpack, which is about to change.
+            // Copies the member, because its bytes are in the listpack, which is about to change.
             let member = pack[offset].withBytes { $0.array }
             remove(found)
             member.withBytes { insertSmall(.init($0), compared: $0, score) }
@@ -90,7 +90,7 @@ public struct SortedSetValue: AggregateValue {
         }
     }
 
-    /// The number of members before this one.
+    /// The number of members before `found`.
     public func rank(of found: Found) -> Int {
         switch found.place {
         case .element(let element): return members.rank(of: element)
@@ -208,8 +208,7 @@ public struct SortedSetValue: AggregateValue {
         convert()
     }
 
-    /// Converts an empty set to its large form, which can store a negative zero. `compact` converts it back if
-    /// possible.
+    /// Converts the set to its large form, which can store a score of negative zero. `compact` converts the set back.
     public func expand() {
         if isSmall { convert() }
     }

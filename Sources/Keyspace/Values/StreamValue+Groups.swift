@@ -22,8 +22,8 @@ extension StreamValue {
 
     // MARK: Positions
 
-    /// Records that the entry `id` was delivered to `group`. It must be newer than all entries that the group had
-    /// received.
+    /// Records that the entry `id` was delivered to `group`. The entry must be newer than all entries that the group
+    /// had received.
     public func noteRead(_ id: StreamID, by group: StreamGroup) {
         let state = state
         if let read = group.entriesRead, group.lastID >= state.firstID, !mayHaveGaps(from: group.lastID) {

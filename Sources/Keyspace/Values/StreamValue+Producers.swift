@@ -31,7 +31,7 @@ public struct StreamMessage {
 }
 
 extension StreamValue {
-    /// How long and how many messages are remembered. Nil if the stream has never remembered any.
+    /// The limits for remembered messages. Nil if the stream has never recorded a message and no limits were set.
     public var messageLimits: MessageLimits? { log.producers?.limits }
     public var messageCounts: MessageCounts { log.producers?.counts ?? MessageCounts() }
 

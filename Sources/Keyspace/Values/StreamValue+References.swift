@@ -1,4 +1,5 @@
-// Checks whether groups still refer to an entry, because it is pending or not delivered yet.
+// Deletes and trims entries of a stream to which consumer groups may still refer. A group refers to an entry that is
+// pending or not delivered yet.
 
 /// How to treat the groups' references to a deleted entry.
 public enum ReferenceRule: Sendable {

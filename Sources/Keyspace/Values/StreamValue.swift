@@ -25,7 +25,7 @@ public struct StreamValue: AggregateValue {
     public var count: Int { log.state.count }
     public var state: StreamState { log.state }
     public var blockCount: Int { log.blocks.count }
-    /// The number of blocks, and of the tree nodes that contain them.
+    /// The number of blocks plus the number of nodes in the tree of blocks.
     public var nodeCount: Int { log.blocks.leafCount + log.blocks.innerCount + blockCount }
 
     public func checkInvariants() { log.checkInvariants() }
@@ -115,15 +115,15 @@ public struct StreamValue: AggregateValue {
         return sum
     }
 
-    /// The maximum size of a block with only this entry, without the bytes of its fields: ten bytes for each field, and
-    /// for each number of the master entry and of the entry.
+    /// An upper bound for the encoding overhead of a block with only this entry: ten bytes for each field, each value,
+    /// and each number in the entry and in the block's master entry.
     private static func greatestOverhead(of fields: Arguments) -> Int { 10 * (fields.count + 10) }
 
     /// Appends an entry.
     ///
     /// - Parameters:
     ///   - id: must be greater than `state.lastID`.
-    ///   - fields: field, value, field, value, …. They must not be too large.
+    ///   - fields: field, value, field, value, …. `isTooLarge` must be false for them.
     public func append(_ id: StreamID, fields: Arguments) {
         let log = log
         precondition(id > log.state.lastID && fields.count % 2 == 0, "the ID or the fields are invalid")
@@ -137,7 +137,8 @@ public struct StreamValue: AggregateValue {
         if log.state.count == 1 { log.state.firstID = id }
     }
 
-    /// Whether the last block has room for another entry.
+    /// Whether an entry with `fields` fits into the last block. Converts that block to the full form, which appending
+    /// needs.
     private func takesMore(_ fields: Arguments) -> Bool {
         let log = log
         guard !log.blocks.isEmpty else { return false }
@@ -196,7 +197,7 @@ public struct StreamValue: AggregateValue {
     public func setState(lastID: StreamID, maxDeletedID: StreamID, entriesAdded: Int64) -> Bool {
         let log = log
         if log.state.count == 0 {
-            // Without entries, `lastID` may be lower than the ids of the blocks. So these are removed.
+            // Removes blocks that contain only deleted entries, because their ids may be greater than `lastID`.
             while !log.blocks.isEmpty { log.removeBlock(at: 0, memory: memory) }
         }
         guard lastValidID <= lastID else { return false }
@@ -244,7 +245,8 @@ public struct StreamValue: AggregateValue {
         return removed
     }
 
-    /// Deletes entries at the front of the first block. At least one stays, which may have been deleted before.
+    /// Marks entries at the front of the first block as deleted until `goal` is reached, and returns their number. The
+    /// block stays, even if all its entries are then deleted.
     private func trimFirstBlock(to goal: TrimGoal, _ reader: StreamBlockReader) -> Int {
         let log = log
         var removed = 0
