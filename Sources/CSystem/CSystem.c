@@ -1,4 +1,5 @@
-// Calls that glibc declares only with `_GNU_SOURCE`, which a module map cannot define.
+// Wrappers for glibc and jemalloc: sockets, threads, syslog, process settings and allocator controls. Swift cannot call
+// some of these functions, because they are variadic or need `_GNU_SOURCE`.
 #define _GNU_SOURCE
 #include "CSystem.h"
 

@@ -38,8 +38,8 @@ static void put_number(int log, const char *label, uintptr_t number, unsigned ra
 
 // MARK: Stack traces
 
-/// Returns the name of the function at `address`, or NULL. `program` is the mapped file of this program. The C library
-/// only knows the names of exported functions.
+/// Returns the name of the function at `address`, or NULL. `program` is the mapped file of this program. The ELF symbol
+/// table is read here, because the C library only knows the names of exported functions.
 static const char *function_name(const char *program, uintptr_t address) {
     const Elf64_Ehdr *header = (const void *)program;
     const Elf64_Shdr *sections = (const void *)(program + header->e_shoff);
@@ -69,7 +69,7 @@ static void put_stack_trace(int log) {
     void *frames[64];
     int count = backtrace(frames, sizeof frames / sizeof *frames);
     for (int index = 0; index < count; index++) {
-        // A return address lies after its call, and so may lie after the function.
+        // Subtracts 1, because a return address points after the call, and so may be past the end of the function.
         const char *name = program == MAP_FAILED ? NULL : function_name(program, (uintptr_t)frames[index] - 1);
         put(log, name ? name : "?");
         put(log, " ");

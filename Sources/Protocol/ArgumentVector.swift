@@ -1,4 +1,4 @@
-// The arguments of parsed requests. They are views of an input buffer and share one growing block per worker.
+// The arguments of parsed requests: views into an input buffer, a growing array of such views, and owned copies.
 
 /// The arguments of one request, beginning with its name. The input buffer lends them while the request runs.
 ///

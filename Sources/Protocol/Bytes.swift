@@ -54,7 +54,7 @@ public struct Bytes {
         return unsafe Bytes(base: base + range.lowerBound, count: range.count)
     }
 
-    /// Copies all bytes to `destination`, which must have room for them. Up to 16 bytes, the usual length of keys and
+    /// Copies all bytes to `destination`, which must be large enough. Up to 16 bytes, the usual length of keys and
     /// values, are copied with at most three stores, which may overlap. `memcpy` would take three times as many
     /// instructions.
     @unsafe @inlinable @inline(__always)

@@ -1,4 +1,5 @@
-// Converts floating-point numbers from and to text with the same digits as Redis 7.
+// Parses floating-point numbers, and formats them with C's `printf` to get the same digits as Redis 7.0.
+// `ShortestDecimal.swift` has the shortest format.
 
 internal import Glibc
 
@@ -26,9 +27,9 @@ public func parseDouble(_ text: Bytes, isSaturating: Bool = false) -> Double? {
     return unsafe parse(text, isSaturating: isSaturating) { start, end in unsafe strtod(start, end) }
 }
 
-/// Parses a number of up to 15 digits with an optional point. The digits and the power of ten that divides them are
-/// exact, so the quotient equals the result of `strtod`, which takes ten times as many instructions. Nil does not mean
-/// that the text is invalid.
+/// Parses a number of up to 15 digits with an optional point. A `Double` represents both the digits and the power of
+/// ten exactly, so their quotient equals the result of `strtod`, at a tenth of the instructions. Nil does not mean that
+/// the text is invalid.
 private func parseShortDecimal(_ text: Bytes) -> Double? {
     guard text.count > 0, text.count <= 16 else { return nil }
     let isNegative = text[0] == UInt8(ascii: "-")
@@ -64,13 +65,12 @@ public func parseLongDouble(_ text: Bytes) -> LongDouble? {
     #endif
 }
 
-/// Lends the text of `number` with 17 significant digits (C's "%.17g"), which ZSCAN still uses for the scores of large
-/// sets.
+/// Lends the text of `number` with up to 17 significant digits (C's "%.17g"), as Redis 7.0 writes doubles.
 public func withLongText<Result>(_ number: Double, _ body: (Bytes) -> Result) -> Result {
     withText(capacity: 32, format: "%.17g", number) { text, _ in body(text) }
 }
 
-/// Lends the text of `number` with this number of decimal places (C's "%.4f").
+/// Lends the text of `number` with `digits` decimal places (C's "%.*f").
 public func withFixedText<Result>(_ number: Double, digitsAfterPoint digits: Int, _ body: (Bytes) -> Result) -> Result {
     withText(capacity: longestText, format: "%.\(digits)f", number) { text, _ in body(text) }
 }
@@ -92,7 +92,7 @@ public func withLongDoubleText<Result>(_ number: LongDouble, _ body: (Bytes) -> 
     }
 }
 
-/// Parses with one of C's functions. They require a zero after the text, and report where they stopped.
+/// Parses all of `text` with `read`, which is `strtod` or `strtold`. The text is copied to add a terminating zero byte.
 private func parse<Number: BinaryFloatingPoint>(
     _ text: Bytes,
     isSaturating: Bool = false,

@@ -54,8 +54,8 @@ private func matchOne(_ pattern: Bytes, at index: Int, _ byte: UInt8, ignoringCa
     }
 }
 
-/// Whether `byte` belongs to the class that begins before `start`, after its opening bracket. Also returns where the
-/// next element begins.
+/// Whether `byte` belongs to a character class. `start` is the index after the opening bracket. Also returns where the
+/// next element of the pattern begins.
 private func matchClass(_ pattern: Bytes, at start: Int, _ byte: UInt8, ignoringCase: Bool) -> (fits: Bool, next: Int) {
     var index = start
     let isNegated = index < pattern.count && pattern[index] == UInt8(ascii: "^")

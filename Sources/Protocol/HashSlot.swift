@@ -9,7 +9,7 @@ public let slotCount = 16384
 ///
 /// The hash tag is the text between the first `{` and the next `}`, unless it is empty.
 ///
-/// - Parameter key: any bytes, or none.
+/// - Parameter key: any bytes. The key may be empty.
 /// - Returns: `0 ..< slotCount`.
 /// - Complexity: O(*n*) in the length of the key.
 /// - Source: Redis Cluster specification, “Hash tags”. The cases in `HashSlotTests` were checked against Redis 7.0.

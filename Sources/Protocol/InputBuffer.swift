@@ -42,8 +42,8 @@ public final class InputBuffer {
         end += bytes.count
     }
 
-    /// Lets `fill` write at most `limit` bytes at the end. It returns the number of bytes written, or a negative
-    /// number.
+    /// Lets the closure `fill` append at most `limit` bytes. Returns the closure's result: the number of bytes written,
+    /// or a negative number for an error.
     public func fill(atMost limit: Int, _ fill: (UnsafeMutableRawPointer, Int) -> Int) -> Int {
         reserve(limit)
         let written = unsafe fill(base.unsafelyUnwrapped + end, limit)
@@ -53,12 +53,12 @@ public final class InputBuffer {
         return written
     }
 
-    /// Makes room for `count` more bytes. Moves the remaining bytes to the front if that is enough.
+    /// Reserves capacity for `count` more bytes. Moves the unconsumed bytes to the front, or to a larger block, if
+    /// necessary.
     public func reserve(_ count: Int) {
         if end + count <= capacity { return }
         let kept = end - start
-        // The capacity doubles, so that small pieces do not cause a copy each. A large argument gets exactly what it
-        // needs.
+        // The capacity at least doubles, so that small appends do not cause a copy each.
         let wanted = kept + count <= capacity ? capacity : max(capacity * 2, kept + count, 1024)
         if wanted > capacity {
             let larger = unsafe apus_allocate(wanted).unsafelyUnwrapped

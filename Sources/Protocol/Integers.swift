@@ -51,7 +51,7 @@ public func integerTextByteCount(_ number: Int64) -> Int {
     digitCount(number.magnitude) + (number < 0 ? 1 : 0)
 }
 
-/// Writes the text of `number` to `destination`, which must have room for `longestIntegerText` bytes.
+/// Writes the text of `number` to `destination`, which must have a capacity of `longestIntegerText` bytes.
 ///
 /// - Returns: the number of bytes written.
 @unsafe
@@ -61,7 +61,7 @@ public func writeInteger(_ number: Int64, to destination: UnsafeMutableRawPointe
     return 1 + (unsafe writeUnsigned(number.magnitude, to: destination + 1))
 }
 
-/// Writes the text of `number` to `destination`, which must have room for `longestIntegerText` bytes.
+/// Writes the text of `number` to `destination`, which must have a capacity of `longestIntegerText` bytes.
 ///
 /// - Returns: the number of bytes written.
 @unsafe

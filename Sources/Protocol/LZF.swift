@@ -15,7 +15,7 @@ public enum LZFError: Error, Equatable {
     case truncated(offset: Int)
     /// The reference at this byte points before the beginning of the output.
     case referenceBeforeStart(offset: Int)
-    /// The block contains more or fewer bytes than expected.
+    /// The block expands to more or fewer bytes than expected.
     case wrongByteCount(expected: Int)
 }
 
@@ -30,7 +30,7 @@ public func compressLZF(_ bytes: Bytes, limit: Int) -> [UInt8]? {
     }.nonEmpty
 }
 
-/// Decompresses `block`, which must contain exactly `byteCount` bytes.
+/// Decompresses `block`, which must expand to exactly `byteCount` bytes.
 ///
 /// - Parameter byteCount: the size of the allocated result. The caller must make sure that it is plausible.
 public func decompressLZF(_ block: Bytes, byteCount: Int) throws(LZFError) -> [UInt8] {
@@ -48,8 +48,8 @@ public func decompressLZF(_ block: Bytes, byteCount: Int) throws(LZFError) -> [U
     return bytes
 }
 
-/// Decompresses `block`, which must contain exactly `byteCount` bytes, and lends them to `body`. A short text needs no
-/// allocation.
+/// Decompresses `block`, which must expand to exactly `byteCount` bytes, and lends the result to `body`. A short result
+/// needs no heap allocation.
 ///
 /// - Parameter byteCount: as in `decompressLZF`.
 public func withDecompressedLZF<Result: ~Copyable>(
@@ -67,8 +67,8 @@ public func withDecompressedLZF<Result: ~Copyable>(
 }
 
 private func compress(_ bytes: Bytes, into output: inout BoundedOutput) -> Bool {
-    // The last position of each hash of three bytes, plus one. Zero means that the hash has not occurred.
-    // Clearing a large table would take longer than compressing a short text.
+    // `seen` maps each hash of three bytes to its last position plus one, or to 0 if the hash has not occurred. A short
+    // input gets a small table, because clearing a large one would take longer than the compression.
     let hashBits = bytes.count < 512 ? 8 : bytes.count < 4096 ? 10 : 14
     return unsafe withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 1 << hashBits) { seen in
         unsafe seen.initialize(repeating: 0)
@@ -136,8 +136,7 @@ private func decompress(_ block: Bytes, into output: inout BoundedOutput) throws
 
 /// The output with a fixed capacity.
 ///
-/// Memory: borrowed from an array that is being initialized. Invariant: `0 ≤ count ≤ capacity`; bytes before `count`
-/// are initialized.
+/// Memory: borrowed from the caller. Invariant: `0 ≤ count ≤ capacity`; bytes before `count` are initialized.
 @safe
 private struct BoundedOutput {
     private let base: UnsafeMutablePointer<UInt8>
@@ -149,7 +148,7 @@ private struct BoundedOutput {
         self.capacity = capacity
     }
 
-    /// Appends a byte. Like all functions here, returns false and writes nothing if there is not enough room.
+    /// Appends a byte. Like all `put` functions, returns false if the capacity is too small.
     mutating func put(_ byte: UInt8) -> Bool {
         guard count < capacity else { return false }
         unsafe base[count] = byte

@@ -16,8 +16,8 @@ public final class ReplyBuffer {
     public var hasNewError = false
     /// Whether doubles have 17 digits, as in Redis 7.0. `exchange` does not change this.
     public var writesAllDigits = false
-    /// If more unsent bytes than this are present when the buffer must grow, it overflows. So a single command cannot
-    /// fill the memory.
+    /// The limit for unsent bytes, which keeps a single command from exhausting memory. It is checked only when the
+    /// buffer must grow (see `hasOverflowed`).
     public var limit = Int.max
     /// Whether the limit was exceeded. The buffer has then lost its content, and new bytes are useless until `clear`.
     public private(set) var hasOverflowed = false
@@ -94,7 +94,7 @@ public final class ReplyBuffer {
 
     // MARK: Raw bytes
 
-    /// Makes room for `count` more bytes.
+    /// Reserves capacity for `count` more bytes.
     @inlinable @inline(__always)
     func reserve(_ count: Int) {
         if filled &+ count > capacity { grow(by: count) }
@@ -142,7 +142,7 @@ public final class ReplyBuffer {
     @_disfavoredOverload
     public func append(_ text: String) { Array(text.utf8).withBytes { append($0) } }
 
-    // The following functions do not check the capacity. The caller must have reserved it.
+    // The `put` functions do not check the capacity. The caller must call `reserve` first.
 
     @inline(__always)
     private func put(_ bytes: Bytes) {
@@ -204,7 +204,8 @@ public final class ReplyBuffer {
     }
     @_disfavoredOverload
     public func simple(_ text: String) { append("+" + text + "\r\n") }
-    /// Writes bytes from a client as a simple string. It ends at a zero byte. Line ends in it become spaces.
+    /// Writes bytes from a client as a simple string. The text is cut at the first zero byte, and CR and LF become
+    /// spaces.
     public func simple(quoting text: Bytes) {
         append("+")
         quote(text)
@@ -217,8 +218,8 @@ public final class ReplyBuffer {
     public func bulk(_ value: Bytes) {
         let (start, count) = (filled, value.count)
         guard count < 100, start &+ Self.longestHeader &+ 100 <= capacity else { return bulkOnSlowPath(value) }
-        // Each field is read and stored only once, since the compiler must assume that the writes could change it. The
-        // possible call comes last, so that no registers must be saved for it.
+        // Properties are copied to local variables, because the compiler would reload them after each raw write. `copy`
+        // may make a call, and comes last so that no registers have to be saved across it.
         let line = unsafe base + start
         let header = unsafe putShortHeader(UInt8(ascii: "$"), UInt32(truncatingIfNeeded: count), to: line)
         unsafe line.storeBytes(of: UInt16(0x0A0D).littleEndian, toByteOffset: header &+ count, as: UInt16.self)
@@ -318,13 +319,14 @@ public final class ReplyBuffer {
         moveForward(since: end, to: opening)
     }
 
-    /// Moves the bytes after `mark` to the position `opening`, which is an earlier mark. The bytes between them follow.
+    /// Moves the bytes after `mark` to the position `opening`, which is an earlier mark. The bytes from `opening` to
+    /// `mark` then follow the moved bytes.
     public func moveForward(since mark: Int, to opening: Int) {
         guard !hasOverflowed else { return }
         precondition(opening >= sent && opening <= mark && mark <= filled, "the mark is not within the unsent bytes")
         let count = filled - mark
         reserve(count)
-        // The free room after the bytes serves as temporary storage.
+        // The spare capacity after the bytes serves as temporary storage.
         unsafe (base + filled).copyMemory(from: base + mark, byteCount: count)
         unsafe (base + opening + count).copyMemory(from: base + opening, byteCount: mark - opening)
         unsafe (base + opening).copyMemory(from: base + mark + count, byteCount: count)

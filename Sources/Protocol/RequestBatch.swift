@@ -2,8 +2,8 @@
 
 /// Up to 32 requests. Their arguments are views of the input, which must not move while they run.
 ///
-/// Memory: owns the blocks for views and places, and the words of inline requests. Invariant: all places are within the
-/// arguments. Thread: one at a time.
+/// Memory: owns `arguments`, `places`, and the words of inline requests. Invariant: each `Extent` refers to existing
+/// elements of `arguments`. Thread: one at a time.
 @safe
 public final class RequestBatch {
     public static var capacity: Int { 32 }
@@ -63,7 +63,8 @@ public final class RequestBatch {
         count &+= 1
     }
 
-    /// Sets the number of requests, and of all their arguments, after these were written directly.
+    /// Sets the number of requests, and of all their arguments, after the parser has written directly to `places` and
+    /// `arguments`.
     func didFill(_ count: Int, argumentCount: Int) {
         precondition(self.count <= count && count <= limit, "the number of requests is invalid")
         self.count = count
@@ -101,8 +102,8 @@ public final class RequestBatch {
             case .complete(let byteCount):
                 end += byteCount
                 add(from: first, argumentCount: arguments.count - first, endOffset: end)
-                // The next inline request overwrites the words of this one. AUTH raises the limits for the requests
-                // after it.
+                // An inline request ends the batch, because the next one would overwrite `words`. So does a request
+                // before authentication, because AUTH raises the limits for the requests after it.
                 let isLast = rest[0] != UInt8(ascii: "*") || !limits.isAuthenticated
                 if isLast, arguments.count > first { return (end, .more) }
             case .incomplete: return (end, .incomplete)

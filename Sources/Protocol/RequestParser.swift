@@ -1,7 +1,7 @@
 // Parses RESP requests without copying them: arrays of bulk strings, and inline requests, which are lines of words.
 //
-// The parsed part of an incomplete request is remembered. So even a huge request is parsed only once, not once per
-// packet.
+// The parsed part of an incomplete array is remembered (`PartialRequest`), so a huge request is not parsed again for
+// each packet.
 
 /// An error in the bytes from a client. The server sends it as a reply and closes the connection.
 public enum ProtocolError: Error, Equatable {
@@ -77,7 +77,7 @@ public struct PartialRequest: ~Copyable {
     var isUntouched: Bool { missing == nil && position == 0 }
 
     /// Returns how many bytes to read next if `have` bytes of the request have arrived. This is `usual`, or the missing
-    /// part of a large argument. Reading more could move the argument to a larger buffer.
+    /// part of a large argument, up to 1 MiB. Reading more could move the argument to a larger buffer.
     public func readSize(having have: Int, usual: Int) -> Int {
         neededByteCount > max(have, usual) ? min(neededByteCount - have, 1 << 20) : usual
     }
@@ -129,13 +129,13 @@ enum RequestParser {
 
     // MARK: Arrays of bulk strings
 
-    /// Parses common requests from `start` on, until another one follows. Common requests are complete arrays in which
-    /// no number has more than three digits.
+    /// The fast path: parses requests from `start` on while they are complete arrays whose counts and lengths have at
+    /// most three digits. Stops at any other request, or when the batch is full.
     ///
     /// This loop is separate from the general parser, which checks more cases. It keeps its state in registers, reads a
     /// line as one word and checks the bounds once. So an argument takes 20 instructions instead of 60.
     ///
-    /// - Returns: where the first request begins that was not parsed.
+    /// - Returns: the offset of the first request that was not parsed.
     static func parseUsual(_ input: Bytes, from start: Int, into batch: RequestBatch) -> Int {
         let reader = LineReader(input: input, position: 0)
         let (limit, capacity) = (batch.limit, batch.arguments.capacity)
@@ -165,7 +165,7 @@ enum RequestParser {
         return position
     }
 
-    /// Parses a request that is complete, without remembering anything.
+    /// Tries to parse a request in one pass. Saves no progress if the request is incomplete.
     private static func parseWhole(_ input: Bytes, limits: RequestLimits, into arguments: ArgumentVector) -> Outcome {
         var reader = LineReader(input: input, position: 1)
         guard let line = reader.number() else { return reader.hasLongLine ? .failed(.tooBigCountLine) : .incomplete }
@@ -181,7 +181,7 @@ enum RequestParser {
         return .complete(byteCount: reader.position)
     }
 
-    /// Continues where the last call stopped, and remembers where this one stops.
+    /// Continues to parse a request from the state in `partial`, and saves the progress there.
     @inline(never)
     private static func resume(
         _ input: Bytes,
@@ -230,7 +230,7 @@ enum RequestParser {
         case failed(ProtocolError)
     }
 
-    /// Parses `$<length>\r\n<bytes>\r\n`. The reader moves only if all of it has arrived.
+    /// Parses `$<length>\r\n<bytes>\r\n`. If the bulk string is incomplete, the reader keeps its position.
     @inline(__always)
     private static func bulk(_ reader: inout LineReader, _ limits: RequestLimits) -> Bulk {
         let start = reader.position
@@ -292,7 +292,7 @@ private struct LineReader {
     private let base: UnsafeRawPointer
     let count: Int
     var position: Int
-    /// The last position from which `shortLine` can read six bytes. No bulk string is shorter.
+    /// The last position from which `shortLine` can read six bytes. Every bulk string has at least six bytes.
     private let lastStart: Int
 
     /// The number in a line; `value` is nil if the line contains something else.
@@ -335,7 +335,7 @@ private struct LineReader {
     }
 
     /// Returns where the bytes of the bulk string at `position` begin and end; nil if it has more than 999 bytes, is
-    /// incomplete, or does not end with CR and LF.
+    /// incomplete, or is malformed.
     @inline(__always)
     func shortBulk(at position: Int) -> (offset: Int, end: Int)? {
         guard let length = shortLine(UInt8(ascii: "$"), at: position) else { return nil }
@@ -346,8 +346,8 @@ private struct LineReader {
 
     static var longestShortNumber: Int { 999 }
 
-    /// Returns the number in the line of `type` at `start`, and the position after the line. It must have one to three
-    /// digits, as nearly all numbers do. Nil does not mean that the line is invalid.
+    /// Returns the number in the line of `type` at `start`, and the position after the line. The number must have one
+    /// to three digits, as nearly all numbers do. Nil does not mean that the line is invalid.
     ///
     /// The function subtracts the expected bytes, with zeros as digits, from the word at `start`. The difference
     /// consists of the digits, one per byte. If a byte is not as expected, the difference contains a byte greater than
@@ -370,7 +370,8 @@ private struct LineReader {
         return (Int(first &* 100 &+ second &* 10 &+ third), start &+ 6)
     }
 
-    /// Moves the lowest byte, which must be zero, to the top, so that one comparison checks it, too.
+    /// Rotates the lowest byte to the top. That byte is zero if the type byte matched, so one comparison then checks
+    /// both the type and the digits.
     @inline(__always)
     private func rotated(_ word: UInt32) -> UInt32 { word >> 8 | word << 24 }
 

@@ -1,4 +1,4 @@
-// SHA-1, which gives scripts their names. It is not used for security.
+// SHA-1, whose digests identify Lua scripts. It is not used for security.
 //
 // Source: FIPS 180-4, section 6.1.
 

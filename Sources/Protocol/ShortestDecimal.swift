@@ -2,7 +2,7 @@
 // which Valkey writes scores.
 //
 // The algorithm is Grisu2, which needs only 64-bit integers. In one of a thousand cases it gives a digit more than
-// necessary. Valkey does the same, and clients compare its texts.
+// necessary. Valkey does the same, so clients get identical texts from both servers.
 //
 // - Source: Florian Loitsch, “Printing Floating-Point Numbers Quickly and Accurately with Integers” (2010). The texts
 //   in `DoublesTests` were taken from valkey-server 9.1.
@@ -29,7 +29,7 @@ public func integralValue(_ number: Double) -> Int64? {
     return Double(integer) == number ? integer : nil
 }
 
-/// Writes text to a buffer that is large enough for the longest one.
+/// Writes text to a buffer of `ShortestDecimal.longestText` bytes.
 @safe
 private struct TextWriter {
     private let base: UnsafeMutableRawPointer
@@ -87,7 +87,7 @@ private enum ShortestDecimal {
     /// Returns 10^(8 `index` − 348), rounded to 64 bits. Every eighth power of ten is enough.
     static func power(_ index: Int) -> (scaled: Scaled, exponent: Int) {
         let exponent = 8 * index - 348
-        // Sixteen bits after the point of the binary logarithm of ten are exact enough for all these powers.
+        // 217706 / 2¹⁶ approximates log₂ 10 closely enough for all powers in the table.
         return (Scaled(significand: significands[index], exponent: (exponent * 217_706) >> 16 - 63), exponent)
     }
 }

@@ -1,4 +1,4 @@
-// Functions that Swift cannot provide itself: jemalloc's interface, the time stamp counter, cache prefetch.
+// The C functions that the server needs: processor instructions, jemalloc, some system calls, and crash reports.
 #pragma once
 
 #include <stdbool.h>
@@ -45,10 +45,11 @@ static inline void apus_free(void *block, size_t byteCount) { sdallocx(block, by
 /// The size of the block that a request for `byteCount` > 0 bytes gets.
 static inline size_t apus_size_class(size_t byteCount) { return nallocx(byteCount, 0); }
 
-/// Accepts the next connection, non-blocking and closed on exec. Returns -1 and sets errno if there is none.
+/// Accepts the next connection, non-blocking and closed on exec. Returns -1 and sets errno on failure, or if no
+/// connection is waiting.
 int apus_accept(int listener);
 
-/// Names the calling thread. The name may have 15 bytes.
+/// Names the calling thread. The name may have at most 15 bytes.
 void apus_name_thread(const char *name);
 
 /// Lets the calling thread run only on these processors. Returns false if the system refuses.
@@ -75,7 +76,7 @@ void apus_refuse_huge_pages(void);
 /// at the start.
 void apus_move_environment(void);
 
-/// Updates jemalloc's statistics. After this, `apus_allocator_statistic` reads them. It returns 0 for an unknown name.
+/// Updates jemalloc's statistics. `apus_allocator_statistic` then reads one value, or returns 0 for an unknown name.
 void apus_refresh_allocator_statistics(void);
 size_t apus_allocator_statistic(const char *name);
 
@@ -88,6 +89,7 @@ int apus_allocator_act(const char *name);
 /// Returns the free pages of jemalloc to the kernel.
 void apus_purge_allocator(void);
 
-/// Starts or ends a thread of jemalloc that returns free pages to the kernel. Without it, the thread that frees memory
-/// does this: clients waited 10 to 27 ms while millions of keys were removed. A forked child must call this again.
+/// Starts or stops jemalloc's background thread, which returns free pages to the kernel. Without that thread, the
+/// thread that frees memory returns the pages, which delayed clients by 10 to 27 ms while millions of keys were
+/// removed. A forked child must call this function again.
 void apus_allocate_in_background(bool wanted);
