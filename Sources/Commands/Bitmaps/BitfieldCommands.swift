@@ -1,4 +1,4 @@
-// BITFIELD and BITFIELD_RO, which treat a string as an array of integers of any width.
+// BITFIELD and BITFIELD_RO, which treat a string as an array of integers of up to 64 bits.
 
 internal import Keyspace
 internal import Protocol
@@ -39,7 +39,7 @@ extension BitmapCommands {
         try read(call, program)
     }
 
-    /// A call with only GET does not change the key.
+    /// Returns how a call accesses its key: read-only if all its operations are GET.
     private static func accessOfBitfield(_ arguments: Arguments) -> KeySpecification.Access {
         var index = 2
         while index < arguments.count {

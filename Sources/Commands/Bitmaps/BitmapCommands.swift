@@ -176,7 +176,7 @@ private struct StringPart {
 extension Call {
     /// Returns the argument at `index` as a bit position that is valid in a string.
     ///
-    /// - Parameter width: the number of bits by which a position after `#` is multiplied.
+    /// - Parameter width: the width of a BITFIELD integer in bits. If it is given, `#n` means bit n × `width`.
     func bitIndex(_ index: Int, fieldWidth width: Int? = nil) throws(CommandError) -> Int {
         let text = arguments[index]
         let countsFields = width != nil && !text.isEmpty && text[0] == UInt8(ascii: "#")

@@ -1,4 +1,4 @@
-// Integers of any width for BITFIELD: their bounds and their overflow.
+// The integer types of BITFIELD, with their bounds and overflow modes.
 
 internal import Protocol
 
@@ -8,7 +8,7 @@ struct IntegerField {
     enum Overflow {
         /// Keeps only the lowest bits.
         case wraps
-        /// Takes the nearest bound.
+        /// Clamps to the nearest bound.
         case saturates
         case fails
 
@@ -50,7 +50,8 @@ struct IntegerField {
         return isSigned ? Int64(bitPattern: bits << spare) >> spare : Int64(bitPattern: (bits << spare) >> spare)
     }
 
-    /// Returns `number` as a value of the type. For an unsigned type, a negative number counts as too large.
+    /// Returns `number` as a value of the type; nil if it is out of bounds and the mode is FAIL. For an unsigned type,
+    /// a negative number counts as too large.
     func fit(_ number: Int64, _ overflow: Overflow) -> Int64? {
         if bounds.contains(number) { return number }
         // Redis subtracts `number` from the upper bound in 64 bits. If that overflows, it treats the number as too
@@ -59,7 +60,7 @@ struct IntegerField {
         return replacement(for: number, isTooLarge: !isSigned || number > 0 || isFarBelow, overflow)
     }
 
-    /// Returns `value + increment` as a value of the type.
+    /// Returns `value + increment` as a value of the type; nil if the sum is out of bounds and the mode is FAIL.
     func sum(_ value: Int64, _ increment: Int64, _ overflow: Overflow) -> Int64? {
         let (sum, overflows) = value.addingReportingOverflow(increment)
         if !overflows, bounds.contains(sum) { return sum }

@@ -295,8 +295,8 @@ extension ReplyBuffer {
 }
 
 extension KeySpecification {
-    /// The key after `word`, which is searched from argument `start` on. If the option is repeated, the command writes to
-    /// the last key, so locks and rights must apply to that one.
+    /// The destination key after the option `word`, which is searched from argument `start` on. If the option is
+    /// repeated, the command writes to the last key, so locks and ACL checks must apply to the last key.
     fileprivate static func target(after word: String, from start: Int) -> Self {
         Self(
             begin: .keyword(word, from: start),

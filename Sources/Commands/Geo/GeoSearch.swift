@@ -24,7 +24,7 @@ struct GeoUnit {
 
 /// The arguments of a search.
 struct GeoSearch {
-    /// The command. Its form determines the positions of arguments and the valid options.
+    /// The command that was called. It determines the positions of arguments and the valid options.
     enum Form {
         case radius(storing: Bool)
         case radiusByMember(storing: Bool)
@@ -49,7 +49,7 @@ struct GeoSearch {
     /// The maximum number of results; 0 for all.
     private(set) var count = 0
     private(set) var takesAny = false
-    /// The position of the key that gets the result; nil if the result is replied.
+    /// The argument index of the destination key; nil if the result is returned to the client.
     private(set) var targetIndex: Int?
     private(set) var storesDistance = false
     /// The sorted set to search; nil if the key does not exist.
@@ -113,7 +113,7 @@ struct GeoSearch {
         outline = .box(width: width * unit, height: height * unit)
     }
 
-    /// Returns the position of the next argument.
+    /// Parses the vertex count at `index` and the vertices of BYPOLYGON. Returns the index of the next argument.
     private mutating func readPolygon(_ call: Call, at index: Int) throws(CommandError) -> Int {
         guard let number = parseInteger(call.arguments[index]), let count = Int32(exactly: number) else {
             throw .text("ERR invalid number of vertices")
@@ -165,7 +165,8 @@ struct GeoSearch {
         }
     }
 
-    /// Parses STORE or STOREDIST. Returns the position of the next argument; nil if `index` has another option.
+    /// Parses STORE or STOREDIST. Returns the index of the next argument; nil if the word at `index` is neither of
+    /// them, or is not valid here.
     private mutating func readTarget(_ call: Call, at index: Int, _ form: Form) throws(CommandError) -> Int? {
         let word = call.arguments[index]
         let namesDistance = word.isWord("STOREDIST")
@@ -279,7 +280,7 @@ struct GeoSearch {
 }
 
 extension Call {
-    /// Returns the arguments at `index` and after it as longitude and latitude.
+    /// Parses the arguments at `index` and `index + 1` as longitude and latitude.
     func position(_ index: Int) throws(CommandError) -> GeoPosition {
         let position = GeoPosition(longitude: try score(index), latitude: try score(index + 1))
         guard GeoPosition.longitudes.contains(position.longitude), GeoPosition.latitudes.contains(position.latitude)

@@ -28,7 +28,7 @@ struct GeoShape {
         self.init(.polygon(corners), around: GeoPosition(longitude: atan2(y, x).inDegrees, latitude: latitude))
     }
 
-    /// Returns the distance of `position` from the centre; nil if it is outside the shape.
+    /// Returns the distance of `position` from the centre in metres; nil if `position` is outside the shape.
     func distance(within position: GeoPosition) -> Double? {
         switch outline {
         case .circle(let radius):
@@ -44,7 +44,7 @@ struct GeoShape {
         }
     }
 
-    /// Whether a ray from `position` to the east crosses an odd number of edges.
+    /// Whether the polygon contains `position`: a ray from `position` to the east crosses an odd number of edges.
     private static func contains(_ position: GeoPosition, _ corners: [GeoPosition]) -> Bool {
         var (isInside, previous) = (false, corners[corners.count - 1])
         for corner in corners {
@@ -80,10 +80,11 @@ struct GeoShape {
         }
     }
 
-    /// - Parameters: the distances from the centre to the sides, in metres.
+    /// Returns the bounding box in degrees. `width` and `height` are the distances from the centre to the sides, in
+    /// metres.
     private func bounds(width: Double, height: Double) -> Bounds {
         let latitudes = (height / Earth.radius).inDegrees
-        // Degrees of longitude are shorter near the poles, so the edge nearest to a pole decides.
+        // Degrees of longitude are shorter near the poles, so the width is converted at the edge nearest to a pole.
         let edge = center.latitude < 0 ? center.latitude - latitudes : center.latitude + latitudes
         let longitudes = (width / Earth.radius / cos(edge.inRadians)).inDegrees
         return Bounds(
@@ -103,7 +104,7 @@ struct GeoShape {
         }
     }
 
-    /// The finest grid in which nine cells cover everything within reach.
+    /// An estimate of the finest grid (`GeoCell.step`) in which 3 × 3 cells cover the shape.
     private var step: Int {
         var reach = reach
         guard reach > 0 else { return GeoCell.finestStep }

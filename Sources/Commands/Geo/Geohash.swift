@@ -71,8 +71,8 @@ struct GeoCell: Equatable {
         self.step = step
     }
 
-    /// Creates the cell of a score. Any number is valid. Numbers that are not positions are converted as Redis does on
-    /// x86.
+    /// Creates the cell of a score. ZADD can store scores that are not geohashes; these are converted to an integer as
+    /// Redis does on x86.
     init(score: Double) {
         let bits: UInt64
         if score < -0x1p63 {
@@ -139,17 +139,17 @@ struct GeoCell: Equatable {
         )
     }
 
-    /// Returns the cell that is `east` columns and `north` rows away, wrapping around the edges of the world. A
-    /// position exactly on the upper edge gives a cell with one bit too many. A move clears this bit, but a distance of
-    /// 0 keeps it. Redis does the same, and finds nothing in such a cell.
+    /// Returns the adjacent cell in the direction of `east` and `north` (each −1, 0 or 1), wrapping around the edges of
+    /// the grid. A position at the maximum longitude or latitude gives a cell with an overflow bit. A move along that
+    /// axis clears the bit, but a direction of 0 keeps it, as in Redis.
     func neighbor(east: Int, north: Int) -> GeoCell {
         let columns = Self.moved(bits & Self.longitudeMask, by: east, among: Self.longitudeMask, step: step)
         let rows = Self.moved(bits & Self.latitudeMask, by: north, among: Self.latitudeMask, step: step)
         return GeoCell(bits: columns | rows, step: step)
     }
 
-    /// Adds one to the bits of `mask`, or subtracts one. The gaps between these bits are filled, so that they pass a
-    /// carry on.
+    /// Increments or decrements the coordinate that is stored in the bits of `mask`. The bits between them are set to
+    /// one, so that a carry propagates.
     private static func moved(_ bits: UInt64, by direction: Int, among mask: UInt64, step: Int) -> UInt64 {
         if direction == 0 { return bits }
         let used = UInt64.max >> UInt64(64 - 2 * step)
@@ -157,8 +157,8 @@ struct GeoCell: Equatable {
         return (direction > 0 ? bits &+ (gaps &+ 1) : (bits | gaps) &- (gaps &+ 1)) & mask & used
     }
 
-    /// Lends the standard geohash of the cell, in which latitudes end at the poles. It has eleven letters. The last one
-    /// is always 0, since no bits are left for it.
+    /// Calls `body` with the standard geohash of the cell, whose latitudes range from −90 to 90. It has eleven
+    /// characters. The last one is always `0`, since 52 bits fill only ten.
     func withName(_ body: (Bytes) -> Void) {
         let name = GeoCell(center, latitudes: -90...90)
         let alphabet: StaticString = "0123456789bcdefghjkmnpqrstuvwxyz"

@@ -69,7 +69,7 @@ extension HashCommands {
         )
     }
 
-    /// - Parameter origin: the time in Unix milliseconds from which the number counts.
+    /// Runs HEXPIRE or a variant. The time argument counts from `origin`, in Unix milliseconds: now, or 0.
     private static func expire(_ call: Call, inSeconds: Bool, from origin: Int64) throws(CommandError) {
         let wordIndex = try FieldList.wordIndex(in: call, from: 3)
         let condition = try ExpiryCondition(call.arguments, in: 3..<wordIndex)
@@ -232,8 +232,8 @@ extension Call {
         for _ in 0..<count { reply.integer(outcome.rawValue) }
     }
 
-    /// Sets the expiry of `field`, which was just `found`, to `time` in Unix milliseconds. If that time has passed, it
-    /// removes the field.
+    /// Sets the expiry of `field` to `time` in Unix milliseconds, or removes the field if `isPast(time)`. `found` is
+    /// the result of looking up the field.
     ///
     /// - Returns: whether the field was removed.
     func expire(_ field: Bytes, _ found: HashValue.Found, of hash: HashValue, at time: Int64) -> Bool {
@@ -252,15 +252,15 @@ extension Call {
         propagate("HDEL", key, field)
     }
 
-    /// Records the new value and expiry of `field`. The command itself could have another effect on a replica, which
-    /// keeps expired fields until the primary removes them.
+    /// Propagates the new value and expiry of `field` as HSET or HSETEX. The original command could have another effect
+    /// on a replica, because a replica keeps expired fields until the primary removes them.
     func propagateField(_ field: Bytes, of hash: HashValue, _ key: Key) {
         guard isRecorded, let found = hash.findIncludingExpired(field) else { return }
         guard let expiry = found.expiry else { return propagate("HSET", key, field, found.value) }
         propagate("HSETEX", key, "PXAT", expiry, "FIELDS", 1, field, found.value)
     }
 
-    /// Whether something that expires at `time` must be removed at once. Replicas and the replay of a log do not remove
-    /// it themselves, but wait for a command that does.
+    /// Whether a field that expires at `time` must be removed at once. It is false on a replica and during the replay
+    /// of the append-only file, where a later command removes the field.
     func isPast(_ time: Int64) -> Bool { time <= keyspace.now && keyspace.lazyExpiry == .remove }
 }

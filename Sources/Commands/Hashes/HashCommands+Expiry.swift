@@ -59,7 +59,8 @@ extension HashCommands {
         }
     }
 
-    /// Removes fields whose new expiry has passed. This includes fields that had already expired before.
+    /// Removes `fields` because HSETEX gave them an expiry in the past. Fields that had expired earlier are removed
+    /// too.
     private static func remove(_ fields: FieldList, from hash: HashValue, _ key: Key, _ call: Call) {
         var hasChanged = false
         call.propagating("HDEL", key) { effect in

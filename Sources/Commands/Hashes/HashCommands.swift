@@ -239,7 +239,7 @@ public enum HashCommands {
         try replyAll(call) { _, value in value }
     }
 
-    /// Replies with one `part`, the field or the value, of each pair.
+    /// Replies with all fields (HKEYS) or all values (HVALS). `part` selects which.
     @inline(__always)
     private static func replyAll(
         _ call: Call,
@@ -256,14 +256,15 @@ public enum HashCommands {
 }
 
 extension Call {
-    /// Reports that the event with this name has added or changed fields of `hash`, the value of `key`.
+    /// Reports that fields of `hash`, the value of `key`, were added or changed. `event` names the keyspace
+    /// notification.
     @inline(__always)
     func didChange(_ hash: HashValue, _ key: Key, _ event: StaticString) {
         withKeyspace(of: key) { $0.noteFields(of: hash, under: key, in: database) }
         didChange(key, .hash(event))
     }
 
-    /// Reports that fields of `hash` were removed, and perhaps others changed. Removes the key if the hash is empty.
+    /// Reports that fields of `hash` were changed or removed. Removes the key if the hash is empty.
     func didRemove(from hash: HashValue, _ key: Key, _ event: StaticString) {
         withKeyspace(of: key) { $0.noteFields(of: hash, under: key, in: database) }
         didChange(key, .hash(event), isGone: removeIfEmpty(hash, key))

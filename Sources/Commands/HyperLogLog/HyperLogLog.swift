@@ -1,5 +1,5 @@
-// A HyperLogLog, which estimates the number of different elements. Each of its 16384 registers stores the longest run
-// of trailing zeros among the hashes of its elements. The string has the same layout as in Redis:
+// A HyperLogLog, which estimates the number of distinct elements. Each of its 16384 registers stores the longest run of
+// trailing zeros, plus one, among the hashes of its elements. The string has the same layout as in Redis:
 //
 //     0     4   "HYLL"
 //     4     1   0: dense, 1: sparse; then three unused bytes
@@ -78,7 +78,7 @@ struct HyperLogLog {
         return hash ^ hash >> 47
     }
 
-    /// Raises a register to `value` if it is lower. Returns whether it was.
+    /// Raises the register at `index` to `value` if the register is lower. Returns whether the register changed.
     ///
     /// - Parameter limit: the maximum size of a sparse HyperLogLog in bytes. A larger one becomes dense.
     mutating func raise(_ index: Int, to value: UInt8, sparseLimit limit: Int) throws(Corrupted) -> Bool {
@@ -133,8 +133,8 @@ struct HyperLogLog {
 
     /// Returns the value of a register in sparse bytes; nil if they are corrupted.
     ///
-    /// Most elements have been added before, and PFADD does nothing but this for them. So this is a fast loop without
-    /// `Run`s.
+    /// This lookup is all that PFADD does for an element that raises no register, which is the common case. For speed,
+    /// the loop creates no `Run` values.
     static func sparseRegister(_ index: Int, of bytes: Bytes) -> UInt8? {
         var (offset, end) = (headerByteCount, 0)
         while offset < bytes.count {
@@ -167,7 +167,8 @@ struct HyperLogLog {
         /// Whether the run needs two bytes.
         var isLong: Bool { value == 0 && count > 64 }
         var byteCount: Int { isReadLong ?? isLong ? 2 : 1 }
-        /// Whether the run was read from two bytes. Such a run may be short. Nil if the run was not read.
+        /// Whether the run was stored in the two-byte form, which is also valid for 64 zeros or fewer. Nil if the run
+        /// was not decoded from a string.
         private let isReadLong: Bool?
 
         init(value: UInt8, count: Int) { (self.value, self.count, isReadLong) = (value, count, nil) }
@@ -318,8 +319,8 @@ extension HyperLogLog {
     static func selfTest() throws(Corrupted) -> StaticString? {
         var (sparse, dense) = (HyperLogLog(), HyperLogLog())
         try dense.makeDense()
-        // The sparse HyperLogLog becomes dense after the second count. With more runs, each element would take too
-        // long.
+        // With this limit, `sparse` is still sparse at 5000 elements and becomes dense later. A higher limit would make
+        // the test slow, because each insertion scans the runs.
         for number in 1...100_000 {
             let (index, value) = withIntegerText(Int64(number)) { register(of: $0) }
             _ = try sparse.raise(index, to: value, sparseLimit: 8 << 10)

@@ -18,7 +18,7 @@ public enum HyperLogLogCommands {
     ) { call throws(CommandError) in
         let key = call.key(1)
         let entry = try call.hyperLogLog(key, isRead: false)
-        // Most elements have been added before. Then nothing needs to be copied.
+        // Most calls raise no register. This check avoids copying the string for them.
         if let entry, !call.raisesAny(of: entry, from: 2) { return call.reply.integer(0) }
 
         var log = entry.map { entry in entry.string.withBytes { HyperLogLog($0) } } ?? HyperLogLog()
@@ -221,7 +221,7 @@ extension Call {
         log.bytes.withBytes { bytes in
             let present = keyspace.lookUp(key, in: database, touching: false)?.string.byteCount
             // A string that does not become shorter is changed in place, so that OBJECT ENCODING still reports `raw`,
-            // as in Redis. A string that becomes dense will not grow again, so it is stored without spare room.
+            // as in Redis. A string that becomes dense will not grow again, so it is stored without spare capacity.
             if (present ?? 0) <= bytes.count, !log.isDense || present == bytes.count {
                 keyspace.edit(key, in: database, growingTo: bytes.count).write(bytes, at: 0)
             } else {

@@ -83,8 +83,8 @@ extension KeyCommands {
         // Partitions are weighted by their number of keys. If all keys of the chosen one have expired, the lookup has
         // removed them. So the next attempt does not choose this partition.
         var total = count(call)
-        // A replica hides expired keys, and removes them only when its primary does. If it finds no other key soon, it
-        // returns one of them, as Redis does.
+        // A replica keeps expired keys until its primary removes them. After 100 attempts that find only expired keys,
+        // the replica returns an expired key, as Redis does.
         var attempts = 100
         while total > 0 {
             var rank = call.keyspace.randomNumber(below: total)
@@ -140,7 +140,8 @@ extension KeyCommands {
         syntax: "[flush-type(ASYNC@4.0.0 | SYNC@6.2.0)]"
     ) { call throws(CommandError) in
         let isLazy = try isFlushLazy(call)
-        // This must happen before the keys are removed, since only existing keys break a WATCH.
+        // The change is reported before the keys are removed, because a flush aborts a transaction only if a watched
+        // key exists.
         call.didChangeDatabase(call.database, count: count(call))
         for keyspace in call.keyspaces { keyspace.flush(call.database, lazily: isLazy) }
         call.reply.ok()
@@ -197,10 +198,12 @@ extension KeyCommands {
         let databases = 0..<Int64(call.databaseCount)
         guard databases.contains(first), databases.contains(second) else { throw .databaseOutOfRange }
 
-        // A watched key is affected if it exists before or after the swap.
+        // The change is reported before and after the swap, because a watched key is affected if it exists at either
+        // time.
         for database in [Int(first), Int(second)] { call.didChangeDatabase(database, count: 0) }
         for keyspace in call.keyspaces { keyspace.swap(Int(first), Int(second)) }
-        // SWAPDB must be recorded first, because keys that are found expired from here on are in the other database.
+        // SWAPDB is recorded before the next report, which may find expired keys. Their DELs refer to the swapped
+        // databases, so they must follow SWAPDB.
         call.propagate("SWAPDB", first, second)
         for database in [Int(first), Int(second)] { call.didChangeDatabase(database, count: 0) }
         call.noteChange()

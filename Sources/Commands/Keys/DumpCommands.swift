@@ -91,7 +91,7 @@ extension KeyCommands {
         }
         keyspace.attach(entry, as: key, in: call.database)
         call.didChange(key, .generic("restore"), isNew: true)
-        // This must follow `attach`, because some policies count an attachment as an access.
+        // This must follow `attach`, because `attach` counts as an access under some eviction policies.
         options.noteAccess(of: key, in: keyspace, database: call.database)
         call.propagate("RESTORE", key, lifetime == 0 ? 0 : expiry, call.arguments[3], "REPLACE", "ABSTTL")
         call.reply.ok()
@@ -148,7 +148,7 @@ private struct RestoreOptions {
         }
     }
 
-    /// Applies the idle time or frequency to the new entry. The keyspace ignores what it does not record.
+    /// Applies IDLETIME or FREQ to the new entry. An LFU eviction policy ignores IDLETIME; other policies ignore FREQ.
     func noteAccess(of key: Key, in keyspace: Keyspace, database: Int) {
         guard let entry = keyspace.lookUp(key, in: database, touching: false) else { return }
         if let idleSeconds { keyspace.setIdleSeconds(Int(idleSeconds), of: entry) }

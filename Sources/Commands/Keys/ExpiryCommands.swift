@@ -62,7 +62,7 @@ extension KeyCommands {
         )
     }
 
-    /// - Parameter origin: the time in Unix milliseconds from which the number counts.
+    /// Runs EXPIRE or a variant. The time argument counts from `origin`, in Unix milliseconds: now, or 0.
     private static func expire(_ call: Call, inSeconds: Bool, from origin: Int64) throws(CommandError) {
         let condition = try ExpiryCondition(call.arguments, in: 3..<call.arguments.count)
         let time = try expiryTime(call.integer(2), inSeconds: inSeconds, from: origin)
@@ -223,11 +223,11 @@ extension ReplyBuffer {
 }
 
 extension Call {
-    /// Sets the expiry of `key`, which must exist, to `time` in Unix milliseconds. If that time has passed, it removes
-    /// the key and invalidates its entry.
+    /// Sets the expiry of `key`, which must exist, to `time` in Unix milliseconds. If that time has passed, a primary
+    /// removes the key instead. The caller must not use an `Entry` of the key afterwards.
     func expire(_ key: Key, at time: Int64) {
         let keyspace = keyspace(of: key)
-        // Replicas and the replay of a log do not remove expired keys themselves, but wait for a DEL.
+        // On a replica and during the replay of the append-only file, an expired key stays until a DEL arrives.
         if time <= keyspace.now, keyspace.lazyExpiry == .remove {
             keyspace.remove(key, in: database)
             propagate("DEL", key)

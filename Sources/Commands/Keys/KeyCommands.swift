@@ -184,7 +184,7 @@ public enum KeyCommands {
         guard database != call.database || !source.bytes.isEqual(to: target.bytes) else { throw .sameObject }
 
         guard let original = call.read(source) else { return call.reply.integer(0) }
-        // A command that continues on another thread can only take keys of a single database with it.
+        // A large copy moves to a thread of its own, but that is only possible for keys of a single database.
         if database == call.database { try call.prepareToCopy(original, of: source) }
         let keyspace = call.keyspace(of: target)
         guard replaces || !keyspace.contains(target, in: database) else { return call.reply.integer(0) }
@@ -227,8 +227,8 @@ public enum KeyCommands {
 }
 
 extension Call {
-    /// Returns the argument at `index` as the number of a database. In a cluster with only one database,
-    /// any number that is not negative is accepted.
+    /// Returns the argument at `index` as the number of a database. In a cluster with only one database, the upper
+    /// bound is not checked, so that the caller can reply with the error for cluster mode.
     func databaseNumber(_ index: Int) throws(CommandError) -> Int {
         let number = try integer32(index)
         guard number >= 0, hasOneClusterDatabase || number < keyspace.databaseCount else { throw .databaseOutOfRange }

@@ -1,9 +1,10 @@
-// The cursor of SCAN. Its lowest bits are the number of the partition in which the scan continues. So each step locks
-// only one partition.
+// The cursor of SCAN. Its lowest bits are the number of the partition in which the scan continues, so a call usually
+// locks only one partition.
 
 public import Protocol
 
-/// The cursor as clients see it. A scan visits the partitions in order. The other bits are a position in the keyspace.
+/// The cursor as clients see it. A scan visits the partitions in order. The bits above the partition number are a
+/// position within that partition.
 public struct ScanCursor: Equatable, Sendable {
     let number: UInt64
 
@@ -47,7 +48,8 @@ public struct ScanCursor: Equatable, Sendable {
 }
 
 extension Call {
-    /// Returns the argument at `index` as a cursor. Only Redis 7.0 accepts an empty text and negative numbers.
+    /// Returns the argument at `index` as a cursor. An empty text and negative numbers are accepted only with
+    /// `compatible-version 7.0`.
     func scanCursor(_ index: Int) throws(CommandError) -> ScanCursor {
         let text = arguments[index]
         guard let cursor = ScanCursor(text), followsRedis70 || !text.isEmpty && (parseInteger(text) ?? 0) >= 0 else {

@@ -252,7 +252,7 @@ extension Call {
     /// Returns the argument at `index` as a count whose sign is a direction.
     fileprivate func signedCount(_ index: Int) throws(CommandError) -> Int64 {
         let count = try integer(index)
-        // The negation of this number overflows.
+        // `Int64.min` is rejected because it cannot be negated.
         guard count != .min else {
             throw .text("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807")
         }

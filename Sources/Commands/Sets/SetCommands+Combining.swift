@@ -81,7 +81,7 @@ extension SetCommands {
     ) { call throws(CommandError) in
         let sets = try Sets(call, from: 1)
         let union = call.keyspace.makeDetached(SetValue.self, key: call.arguments[1]) { union in
-            // Each insertion searches the result for the member, which would be slow in a large listpack.
+            // A large result starts as a hash table, because each insertion into a listpack needs a linear search.
             if sets.totalCount > 32, !sets.areOfIntegers { union.makeTable() }
             sets.forEachTogether { union.insert($0) }
         }
@@ -179,7 +179,7 @@ private struct Sets {
     private let present: [SetValue]
     private let hasMissing: Bool
 
-    /// The members that an operation visits: all, or those of the smallest set, which it looks up in the others.
+    /// The members that an operation iterates over: those of all sets, or only those of the smallest set.
     enum Visit { case all, smallest }
 
     init(
@@ -237,7 +237,7 @@ private struct Sets {
         }
     }
 
-    /// Replies with the members that `visit` passes to its argument, as a set.
+    /// Replies with a set of members. `visit` must call the given callback once for each member.
     func replyMembers(_ call: Call, _ visit: ((StringValue) -> Void) -> Void) {
         let opening = call.reply.openArray()
         var count = 0

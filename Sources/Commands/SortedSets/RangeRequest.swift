@@ -63,8 +63,8 @@ struct RangeRequest {
         guard !wantsScores || chosen != .name else {
             throw .text("ERR syntax error, WITHSCORES not supported in combination with BYLEX")
         }
-        // In reverse order the greater score or member comes first. Ranks keep their order, since they count from the
-        // other end.
+        // In a reversed range of scores or members, the client gives the upper bound first. Rank bounds are not
+        // swapped, because reversed ranks count from the highest score.
         let (low, high) = isReversed ? (first + 1, first) : (first, first + 1)
         switch chosen {
         case .rank: bounds = .ranks(try call.integer(first), try call.integer(first + 1))
@@ -76,8 +76,8 @@ struct RangeRequest {
     /// Whether the range is given by rank. The number of members is then known before the search.
     var isByRank: Bool { if case .ranks = bounds { true } else { false } }
 
-    /// Whether the range is lexicographical. If scores differ, another copy of the sorted set may find other members,
-    /// so the effect must be recorded by rank.
+    /// Whether the range is lexicographical. If the scores are not all equal, a replica may find other members in such
+    /// a range, so writes must be propagated with ranks.
     var isByName: Bool { if case .names = bounds { true } else { false } }
 
     /// Returns the ranks of the requested members, counted from the lowest score.
@@ -120,8 +120,8 @@ extension Call {
     private func scoreBound(_ index: Int) throws(CommandError) -> (Double, isIncluded: Bool) {
         let argument = arguments[index]
         let isExcluded = !argument.isEmpty && argument[0] == UInt8(ascii: "(")
-        // Parses the text like C's `strtod`, as Valkey does: it ends at a zero byte, an empty text is 0, and numbers
-        // that are too large become infinite.
+        // Parses like C's `strtod`, as Valkey does: a zero byte ends the text, an empty text is 0, and numbers that are
+        // too large become infinite.
         let start = isExcluded ? 1 : 0
         let text = argument[start..<max(start, argument.firstIndex(of: 0) ?? argument.count)]
         guard !text.isEmpty else { return (0, !isExcluded) }

@@ -123,8 +123,8 @@ struct SortedSetCombination {
             sources.append(try Source(call, at: position))
         }
         try readWords(call, from: index + 1 + Int(keyCount), purpose)
-        // The smallest source comes first, so that few members are searched for in the larger ones. Sources of equal
-        // size keep their order, because sums of floating-point numbers depend on it.
+        // The smallest source comes first, so that few members are looked up in the larger ones. The sort is stable,
+        // because a floating-point sum depends on the order of its terms.
         if operation != .difference {
             let ordered = sources.enumerated().sorted { ($0.element.count, $0.offset) < ($1.element.count, $1.offset) }
             sources = ordered.map(\.element)
@@ -226,6 +226,6 @@ struct SortedSetCombination {
 }
 
 extension Double {
-    /// Zero if the number is NaN, the result of infinity times zero and of infinity minus infinity.
+    /// The number itself, or zero if it is NaN. Infinity times zero and infinity minus infinity give NaN.
     fileprivate var zeroIfNaN: Double { isNaN ? 0 : self }
 }

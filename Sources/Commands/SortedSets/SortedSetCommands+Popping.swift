@@ -182,7 +182,7 @@ extension SortedSetValue {
         fromTop ? self.count - count..<self.count : 0..<count
     }
 
-    /// Returns `count` different random ranks. The sorted set must have more members.
+    /// Returns `count` distinct random ranks. The sorted set must have more than `count` members.
     ///
     /// - Source: Robert Floyd's sampling algorithm. It needs only one random number per rank, however many ranks are
     ///   requested.

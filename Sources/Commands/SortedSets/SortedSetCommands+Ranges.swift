@@ -134,8 +134,8 @@ extension SortedSetCommands {
         if request.isByName { propagateStore(of: ranks, among: value?.count ?? 0, reversed: request.isReversed, call) }
         call.store(SortedSetValue.self, under: call.key(1), .sortedSet("zrangestore")) { result in
             if request.isByRank { result.prepare(for: ranks.count) }
-            // Members are inserted in the requested order, as in Redis. The order is visible: while the result is a
-            // listpack, a score of −0 becomes 0.
+            // Members are inserted in the requested order, as in Redis. The order matters because a score of −0 becomes
+            // 0 only if it is inserted while the result is still a listpack.
             value?.forEach(in: ranks, reversed: request.isReversed) { member, score in
                 member.withBytes { result.insert($0, score: score) }
             }
@@ -146,7 +146,7 @@ extension SortedSetCommands {
         let ranks = reversed ? count - ranks.upperBound..<count - ranks.lowerBound : ranks
         call.propagating("ZRANGESTORE", call.key(1)) { effect in
             effect.add(call.key(2))
-            // An empty range cannot begin at 0, because it would end at −1, the last rank.
+            // An empty range is written as `1 0`, because `0 -1` would mean all members.
             effect.add(ranks.isEmpty ? 1 : ranks.lowerBound)
             effect.add(ranks.isEmpty ? 0 : ranks.upperBound - 1)
             if reversed { effect.add("REV") }
@@ -244,7 +244,8 @@ extension SortedSetCommands {
 }
 
 extension ReplyBuffer {
-    /// Begins `count` pairs of a member and its score. They are arrays in RESP3, but one flat array in RESP2.
+    /// Writes the array header for `count` pairs, such as member and score. Each pair is a nested array in RESP3; in
+    /// RESP2 the array is flat.
     func openPairs(_ count: Int) { array(version == 3 ? count : count * 2) }
 
     func pair(_ member: StringValue, _ score: Double) {

@@ -1,4 +1,4 @@
-// Sorted-set commands about single members and their scores.
+// Sorted-set commands that add, remove and count members, or return their scores and ranks.
 
 internal import Keyspace
 internal import Protocol

@@ -1,7 +1,7 @@
 // Collects and sorts the elements for SORT.
 //
-// Integers are kept as such. The bytes of all other elements and weights are in one array. Sorting moves only two words
-// per element, and nearly every comparison compares two numbers.
+// Integers are stored as numbers. The bytes of all other elements and weights (the values that BY looks up) share one
+// array. Sorting moves only 16 bytes per element, and nearly every comparison compares two integers.
 
 internal import Keyspace
 internal import Protocol
@@ -15,7 +15,7 @@ struct SortElements {
     }
 
     private struct Item {
-        /// The weight's number or first eight bytes, encoded so that the item with the lower rank comes first.
+        /// The sort key: the weight's numeric value, or its first eight bytes with ALPHA. A lower rank sorts first.
         var rank: UInt64 = 0
         /// The index of the element in `elements`.
         let index: Int
@@ -32,7 +32,7 @@ struct SortElements {
 
     // MARK: Collecting
 
-    /// Collects the elements of `key`. If they are not sorted, it collects only the requested range.
+    /// Collects the elements of `key`. If the request asks for no sorting, only the range of LIMIT is collected.
     mutating func collect(_ call: Call, _ key: Key, _ request: inout SortRequest) throws(CommandError) {
         guard let entry = call.read(key) else { return }
         let keyspace = call.keyspace(of: key)
@@ -124,7 +124,7 @@ struct SortElements {
         guard isEveryNumber else { throw .text("ERR One or more scores can't be converted into double") }
     }
 
-    /// Returns nil if a number is required, but the weight is not one.
+    /// Returns the sort key for `weight`; nil if the sort is numeric and the weight is not a number.
     private static func rank(of weight: Text?, _ isAlphabetic: Bool, in bytes: Bytes) -> UInt64? {
         guard let weight else { return isAlphabetic ? 0 : 0.0.rank }
         if case .integer(let number) = weight, !isAlphabetic { return Double(number).rank }
@@ -158,7 +158,7 @@ struct SortElements {
         items = Array(sorted[range])
     }
 
-    /// Returns the first `count` items in order.
+    /// Returns at least the first `count` items, sorted.
     ///
     /// - Parameter textOrder: compares the elements at two indices, or their weights, if the ranks are equal.
     @inline(__always)
@@ -180,8 +180,8 @@ struct SortElements {
         }
     }
 
-    /// Returns the first `count` of `items` in order. If `count` is a small part of them, most items are compared only
-    /// with the last of those found so far.
+    /// Returns a sorted array that begins with the first `count` of `items`. For a small `count`, this avoids a full
+    /// sort: most items are compared only with the last of the best `count` found so far.
     @inline(__always)
     private static func first(_ count: Int, of items: [Item], by precedes: (Item, Item) -> Bool) -> [Item] {
         guard count < items.count / 4 else { return items.sorted(by: precedes) }
@@ -224,7 +224,7 @@ struct SortElements {
 }
 
 extension Double {
-    /// A number with the same order as this one. Both zeros have the same rank.
+    /// An unsigned integer that sorts in the same order as the `Double`. −0 and +0 have the same rank.
     fileprivate var rank: UInt64 {
         let bits = (self + 0).bitPattern
         return bits >> 63 == 0 ? bits | 1 << 63 : ~bits
@@ -232,7 +232,7 @@ extension Double {
 }
 
 extension Bytes {
-    /// The first eight bytes as a number with the same order.
+    /// The first eight bytes as a big-endian integer, padded with zeros, so that it sorts like these bytes.
     fileprivate var rank: UInt64 {
         guard count < 8 else { return word64(at: 0).byteSwapped }
         var rank: UInt64 = 0

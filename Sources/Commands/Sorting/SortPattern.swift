@@ -43,7 +43,7 @@ struct SortPattern {
         name.append(text[asterisk + 1..<end])
     }
 
-    /// Whether all keys are in the slot of the sorted key, as a cluster requires.
+    /// Whether every key that the pattern can form is in the slot of the sorted key. Always true outside cluster mode.
     func staysInSlot(of call: Call) -> Bool {
         !call.isClusterEnabled || (hasFixedSlot && hashSlot(of: text) == call.key(1).slot)
     }
@@ -70,8 +70,8 @@ struct SortPattern {
 }
 
 extension Call {
-    /// Lends the string at the key whose name `pattern` has built last, or the value of a field of the hash there.
-    /// Lends nil if there is none.
+    /// Looks up the key that `pattern.substitute` built last, and calls `body` with its string or with the hash field
+    /// that the pattern names. Passes nil if the key or field is missing, or the key has another type.
     func dereference<Result>(_ pattern: SortPattern, _ body: (StringValue?) -> Result) -> Result {
         guard pattern.hasAsterisk else { return body(nil) }
         return pattern.name.withBytes { name in

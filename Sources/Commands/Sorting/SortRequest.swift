@@ -9,7 +9,7 @@ struct SortRequest {
     var weight: SortPattern?
     /// The patterns whose values are returned for each element; empty if the elements themselves are returned.
     var fetches: [SortPattern] = []
-    /// The position of the key that gets the result.
+    /// The argument index of the key after STORE; nil without STORE.
     private(set) var destination: Int?
     /// Whether elements are sorted. They are not if the BY pattern contains no asterisk.
     private(set) var isSorted = true
@@ -71,16 +71,18 @@ struct SortRequest {
         weight = pattern
     }
 
-    /// The time for each element, as a multiple of the time for visiting it.
+    /// The estimated cost of each element for `Call.prepareToVisit`, where reading an element costs 1.
     var stepsPerElement: Int { isSorted ? 4 : 1 }
 
-    /// Whether a replica could compute another result. It keeps expired hash fields until the primary removes them. Its
-    /// sets may have another order, which elements with equal weights keep.
+    /// Whether a replica could compute another result. This has two causes: a replica keeps expired hash fields until
+    /// the primary removes them; and with BY and ALPHA, ties keep the iteration order of a set, which may differ on a
+    /// replica.
     var mayDifferOnReplica: Bool {
         weight?.field != nil || fetches.contains { $0.field != nil } || weight != nil && isAlphabetic
     }
 
-    /// Sorts by the elements themselves. Sets have no fixed order, so a replica could otherwise store another result.
+    /// Turns an unsorted request into an ALPHA sort of the elements. STORE and scripts need this for a deterministic
+    /// result, because sets have no fixed order.
     mutating func sortAlphabetically() {
         (weight, isSorted, isAlphabetic) = (nil, true, true)
     }
@@ -113,7 +115,7 @@ struct SortRequest {
         return does
     }
 
-    /// Visits the positions of all options that have an argument after them.
+    /// Visits the position of each option keyword, unless the keyword is the last argument.
     private static func forEachOption(in arguments: Arguments, _ visit: (Int) -> Void) {
         var index = 2
         while index + 1 < arguments.count {

@@ -39,7 +39,7 @@ extension Call {
         return ids
     }
 
-    /// Returns the positions of the ids after their number, which is at `index`.
+    /// Parses the count of ids at `index`, and returns the positions of the ids that follow it.
     private func countedStreamIDs(at index: Int) throws(CommandError) -> Range<Int> {
         guard let count = parseInteger(arguments[index]), count > 0 else {
             throw .text("ERR Number of IDs must be a positive integer")
@@ -124,7 +124,7 @@ extension Bytes {
 extension ReplyBuffer {
     func bulk(_ id: StreamID) { id.withText { bulk($0) } }
 
-    /// Replies with the name of the entry's consumer; an empty name if the entry was released.
+    /// Replies with the name of the entry's consumer; an empty name if XNACK has released the entry.
     func owner(of pending: PendingEntry) { if let owner = pending.consumer { bulk(owner.name) } else { bulk("") } }
 
     /// Replies with the id and an array of fields and values. The caller adds `more` elements to the outer array.

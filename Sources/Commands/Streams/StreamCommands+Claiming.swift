@@ -102,7 +102,7 @@ extension StreamCommands {
         call.reply.closeArray(opening, count: claimed)
         if claimed + deleted.count > 0 { call.noteChange(ofKeyAt: 1) }
 
-        // The position of the next claim comes first in the reply, but is known only now.
+        // The cursor for the next XAUTOCLAIM comes first in the reply, but is known only now.
         let mark = call.reply.mark
         call.reply.array(3)
         call.reply.bulk(next.flatMap { group.pendingEntry(from: $0)?.id } ?? .zero)
@@ -113,7 +113,7 @@ extension StreamCommands {
 }
 
 extension Call {
-    /// Records the current state of the pending entry with `id` in `group`.
+    /// Propagates the owner, delivery time and delivery count of the pending entry with `id`, as an XCLAIM.
     func propagateDelivery(of id: StreamID, in group: StreamGroup, under key: Bytes) {
         guard isRecorded, let pending = group.pendingEntry(id), let consumer = pending.consumer else { return }
         propagate(
@@ -150,7 +150,7 @@ struct ClaimTerms {
     /// Whether only ids are replied. The delivery count then does not increase.
     var repliesOnlyIDs = false
 
-    /// Whether the last delivery was too recent for a claim. Entries that were released can always be claimed.
+    /// Whether the last delivery was too recent for a claim. Entries that XNACK has released can always be claimed.
     func wasDeliveredTooRecently(_ pending: PendingEntry, now: Int64) -> Bool {
         leastIdle > 0 && pending.consumer != nil && now &- pending.deliveryTime < leastIdle
     }
@@ -227,7 +227,8 @@ private struct ClaimRequest {
         return index + 2
     }
 
-    /// Ignores a negative time and one in the future. Clients compute it with their own clocks.
+    /// Sets the new delivery time. A negative or future time means now. It is not an error, because the client's clock
+    /// may differ from the server's.
     private mutating func setDeliveryTime(_ time: Int64, now: Int64) {
         terms.deliveryTime = time < 0 || time > now ? nil : time
     }
@@ -239,7 +240,7 @@ private struct AutomaticClaim {
     let start: StreamID
     private(set) var count = 100
 
-    /// The limit avoids overflows: the command examines up to ten times as many entries. Redis has the same limit.
+    /// The maximum COUNT, as in Redis. It keeps `count * 10`, the number of entries to examine, from overflowing.
     private static let greatestCount = Int64.max / 16
 
     init(_ call: Call) throws(CommandError) {

@@ -105,7 +105,7 @@ extension StreamCommands {
 
     // MARK: Parts of the replies
 
-    /// Begins a map with the facts that all descriptions of a stream contain. The caller adds `more` pairs.
+    /// Begins the map of XINFO STREAM with the fields that appear with and without FULL. The caller adds `more` pairs.
     private static func openMap(_ reply: ReplyBuffer, _ value: StreamValue, more: Int, now: Int64) {
         let state = value.state
         reply.map(7 + (value.messageLimits == nil ? 0 : 6) + more)
@@ -126,7 +126,7 @@ extension StreamCommands {
         if let limits = value.messageLimits { replyMessages(reply, value, limits, now: now) }
     }
 
-    /// Replies with the numbers of producers and messages that the stream remembers.
+    /// Writes the limits and counters of idempotent XADD (IDMP) as six pairs.
     private static func replyMessages(_ reply: ReplyBuffer, _ value: StreamValue, _ limits: MessageLimits, now: Int64) {
         let (counts, remembered) = (value.messageCounts, value.remembered(at: now))
         reply.bulk("idmp-duration")
@@ -211,7 +211,8 @@ extension StreamCommands {
         if let number { reply.integer(number) } else { reply.null() }
     }
 
-    /// The pending entries, one by one. Each names its consumer unless the caller asked for one consumer.
+    /// Replies with the pending entries of `consumer`. If `consumer` is nil, replies with those of the whole group,
+    /// each with the name of its owner.
     private static func replyPending(
         _ reply: ReplyBuffer,
         of group: StreamGroup,

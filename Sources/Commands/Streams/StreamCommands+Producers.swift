@@ -1,5 +1,5 @@
-// Lets producers send a message several times, although the stream stores it only once. XADD names the message, and the
-// stream remembers it for a limited time.
+// Idempotent XADD: the options IDMP and IDMPAUTO, XCFGSET and XIDMPRECORD. A stream remembers the ids of each
+// producer's messages for a limited time, so that a message that is sent again is stored only once.
 //
 // - Source: the documentation of Redis 8.6 and 8.8, which introduced this.
 
@@ -98,7 +98,8 @@ struct ProducerOptions {
         return index + wordCount
     }
 
-    /// Returns the message with these `fields`; nil if no producer is named.
+    /// Returns the identity by which duplicates are detected: the producer with the id after IDMP, or with `fields` for
+    /// IDMPAUTO. Nil if neither option was given.
     func message(_ call: Call, of fields: Arguments) -> StreamMessage? {
         guard let producer else { return nil }
         let name = call.arguments[producer]

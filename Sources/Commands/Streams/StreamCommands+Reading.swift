@@ -129,8 +129,8 @@ private struct ReadRequest {
     /// The maximum number of entries per stream; 0 for all.
     private(set) var count = 0
     private(set) var isAcknowledged = false
-    /// The minimum time in milliseconds since the last delivery of pending entries, which are claimed before new
-    /// entries are read; nil if none are claimed.
+    /// The option CLAIM: pending entries that have been idle for this many milliseconds are claimed before new entries
+    /// are read. Nil without CLAIM.
     private(set) var leastIdle: Int64?
     private(set) var keys = 0..<0
     private let isOfGroup: Bool
@@ -204,7 +204,8 @@ private struct ReadRequest {
         let text = call.arguments[idIndex(of: index)]
         if text.isOnly("$") { return value?.state.lastID ?? .zero }
         if text.isOnly("+") {
-            // This id precedes the last entry. If the stream is empty, the client gets the next new entry.
+            // `+` reads from the stream's last id on, so the id before it is returned. If the stream is empty, the
+            // client gets the next new entry.
             guard let value else { return .zero }
             return value.count > 0 ? value.state.lastID.previous ?? .zero : value.state.lastID
         }
@@ -245,7 +246,8 @@ private struct ReadRequest {
         guard mayWait else { return false }
         var replacements: [(index: Int, text: [UInt8])] = []
         for index in keys where call.arguments[idIndex(of: index)].isOnly("$") {
-            // `$` is replaced by the current last id, which may have changed when the command is tried again.
+            // `$` is replaced by the current last id. Otherwise a retry would skip the entries that were added
+            // meanwhile.
             let value = try call.find(call.key(index), as: StreamValue.self)
             let start = try start(of: index, in: value, call)
             replacements.append((idIndex(of: index), start.withText { $0.array }))
@@ -309,8 +311,8 @@ private struct GroupReader {
         call.propagateDelivery(of: id, in: group, under: call.arguments[keyIndex])
     }
 
-    /// Claims entries for the consumer that were released or have been pending for long enough. Returns their state
-    /// before the claim.
+    /// Claims the entries that XNACK has released or that have been idle for `leastIdle`. Returns their state before
+    /// the claim.
     ///
     /// A deleted entry is acknowledged, since it cannot be delivered any more.
     func claimIdle() -> [PendingEntry] {

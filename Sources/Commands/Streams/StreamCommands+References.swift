@@ -1,4 +1,5 @@
-// XDELEX and XACKDEL, which delete entries, with a rule for the groups' references to them.
+// XDELEX and XACKDEL, which delete stream entries. KEEPREF, DELREF or ACKED decides what happens if consumer groups
+// still refer to an entry.
 //
 // - Source: the documentation of Redis 8.2, which introduced these commands.
 

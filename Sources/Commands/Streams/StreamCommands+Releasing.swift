@@ -83,10 +83,10 @@ private struct ReleaseRequest {
 
 /// The reason for the release, which determines the delivery count.
 private enum ReleaseMode {
-    /// The consumer is at fault. The delivery does not count.
+    /// The failure has nothing to do with the entry. The delivery count is decremented.
     case silent
     case fail
-    /// The entry itself is at fault. Its delivery count becomes the greatest possible number.
+    /// The entry cannot be processed. Its delivery count becomes `Int64.max`.
     case fatal
 
     init?(_ word: Bytes) {

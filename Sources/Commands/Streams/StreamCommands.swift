@@ -1,4 +1,4 @@
-// Stream commands that append, count, read, delete and trim entries.
+// Stream commands that append, count, read, delete and trim entries, and XSETID.
 
 internal import Keyspace
 internal import Protocol
@@ -61,7 +61,7 @@ public enum StreamCommands {
         call.reply.bulk(id)
     }
 
-    /// Records the appended entry with the id that it got, and the message of a producer, if there is one.
+    /// Propagates XADD with the id that the entry got, the trimming, and the idempotent id (`message`) if there is one.
     private static func propagate(
         _ id: StreamID,
         _ trimming: TrimOptions?,
@@ -71,7 +71,8 @@ public enum StreamCommands {
         _ key: Key,
         _ call: Call
     ) {
-        // A message can be recorded only while its entry exists, and trimming may remove that at once.
+        // With an idempotent id, the trimming is propagated last, as XTRIM: XIDMPRECORD needs the new entry, which the
+        // trimming may remove.
         call.propagating("XADD", key) { effect in
             if message == nil { trimming?.add(to: effect, leaving: value.count) }
             effect.add(id)

@@ -52,7 +52,7 @@ struct TrimOptions {
         return index + 2
     }
 
-    /// Throws an error if the options are incompatible.
+    /// Throws an error if the options are incompatible, or if `isRequired` is true and neither MAXLEN nor MINID is set.
     func check(isRequired: Bool) throws(CommandError) {
         if goal == nil, limit ?? 0 > 0 {
             throw .text("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")
@@ -68,7 +68,7 @@ struct TrimOptions {
     /// Removes entries according to the options. Returns their number.
     func trim(_ value: StreamValue, _ limits: ValueLimits) -> Int {
         guard let goal else { return 0 }
-        // This limit keeps an approximate trim short. It is the usual limit of Redis: 100 nodes of entries.
+        // The default LIMIT of an approximate trim is the entries of 100 nodes, as in Redis. It bounds the trim's time.
         let usual = limits.streamNodeCount == 0 ? 10_000 : 100 * min(limits.streamNodeCount, 10_000)
         return value.trim(
             to: goal,
@@ -80,8 +80,9 @@ struct TrimOptions {
 }
 
 extension TrimOptions {
-    /// Adds options with which replicas remove the same entries, although they may store them in other blocks. The
-    /// removed entries are the oldest that the rule allows, so the number of remaining ones identifies them.
+    /// Adds an exact MAXLEN to the propagated command. An approximate trim could remove other entries on a replica,
+    /// whose nodes may have other boundaries. A trim removes the oldest entries that `rule` allows, so the remaining
+    /// count determines the result.
     ///
     /// - Parameter count: the number of remaining entries.
     func add(to effect: EffectWriter, leaving count: Int) {

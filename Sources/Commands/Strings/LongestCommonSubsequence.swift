@@ -2,9 +2,9 @@
 
 /// A longest common subsequence of two strings, as a list of runs that occur in both.
 ///
-/// - Complexity: O(*n* × *m*) time, and four bytes of memory per cell.
+/// - Complexity: O(*n* × *m*) time, and 4 × *n* × *m* bytes for the table.
 /// - Source: Wagner and Fischer 1974. If several subsequences are equally long, the result is the one that Redis finds:
-///   on a tie, the way back through the table skips a byte of the second string, not of the first.
+///   on a tie, backtracking skips a byte of the second string, not of the first.
 struct LongestCommonSubsequence {
     /// A run of `count` bytes that begins at `first` in the first string and at `second` in the second.
     struct Match {

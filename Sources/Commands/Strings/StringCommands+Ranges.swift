@@ -121,7 +121,7 @@ extension Range<Int> {
 }
 
 extension Call {
-    /// Throws an error if a string of `count` and `more` bytes would exceed `proto-max-bulk-len`.
+    /// Throws an error if a string of `count + more` bytes would exceed `proto-max-bulk-len`.
     func checkStringLength(_ count: Int, plus more: Int) throws(CommandError) {
         let (sum, isTooLarge) = count.addingReportingOverflow(more)
         guard !isTooLarge, sum <= longestString else { throw .stringTooLong }

@@ -1,4 +1,4 @@
-// Commands that get or set the whole string of one key: GET, SET and their variants.
+// Commands that get, set or delete the whole string of one key: GET, SET, their variants, and DELIFEQ.
 
 internal import Keyspace
 internal import Protocol
@@ -55,7 +55,8 @@ public enum StringCommands {
         call.reply.ok()
     }
 
-    /// Only the option GET returns the old value, so only this option requires the right to read the key.
+    /// Returns how a call of SET accesses its key. Read permission is needed only with GET, which returns the old
+    /// value.
     private static func accessOfSet(_ arguments: Arguments) -> KeySpecification.Access {
         for index in stride(from: 3, to: arguments.count, by: 1) where arguments[index].isWord("GET") {
             return [.readWrite, .access, .update]

@@ -3,7 +3,6 @@
 internal import Keyspace
 internal import Protocol
 
-/// The parsed options.
 struct StringOptions {
     /// The condition for the write.
     enum Condition: Equatable {
@@ -30,7 +29,7 @@ struct StringOptions {
     private(set) var lifetime = Lifetime.unspecified
     private(set) var returnsPrevious = false
 
-    /// Parses the arguments from `first` on. Options may come in any order, and the same one may occur twice.
+    /// Parses the arguments from `first` on. Options may come in any order, and all but IFEQ may be repeated.
     init(_ arguments: Arguments, from first: Int, accepting accepted: AcceptedOptions) throws(CommandError) {
         var index = first
         while index < arguments.count {

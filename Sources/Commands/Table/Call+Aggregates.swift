@@ -27,7 +27,7 @@ extension Call {
         return withKeyspace(of: key) { $0.make(type, under: key, in: database) }
     }
 
-    /// Removes `key` if `value` is empty. Returns whether it was.
+    /// Removes `key` if `value` is empty. Returns whether the key was removed.
     @discardableResult
     func removeIfEmpty(_ value: some AggregateValue, _ key: Key) -> Bool {
         guard value.count == 0 else { return false }
@@ -39,7 +39,7 @@ extension Call {
     /// Replies with the number of elements.
     ///
     /// - Parameters:
-    ///   - event: the event if the new value is not empty.
+    ///   - event: the keyspace notification to publish if the new value is not empty.
     ///   - fill: a function that fills an empty value. It may read the old value of `key`.
     func store<Value: AggregateValue>(
         _ type: Value.Type,

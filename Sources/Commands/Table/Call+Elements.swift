@@ -12,8 +12,8 @@ extension Call {
 
     /// Replies with one step of SSCAN, HSCAN or ZSCAN. The key is argument 1, the cursor argument 2.
     ///
-    /// - Parameter body: a function that writes elements of the value. It returns the next cursor and the number of
-    ///   replied elements.
+    /// - Parameter body: scans the value from the cursor on and writes elements to the reply. It returns the next
+    ///   cursor and the number of elements written.
     func scanElements<Value: AggregateValue>(
         of type: Value.Type,
         _ subject: ScanOptions.Subject = .elements,
@@ -45,7 +45,8 @@ struct RandomDraw {
     /// Whether an element may be returned several times. A negative count allows it.
     let mayRepeat: Bool
 
-    /// The largest count if elements may repeat. A larger reply could use up all memory and end the server.
+    /// The largest count if elements may repeat. The size of the collection does not limit such a reply, so a larger
+    /// count could exhaust the server's memory.
     private static let mostRepeated = 1 << 26
 
     init(_ call: Call, at index: Int) throws(CommandError) {

@@ -1,8 +1,8 @@
 // Lets blocking commands wait for keys.
 //
-// If a command cannot be served yet, its body calls `waits(for:…)`. The body runs again, with the same arguments,
-// whenever one of the keys may serve it. If it calls `waits` again, the client keeps its place in the queue and its
-// deadline. Only the time of the next attempt may change.
+// If a command cannot be served yet, its body calls `waits(for:…)`. The body runs again whenever one of the keys may be
+// ready. If the body calls `waits` again, the client keeps its place in the queue and its deadline. Only `retryTime`
+// may change.
 
 public import Keyspace
 internal import Protocol
@@ -13,10 +13,10 @@ public struct WaitRequest {
     public let keys: Range<Int>
     /// The type of value that can serve the command.
     public let type: ValueType
-    /// Whether the command is also tried again when a key was removed or its type has changed, so that it replies with
-    /// an error.
+    /// Whether the command is also retried when a key was removed or has changed its type, so that the command can
+    /// reply with an error.
     public let alsoOnDeletion: Bool
-    /// Unix milliseconds; nil if the client waits without a limit.
+    /// The time at which the command times out, in Unix milliseconds; nil if there is no timeout.
     public let deadline: Int64?
     /// The time of the next attempt in Unix milliseconds, even if no key changes; nil if there is no such time.
     public let retryTime: Int64?

@@ -8,15 +8,15 @@ public import Protocol
 public protocol CallHost: AnyObject {
     /// A key was created, changed or removed. Called only while `Call.isObserved` is true.
     func keyDidChange(_ key: Key, database: Int)
-    /// Something has happened to a key. Called only while `Call.isObserved` is true.
+    /// Publishes a keyspace notification. Called only while `Call.isObserved` is true.
     func keyEvent(_ event: KeyEvent, of key: Key, database: Int)
-    /// A key has changed, so commands that wait for it may be served or may have to end.
+    /// A key has changed, so the commands that are blocked on it must be retried.
     func keyMayServe(_ key: Key, database: Int)
     /// All keys of a database were removed or exchanged; those of all databases if `database` is nil.
     func databaseDidChange(_ database: Int?)
-    /// Whether commands with keys in several slots are refused.
+    /// Whether the node runs in cluster mode.
     var isClusterEnabled: Bool { get }
-    /// Whether the user may run the command with keys that it does not name.
+    /// Whether the user's ACL rules let the command read every key, as SORT with BY or GET requires.
     var mayReadAllKeys: Bool { get }
     /// Whether `compatible-version` is 7.0.
     var followsRedis70: Bool { get }
@@ -24,7 +24,7 @@ public protocol CallHost: AnyObject {
     var longestString: Int { get }
     /// Whether the command may wait for keys.
     var mayWait: Bool { get }
-    /// Whether the command may leave its worker because it takes long.
+    /// Whether the command may move to a thread of its own if it takes long.
     var mayLeaveWorker: Bool { get }
     /// Whether a script has called the command.
     var isInScript: Bool { get }
@@ -44,10 +44,10 @@ extension CallHost {
 
 /// The command that a worker is running. There is one object per worker, which is reused for each command.
 ///
-/// Thread: the worker's. A body must not keep the call or anything borrowed from it.
+/// Thread: the one that runs the command. A command's body must not keep the call or anything borrowed from it.
 public final class Call {
     public private(set) var arguments: Arguments
-    /// The command table keeps the command alive.
+    /// The running command. The reference is unowned because the command table keeps the command alive.
     @safe public private(set) unowned(unsafe) var command: Command
     public let reply: ReplyBuffer
     private let partitions: Partitions
@@ -58,7 +58,7 @@ public final class Call {
     public var database = 0
     /// The number of changes to the data, for `rdb_changes_since_last_save`.
     public internal(set) var changeCount = 0
-    /// The numbers of lookups by reading commands that have found their key, and that have not.
+    /// The numbers of key lookups by reading commands that have found the key (hits) or not (misses).
     public private(set) var hitCount: Int64 = 0
     public private(set) var missCount: Int64 = 0
     /// Whether lookups count as accesses. CLIENT NO-TOUCH turns this off.
@@ -70,7 +70,8 @@ public final class Call {
     public var effects: Effects?
     /// The keys that the last command wants to wait for. The worker resets it to nil.
     public var waitRequest: WaitRequest?
-    /// Whether the running command wants to wait, or has changed keys that others wait for.
+    /// Whether the executor has more to do after the command's body: block the client, serve other blocked clients,
+    /// record effects, or move the command to a thread of its own.
     public var mustHandleWaits = false
     /// Whether the body has ended early because it would take long.
     public var takesLong = false
@@ -78,13 +79,13 @@ public final class Call {
 
     /// The first keys of the next requests. They are hashed once, for both the prefetch and the lookup.
     public let preparedKeys = KeyBatch()
-    /// The place of the running request's first key in `preparedKeys`.
+    /// The index of the running request's first key in `preparedKeys`.
     private var preparedKey = KeyBatch.Index.none
     /// Keys of the running command that `forEachKey` hashes together.
     private let ownKeys = KeyBatch()
     private let noArguments = ArgumentVector(capacity: 1)
 
-    /// - Parameter command: any command. It is the value of `command` until the first command runs.
+    /// - Parameter command: a placeholder for the property `command` until the first command runs.
     public init(partitions: Partitions, reply: ReplyBuffer, idle command: Command) {
         self.partitions = partitions
         hold = partitions.emptyHold
@@ -99,7 +100,7 @@ public final class Call {
 
     /// Runs `command`. If it throws an error, replies with this error.
     ///
-    /// - Parameter preparedKey: the place of the first key in `preparedKeys`, if it is there.
+    /// - Parameter preparedKey: the index of the command's first key in `preparedKeys`, or `.none`.
     @inline(__always)
     public func run(_ command: Command, _ arguments: Arguments, preparedKey: KeyBatch.Index = .none) {
         self.command = command
@@ -126,8 +127,8 @@ public final class Call {
 
     /// Announces that the body will visit `elementCount` elements, or do as much other work.
     ///
-    /// If that takes longer than about a millisecond, the body ends here, and the command runs again on a thread of its
-    /// own. So the body must not have changed anything yet.
+    /// If the count exceeds `longVisit` and the host allows it, this throws `takesLong`, and the command runs again on
+    /// a thread of its own. So the body must not have changed anything yet.
     func prepareToVisit(_ elementCount: Int) throws(CommandError) {
         if elementCount > Self.longVisit, host.mayLeaveWorker { throw .takesLong }
     }
@@ -138,10 +139,10 @@ public final class Call {
         if keyspace(of: key).takesLongToCopy(entry), host.mayLeaveWorker { throw .takesLong }
     }
 
-    /// Visiting more elements takes longer than about a millisecond.
+    /// The number of elements that a command can visit in about a millisecond.
     public static let longVisit = 16_384
 
-    /// Whether the node is part of a cluster, which has only one database.
+    /// Whether the node runs in cluster mode.
     public var isClusterEnabled: Bool { host.isClusterEnabled }
     /// The maximum length of a string in bytes.
     public var longestString: Int { host.longestString }
@@ -154,7 +155,7 @@ public final class Call {
     @inline(__always)
     public func key(_ index: Int) -> Key {
         let bytes = arguments[index]
-        // Equal addresses mean the same argument.
+        // If the prepared key has the address of this argument, it is the same key, and its hash can be reused.
         if let key = preparedKeys[preparedKey], unsafe key.bytes.base == bytes.base { return key }
         return partitions.key(bytes)
     }
@@ -181,7 +182,7 @@ public final class Call {
     @inline(__always)
     public func keyspace(of key: Key) -> Keyspace { hold.keyspace(ofSlot: key.slot) }
 
-    /// Lends the keyspace of `key` to `body`. Returning it would cost a retain and a release.
+    /// Calls `body` with the keyspace of `key`. Unlike `keyspace(of:)`, this avoids a retain and a release.
     @inline(__always)
     func withKeyspace<Result>(of key: Key, _ body: (Keyspace) -> Result) -> Result {
         hold.withKeyspace(ofSlot: key.slot, body)
@@ -197,7 +198,8 @@ public final class Call {
     public var keyspace: Keyspace { hold.any }
 
     public var databaseCount: Int { partitions.databaseCount }
-    /// Whether the node is in a cluster with one database. It then refuses other databases with the errors of Redis.
+    /// Whether the node is in cluster mode and has only one database. Commands that name another database are then
+    /// refused with the errors of Redis Cluster.
     public var hasOneClusterDatabase: Bool { isClusterEnabled && databaseCount == 1 }
     public var partitionCount: Int { partitions.count }
 
@@ -215,7 +217,7 @@ public final class Call {
 
     /// Like `read`, but for a command that does not read the value. The lookup does not count as an access.
     ///
-    /// - Parameter reportsMiss: whether a missing key is an event.
+    /// - Parameter reportsMiss: whether a missing key causes a `keymiss` notification.
     public func peek(_ key: Key, reportsMiss: Bool = true) -> Entry? {
         guard let entry = withKeyspace(of: key, { $0.lookUp(key, in: database, touching: false) }) else {
             missCount &+= 1
@@ -249,7 +251,7 @@ public final class Call {
 
     public func resetStatistics() { (hitCount, missCount) = (0, 0) }
 
-    /// Adds changes that another call has made to the keys of this one.
+    /// Adds to `changeCount` the changes of a command that has run on a thread of its own.
     public func addChanges(_ count: Int) { changeCount &+= count }
 
     /// Reports that `key` was created, changed or removed.
@@ -282,7 +284,7 @@ public final class Call {
         if isObserved { noteEffect() }
     }
 
-    /// Reports a change of the value under the key at `index` that does not break a WATCH.
+    /// Reports a change to the key at argument `index`, without aborting transactions that WATCH the key.
     public func noteChange(ofKeyAt index: Int) {
         changeCount &+= 1
         guard isObserved else { return }
@@ -290,7 +292,8 @@ public final class Call {
         rememberChange(of: key(index), database: database)
     }
 
-    /// Reports a change that does not break a WATCH, and tries commands again that wait for `key`.
+    /// Reports a change to `key` and has the commands that are blocked on it retried. Transactions that WATCH the key
+    /// are not aborted.
     public func noteChange(waking key: Key) {
         changeCount &+= 1
         guard isObserved else { return }
@@ -326,7 +329,8 @@ public final class Call {
         return Int(value)
     }
 
-    /// Returns the argument at `index` as an integer in `range`. Throws `otherwise` if it is not an integer.
+    /// Returns the argument at `index` as an integer. Throws `error` if it is outside `range`, and `otherwise` if it is
+    /// not an integer.
     public func integer(
         _ index: Int,
         in range: ClosedRange<Int64>,

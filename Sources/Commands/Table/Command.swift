@@ -1,10 +1,10 @@
-// Declares a command: its name, facts and body in one place. Everything else about the command is derived from this.
+// The declaration of a command: its name, metadata and implementation (`body`) in one place.
 
 public import Protocol
 internal import Synchronization
 
-/// One command or subcommand. Dispatch, arity and flag checks, key extraction, routing, COMMAND and HELP read these
-/// facts.
+/// One command or subcommand. Dispatch, arity and flag checks, key extraction, routing, COMMAND and HELP read this
+/// declaration.
 public final class Command: Sendable {
     public typealias Body = @Sendable (Call) throws(CommandError) -> Void
 
@@ -34,8 +34,8 @@ public final class Command: Sendable {
         case nothing
         /// The partition of the slot whose number is this argument.
         case slot(at: Int)
-        /// The partition in which a scan continues, according to the cursor at this argument. If it has fewer keys than
-        /// the scan wants to visit, all later partitions as well.
+        /// The partition in which a scan continues, according to the cursor at this argument. If that partition has
+        /// fewer than `keyCount` keys, all later partitions are locked as well.
         case cursor(at: Int, keyCount: @Sendable (Arguments) -> Int)
         /// The partitions of the queued commands and of the watched keys.
         case transaction
@@ -95,14 +95,16 @@ public final class Command: Sendable {
     public let name: String
     /// The part of a subcommand's name after the bar. The whole name for other commands.
     public let ownName: String
-    /// Whether only the HELP of its container mentions this subcommand. Statistics and COMMAND know only the container.
+    /// Whether this subcommand appears only in the HELP of its container (parent command). Statistics and COMMAND show
+    /// only the container.
     public let isHidden: Bool
     public let summary: String
     public let arity: Arity
     public let keys: [KeySpecification]
-    /// The position of the key that is prefetched, or 0. For a script, this is its first key if it has one.
+    /// The position of the key that is prefetched; 0 for none. For EVAL and similar commands, this is the position that
+    /// a first key would have.
     let prefetchedKey: Int
-    /// The position of the first argument that names an element of the value at the first key, or 0. It is prefetched.
+    /// The position of the argument that names a field or member to prefetch in the first key's value; 0 for none.
     let element: Int
     public let flags: CommandFlags
     public let group: Group
@@ -114,8 +116,8 @@ public final class Command: Sendable {
     /// Hints for clients and proxies, such as how to combine the replies of several nodes.
     public let tips: [StaticString]
     public let scope: Scope
-    /// Whether the command changes keys, or its reply must not show changes that may be lost. INFO and similar commands
-    /// also reply about data that are out of date.
+    /// Whether the command may read or change keys, so that its reply waits for `replica-write-quorum`. False for
+    /// server commands such as INFO that are allowed on stale data.
     public var usesData: Bool {
         if case .nothing = scope { return false }
         return group != .server || !flags.contains(.stale)
@@ -126,7 +128,7 @@ public final class Command: Sendable {
     public let secrets: Secrets
     public let subcommands: [Command]
     @usableFromInline let body: Body
-    /// The keys as first, last and step, if these describe all of them. This is the fastest way to find them.
+    /// The key positions as first, last and step. If `isComplete` is true, this is the fastest way to find the keys.
     public let keyRange: KeyRange
     /// Whether a usual call takes little longer than reading the clock. Successive calls of such a command are timed
     /// together.
@@ -139,7 +141,7 @@ public final class Command: Sendable {
     /// - Parameter name: the full name, with a bar before a subcommand's own name (`config|get`) or a space before that
     ///   of a hidden subcommand (`debug sleep`).
     /// - Parameters:
-    ///   - categories: categories in addition to those that follow from the flags. Nil: that of the group.
+    ///   - categories: ACL categories in addition to those that follow from the flags; nil for the category of `group`.
     ///   - isQuick: whether a usual call is quick although the command lacks the flag `fast`.
     public init(
         _ name: String,
@@ -193,7 +195,7 @@ public final class Command: Sendable {
     /// Creates a container of subcommands. It adds the subcommand HELP.
     ///
     /// - Parameters:
-    ///   - replying: the action of the container's name without a subcommand, if it has one.
+    ///   - replying: runs if the container is called without a subcommand; nil if a subcommand is required.
     ///   - flags: the container's flags, if it hides its subcommands. HELP gets them too.
     ///   - categories: categories in addition to those that follow from the flags. `helpCategories` are those of HELP.
     public init(
@@ -321,7 +323,7 @@ public struct CommandFlags: OptionSet, Sendable {
     public static let noAuth = CommandFlags(rawValue: 1 << 14)
     /// The command only reads, but may replicate a change, such as a cached count. A pause of writes delays it.
     public static let mayReplicate = CommandFlags(rawValue: 1 << 15)
-    /// The command runs a script, whose header decides how it is admitted. It may have no keys.
+    /// The command runs a script, and may have no keys. The flags in the script's header decide when it may run.
     @inlinable public static var runsScript: CommandFlags { CommandFlags(rawValue: 1 << 16) }  // checked for every call
     public static let noAsyncLoading = CommandFlags(rawValue: 1 << 18)
     public static let noMulti = CommandFlags(rawValue: 1 << 19)
@@ -332,7 +334,7 @@ public struct CommandFlags: OptionSet, Sendable {
     /// Executed at once inside MULTI, not queued.
     public static let transactional = CommandFlags(rawValue: 1 << 23)
 
-    /// The names in COMMAND INFO, in Redis's order. Flags that exist only in Apus have no name.
+    /// The names in COMMAND INFO, in Redis's order. COMMAND INFO does not show the flags that are missing here.
     static let names: [(CommandFlags, String)] = [
         (.write, "write"), (.readonly, "readonly"), (.denyoom, "denyoom"), (.admin, "admin"), (.pubsub, "pubsub"),
         (.noscript, "noscript"), (.blocking, "blocking"), (.loading, "loading"), (.stale, "stale"),

@@ -45,12 +45,14 @@ public enum CommandError: Error {
     /// The arguments of a subcommand that checks them itself are invalid.
     case subcommandSyntax
     case outOfMemory
-    /// No error: the command takes long, and runs again on a thread of its own (`Call.prepareToVisit`).
+    /// Not sent to the client: the command takes long, and must run again on a thread of its own
+    /// (`Call.prepareToVisit`).
     case takesLong
     /// A fixed text that begins with its error code, for errors of a single command.
     case text(StaticString)
 
-    /// The whole line without the minus sign; nil if the text contains the command's name or one of its arguments.
+    /// The error reply without its leading minus sign. Nil for `takesLong`, and if the text contains the command's name
+    /// or one of its arguments.
     public var message: StaticString? {
         switch self {
         case .syntax: "ERR syntax error"

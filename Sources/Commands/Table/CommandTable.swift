@@ -7,16 +7,17 @@ public import Protocol
 /// Memory: owns the hash table, which only `init` writes. Thread: any.
 @safe
 public final class CommandTable: @unchecked Sendable {
-    /// All commands and subcommands, ordered by their numbers. A hidden subcommand shares its container's number.
+    /// All commands and subcommands, ordered by `Command.index`. Hidden subcommands are left out, and share the index
+    /// of their parent command.
     public let all: [Command]
     /// The top-level commands by the names that clients use.
     public let named: [String: Command]
     private let slots: UnsafeMutablePointer<Slot>
     private let mask: Int
-    /// The hash multiplier. It is chosen so that these names collide as rarely as possible.
+    /// The hash multiplier. It is chosen so that the command names rarely collide.
     private let multiplier: UInt64
 
-    /// A slot of the hash table. It holds a name as two words, so that a comparison is quick.
+    /// A slot of the hash table. It holds a name as two 64-bit words and a length, so that a comparison is quick.
     @safe
     private struct Slot {
         var name = FoldedName()
@@ -24,8 +25,8 @@ public final class CommandTable: @unchecked Sendable {
         var command: Unmanaged<Command>?
         /// Whether the folded name identifies the command without a comparison of all letters.
         var isExact = false
-        /// Equal to `name` if that is exact and the command has no subcommands; otherwise a value that matches no
-        /// request.
+        /// The name for the fast path of `find`. It equals `name` if `isExact` is true and the command has no
+        /// subcommands; otherwise it matches no request.
         var plainName = FoldedName.none
 
         var isPlain: Bool { plainName == name }
@@ -136,11 +137,11 @@ public final class CommandTable: @unchecked Sendable {
         return named.contains { $0.value === command && name.isWord($0.key) }
     }
 
-    /// Returns the command or subcommand that has this lowercase name without `rename-command`.
+    /// Returns the command or subcommand whose original lowercase name is `name`, ignoring `rename-command`.
     public func command(declaredAs name: String) -> Command? { all.first { $0.name == name } }
 
-    /// Returns the command of a recorded change. The server records some changes under the declared name of a command,
-    /// even if `rename-command` has removed this name.
+    /// Returns the command for a request from the append-only file or the replication stream. The server records some
+    /// changes under the original name of a command, even if `rename-command` has removed this name.
     public func command(recordedAs arguments: Arguments) -> Command? {
         if let command = command(for: arguments) { return command }
         guard let command = command(declaredAs: arguments[0].text.lowercased()) else { return nil }
@@ -188,7 +189,7 @@ private struct FoldedName: Equatable {
         }
     }
 
-    /// - Parameter multiplier: an odd number with well-mixed bits.
+    /// Returns the hash of the name. `multiplier` must be an odd number with well-mixed bits.
     @inline(__always)
     func place(_ multiplier: UInt64) -> Int {
         let mixed = (head ^ (tail << 7 &+ UInt64(truncatingIfNeeded: count))) &* multiplier
@@ -212,8 +213,8 @@ extension Bytes {
         return true
     }
 
-    /// Whether these bytes are `word`, ignoring case. Commands compare their options with this form: the length alone
-    /// rules out most words.
+    /// Whether these bytes are `word`, ignoring case. This overload for literals is fast for parsing options, because
+    /// the inlined comparison of the lengths rules out most words.
     @inline(__always)
     public func isWord(_ word: StaticString) -> Bool { count == word.utf8CodeUnitCount && isWordOfSameLength(word) }
 

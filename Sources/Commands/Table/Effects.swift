@@ -10,7 +10,7 @@ public import Protocol
 ///
 /// Thread: the one that holds the locks of the partitions.
 public final class Effects {
-    /// The readers of the change log.
+    /// The destinations of an effect: the append-only file, the replicas, or both.
     public struct Readers: OptionSet, Sendable {
         public let rawValue: UInt8
         public init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -37,14 +37,15 @@ public final class Effects {
     var isChanged = false
     /// Whether the running command has recorded its effects itself.
     var areRecorded = false
-    /// The readers of the next effects. A script can limit them with `redis.set_repl`.
+    /// The destinations of the effects that are added from now on. A script can limit them with `redis.set_repl`.
     public var readers = Readers.all
 
     public init() {}
 
     public var isEmpty: Bool { effects.isEmpty }
 
-    /// Whether a copy must apply the effects together. Removals of expired and evicted keys do not depend on each other.
+    /// Whether the effects must be replayed as one transaction. False for a single effect, and if all effects only
+    /// remove expired or evicted data.
     public var areAtomic: Bool { effects.count > 1 && removalCount < effects.count }
 
     /// Whether all readers get the same commands.
@@ -96,7 +97,7 @@ public final class Effects {
         wordCount += 1
     }
 
-    /// Begins a command and returns its position.
+    /// Begins a command and returns its offset in `text`.
     func begin(_ name: StaticString) -> Int {
         let start = text.openArray()
         text.bulk(name)
@@ -149,7 +150,8 @@ extension Call {
     @inline(__always)
     public var isRecorded: Bool { effects != nil }
 
-    /// Records a command that repeats the effect of the running one, or a part of it.
+    /// Records a command for replicas and the append-only file, in place of the running command. A body may record
+    /// several commands.
     @inline(__always)
     public func propagate<each Word: EffectWord>(_ name: StaticString, _ words: repeat each Word) {
         guard let effects = effectsToRecord() else { return }
@@ -192,7 +194,8 @@ extension Call {
 
     // MARK: For the executor
 
-    /// Ends the running command. Its arguments must still exist.
+    /// Records the running command itself if it has changed data but propagated nothing. Its arguments must still be
+    /// valid.
     public func concludeEffects() { effects?.conclude(arguments, in: database) }
 
     /// Records that a key has expired or was evicted.

@@ -1,7 +1,7 @@
-// Events of keys, which clients can subscribe to (`notify-keyspace-events`).
+// Keyspace notifications, which clients can subscribe to (`notify-keyspace-events`).
 //
-// A command's body states the event together with the change: `call.didChange(key, .list("lpush"))`. While the
-// directive is empty, this costs nothing.
+// A command's body states the event together with the change: `call.didChange(key, .list("lpush"))`. While
+// `Call.isObserved` is false, an event costs only a test of that flag.
 
 public import Keyspace
 
@@ -42,8 +42,9 @@ extension Call {
     /// Reports that `event` has created, changed or removed `key`.
     ///
     /// - Parameters:
-    ///   - isNew: whether the key was created and `make` has not reported this. It is an event of its own.
-    ///   - isGone: whether the key was removed because its value has become empty. This is also an event of its own.
+    ///   - isNew: whether to publish `new` before `event`, because the key was created. Pass false after `Call.make`,
+    ///     which publishes `new` itself.
+    ///   - isGone: whether to publish `del` after `event`, because the value became empty and the key was removed.
     @inline(__always)
     public func didChange(_ key: Key, _ event: KeyEvent, isNew: Bool = false, isGone: Bool = false) {
         changeCount &+= 1
@@ -58,7 +59,7 @@ extension Call {
         if isGone { host.keyEvent(.deleted, of: key, database: database) }
     }
 
-    /// Reports an event after the change was reported, or one that changes no key.
+    /// Publishes `event` without reporting a change. Use it if the change is reported separately, or nothing changed.
     ///
     /// - Parameter database: the database of the key; nil for the selected one.
     @inline(__always)

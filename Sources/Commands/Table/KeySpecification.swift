@@ -18,7 +18,8 @@ public struct KeySpecification: Sendable {
         /// it is negative. If `last` is -1 and `limit` is greater than 1, only the first `1/limit` of the remaining
         /// arguments.
         case range(last: Int, step: Int, limit: Int)
-        /// As many keys as the number at `index` states. `index` and `first` count from the beginning.
+        /// As many keys as the argument at offset `at` states. `at` and `first` count from the position that `Begin`
+        /// finds.
         case count(at: Int, first: Int, step: Int)
         case unknown
     }
@@ -166,7 +167,8 @@ public struct KeyRange: Sendable, Equatable {
         isSingle = isComplete && first > 0 && first == last && !locksMore
     }
 
-    /// Joins adjacent ranges with fixed positions, as Redis does for the three old key numbers of COMMAND INFO.
+    /// Joins adjacent ranges with fixed positions, as Redis does for "first key", "last key" and "step" in COMMAND
+    /// INFO.
     ///
     /// - Parameter locksMore: whether the command needs other partitions than those of its keys.
     init(of specifications: [KeySpecification], locksMore: Bool = false) {

@@ -7,7 +7,7 @@ internal import Protocol
 struct ExpiryClause {
     enum Kind {
         case seconds, milliseconds
-        /// Since 1970.
+        /// Absolute Unix times: EXAT and PXAT.
         case unixSeconds, unixMilliseconds
     }
 

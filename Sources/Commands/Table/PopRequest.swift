@@ -1,18 +1,17 @@
-// Parses the arguments of LMPOP, ZMPOP, BLMPOP and BZMPOP, which pop elements from the first of several keys that has
-// any.
+// Parses the arguments of LMPOP, ZMPOP, BLMPOP and BZMPOP, which pop from the first non-empty key of several.
 
 internal import Protocol
 
 /// `numkeys key [key ...] end [COUNT count]`
 struct PopRequest {
     let keys: Range<Int>
-    /// Whether elements are popped from the tail, or those with the highest scores.
+    /// Whether to pop from the tail of a list (RIGHT) or the highest scores of a sorted set (MAX).
     let isFromLast: Bool
     private(set) var count = 1
 
     /// - Parameters:
     ///   - index: the position of the number of keys.
-    ///   - ends: the words for the two ends.
+    ///   - ends: the keywords for the two ends: LEFT and RIGHT, or MIN and MAX.
     init(
         _ call: Call,
         keyCountAt index: Int,

@@ -11,13 +11,14 @@ public struct PreparedRequest {
     /// The command, which the command table keeps alive; nil if the first word names no command.
     public let command: Unmanaged<Command>?
     public let arguments: Arguments
-    /// The place of the first key in the `KeyBatch`.
+    /// The index of the request's first key in the `KeyBatch`.
     public let firstKey: KeyBatch.Index
 }
 
 /// The prepared requests of one batch.
 ///
-/// Memory: owns its block. The batch and the command table own what the requests refer to. Thread: one at a time.
+/// Memory: owns the array at `base`. The `RequestBatch` owns the arguments, and the command table owns the commands.
+/// Thread: one at a time.
 @safe
 public final class PreparedRequests {
     private let base = UnsafeMutablePointer<PreparedRequest>.allocate(capacity: RequestBatch.capacity)
@@ -33,13 +34,13 @@ public final class PreparedRequests {
         return unsafe base[index]
     }
 
-    /// Whether a command may read or change keys.
+    /// Whether any command of the batch may read or change keys.
     public var useData: Bool {
         (0..<count).contains { unsafe self[$0].command?._withUnsafeGuaranteedRef(\.usesData) ?? false }
     }
 
-    /// Finds the commands of `requests`. Fills `keys` with the first key of each request that has one, and with the
-    /// element that the request names.
+    /// Finds the commands of `requests`. For prefetching, fills `keys` with the first key of each request that has one,
+    /// and with the field or member that the request names.
     public func prepare(_ requests: RequestBatch, by table: CommandTable, _ keys: KeyBatch) {
         keys.removeAll()
         count = requests.count

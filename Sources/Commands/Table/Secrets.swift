@@ -7,7 +7,7 @@ public enum Secrets: Sendable {
     case none
     /// All arguments from this position on.
     case from(Int)
-    /// This number of arguments after this word.
+    /// The `count` arguments after the first occurrence of the keyword.
     case after(StaticString, count: Int)
     /// The values of name-value pairs that begin at this position, if the function returns true for the name.
     case values(from: Int, ofNames: @Sendable (Bytes) -> Bool)

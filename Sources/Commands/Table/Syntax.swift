@@ -22,7 +22,7 @@ public struct CommandArgument: Sendable {
     public let kind: Kind
     /// The text that HELP shows instead of the name; nil for an argument that consists of others.
     public let display: String?
-    /// The keyword before the argument, or the keyword that the argument is.
+    /// The keyword before the argument; for a `pureToken`, the keyword itself.
     public internal(set) var token: String?
     public let since: String?
     public internal(set) var deprecatedSince: String?
@@ -34,9 +34,10 @@ public struct CommandArgument: Sendable {
     public internal(set) var keySpecification: Int?
     public internal(set) var arguments: [CommandArgument] = []
 
-    /// Parses a text in the notation above. It is part of the program, so an error stops the process.
+    /// Parses a text in the notation above. Invalid syntax traps, because these texts are literals in the source code.
     ///
-    /// - Parameter keyCount: the number of the command's key specifications. Further keys belong to the last one.
+    /// - Parameter keyCount: the number of the command's key specifications. If there are more key arguments, the extra
+    ///   ones belong to the last specification.
     static func parse(_ syntax: String, keyCount: Int) -> [CommandArgument] {
         var parser = SyntaxParser(syntax, keyCount: keyCount)
         return parser.arguments(until: nil)
@@ -90,7 +91,7 @@ private struct SyntaxParser {
         return argument
     }
 
-    /// `<name=shown:type#1@since!deprecatedSince>`
+    /// Parses `<name=shown:type#1@since!deprecatedSince>`.
     private mutating func value() -> CommandArgument {
         expect("<")
         let name = name()

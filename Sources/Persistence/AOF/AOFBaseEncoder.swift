@@ -3,21 +3,20 @@
 public import Keyspace
 public import Protocol
 
-/// Writes the base file, from the beginning to the end. It is passed to `output` in pieces.
+/// Encodes the base of an append-only file sequentially, and passes the bytes to `output` in pieces.
 ///
-/// The commands are those of Redis 7.0, so that it can load the file. Only fields with an expiry need Redis 8.0 or
-/// Valkey 9.0.
+/// Redis 7.0 can load the file, unless hash fields have an expiry. Such fields need Redis 8.0 or Valkey 9.0.
 public struct AOFBaseEncoder {
     private var commands: CommandWriter
-    /// The groups of the large stream that is being written. They are created after its entries.
+    /// The consumer groups of the large stream that is being written. They are written after the stream's entries.
     private var groups: CopiedGroups?
 
     /// The number of elements that one command adds at most, as in Redis.
     private static let itemsPerCommand = 64
 
     /// - Parameters:
-    ///   - logOffset: the offset in the change log to which the data belong. Nil: the commands are sent to another node,
-    ///     which reads no checksums.
+    ///   - logOffset: the offset of the change log (the stream of all writes) at the time of the snapshot. Nil omits
+    ///     the checksum lines, for commands that are sent to another node.
     ///   - output: gets the bytes of the file. They are valid during the call.
     public init(logOffset: Int64?, output: @escaping (Bytes) -> Void) {
         commands = CommandWriter(logOffset: logOffset, output: output)

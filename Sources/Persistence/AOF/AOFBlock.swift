@@ -1,19 +1,19 @@
-// The marks around the commands that were written to the append-only file together.
+// The comment lines that enclose a block: commands that were written to the append-only file together.
 //
 //     #[                                       the beginning
 //     *3 …                                     commands, which no mark interrupts
 //     #]1234 98765 e9c6d914c4b8d9ca            the end
 //
-// The end contains the number of bytes between both lines, the offset in the change log at which the block ends, and a
-// checksum. The CRC-64 covers everything between the first line and the checksum. Redis and Valkey skip these lines,
-// because they begin with `#`.
+// The last line contains the number of bytes between both lines, the offset in the change log (the stream of all
+// writes) at which the block ends, and a CRC-64 of everything between the first line and the checksum. Redis and Valkey
+// skip both lines, because they begin with `#`.
 //
-// So a block that was not written completely, or has changed since, is detected when it is read. The first line shows
-// that a checksum must follow: commands without it are from another server, which has continued the file.
+// So a reader detects a block that is incomplete or corrupted. The first line tells the reader to expect a checksum.
+// Commands outside blocks were appended by another server, and have no checksum.
 
 internal import Protocol
 
-/// Computes the marks of one block.
+/// Computes and verifies the last line of one block.
 struct AOFBlock {
     private var checksum = CRC64()
     private var byteCount = 0

@@ -1,13 +1,13 @@
-// Looks for an intact block after a damaged one.
+// Searches an append-only file for an intact block (`AOFBlock`) after a damaged one.
 //
-// If there is one, the damage was not caused by a crash that cut off the end of the file. Then the file must not be
-// cut.
+// If an intact block follows, the damage is not just an incomplete write at the end of the file. The file must then not
+// be truncated, because valid commands would be lost.
 
 internal import Protocol
 
 /// Searches arbitrary bytes line by line.
 struct AOFBlockSearch {
-    /// The bytes since the last line that could begin a block.
+    /// The length and checksum of the bytes since the last line that could begin a block.
     private var block = AOFBlock()
     /// Whether the beginning of the current line was consumed already.
     private var isInsideLine = false
@@ -18,7 +18,7 @@ struct AOFBlockSearch {
 
     /// Searches the next bytes, as far as their lines are complete.
     ///
-    /// - Returns: the number of searched bytes, and whether an intact block ends after them.
+    /// - Returns: the number of bytes consumed, and whether these bytes end with the last line of an intact block.
     mutating func search(_ bytes: Bytes) -> (byteCount: Int, hasFoundBlock: Bool) {
         var offset = 0
         while offset < bytes.count {
@@ -33,7 +33,7 @@ struct AOFBlockSearch {
             let line = rest[0..<end + 1]
             offset += line.count
             if line.hasSuffix(AOFBlock.begin) {
-                block = AOFBlock()  // The line before it may have lost its end.
+                block = AOFBlock()  // Matched as a suffix: the previous line may have lost its line break.
             } else if !isInsideLine, line.hasPrefix(AOFBlock.endPrefix), block.logOffset(in: line) != nil {
                 return (offset, true)
             } else {

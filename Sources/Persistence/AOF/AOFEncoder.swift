@@ -1,4 +1,4 @@
-// Writes commands to an append-only file: SELECT where it is needed, timestamps, and the marks of blocks.
+// Encodes commands for an append-only file, and adds SELECT, timestamps and the checksum lines of `AOFBlock`.
 
 public import Protocol
 
@@ -7,13 +7,13 @@ enum AOFTimestamp {
     static let prefix = Array("#TS:".utf8)
 }
 
-/// Collects the commands of the change log until they are written to the disk.
+/// Buffers the commands of the change log (the stream of all writes) until they are written to the disk.
 public struct AOFEncoder {
     private var bytes: [UInt8] = []
     private var block: AOFBlock?
-    /// The database that the file has selected; nil at its beginning.
+    /// The database that the encoded commands have selected; nil before the first command.
     private var database: Int?
-    /// Whether the time is noted before the commands of each second.
+    /// Whether a timestamp is written before the first command of each second.
     public var hasTimestamps: Bool
     /// The time of the last timestamp in the file.
     private var seconds: Int64?
@@ -47,7 +47,7 @@ public struct AOFEncoder {
         position: AOFPosition? = nil
     ) {
         if hasTimestamps, seconds != self.seconds {
-            // A file can be cut at a timestamp, so a timestamp must not be inside a block.
+            // A file can be truncated at a timestamp, so a timestamp must not be inside a block.
             closeBlock()
             bytes += AOFTimestamp.prefix + Array("\(seconds)\r\n".utf8)
             self.seconds = seconds
@@ -64,7 +64,7 @@ public struct AOFEncoder {
         self.position = position
     }
 
-    /// Notes the position in the replication history that the file has now.
+    /// Sets the replication position that is written at the end of the current block. Opens a block if none is open.
     public mutating func mark(_ position: AOFPosition) {
         if block == nil { [].withBytes { write($0) } }
         self.position = position

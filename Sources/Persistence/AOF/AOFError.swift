@@ -1,13 +1,13 @@
 // The reasons why an append-only file cannot be loaded, as texts for the log.
 
-/// An error in an append-only file, with its position. A file that only lacks its end has no error: it can be cut.
+/// An error in an append-only file, with its position. An incomplete last command is not an error (`AOFEnd.cut`).
 public struct AOFError: Error, Equatable {
     public enum Reason: Equatable, Sendable {
         /// The error is in the RDB file with which the append-only file begins.
         case preamble(RDBFileError)
         case syntax(AOFSyntaxError)
-        /// The block at the error's position was changed, but an intact one ends at `intactEnd`. So its end was not cut
-        /// off by a crash, and cutting the file would lose good data.
+        /// The block (`AOFBlock`) at `offset` is corrupted, but a later, intact block ends at `intactEnd`. Truncating
+        /// the file at `offset` would lose valid commands.
         case damagedBlock(intactEnd: Int)
         /// A block ends here, but its first line is missing.
         case blockEndWithoutBegin

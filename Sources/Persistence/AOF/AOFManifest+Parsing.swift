@@ -15,7 +15,7 @@ public struct AOFManifestError: Error, Equatable, CustomStringConvertible {
     }
 
     public let reason: Reason
-    /// The number of the line, counted from 1, and its text. Nil if the error is not in a line.
+    /// The number of the line, counted from 1, and its text. Nil for `empty` and `tooLongLine`.
     public let line: (number: Int, text: String)?
 
     public var description: String {
@@ -29,16 +29,16 @@ public struct AOFManifestError: Error, Equatable, CustomStringConvertible {
 }
 
 extension AOFManifest {
-    /// The maximum length of a line with its end.
+    /// The maximum length of a line, including its line break.
     private static let longestLine = 1024
-    /// A limit that leaves room for the numbers of later parts.
+    /// The limit for sequence numbers. It is low enough that incrementing them cannot overflow.
     private static let greatestSequence = Int64(1) << 62
 
     /// Parses the content of a manifest file.
     public init(parsing text: Bytes) throws(AOFManifestError) {
         guard !text.isEmpty else { throw AOFManifestError(reason: .empty, line: nil) }
         var lines = text.array.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        // Redis reports the same error if the last line has no line break.
+        // A missing line break at the end is also reported as a line that is too long, as in Redis.
         guard lines.removeLast().isEmpty, lines.allSatisfy({ $0.count < Self.longestLine }) else {
             throw AOFManifestError(reason: .tooLongLine, line: nil)
         }

@@ -47,8 +47,8 @@ public struct AOFManifest: Equatable, Sendable {
         return Part(name: "\(file).\(sequence).base.\(isRDB ? "rdb" : "aof")", sequence: sequence)
     }
 
-    /// Replaces the base by a new one, which contains everything before the part `first`. The parts before become
-    /// history.
+    /// Makes `part` the base. It must contain all data written before the increment `first`. The old base and the
+    /// increments before `first` move to `history`.
     public mutating func replaceBase(with part: Part, before first: Part) {
         let replaced = increments.filter { $0.sequence < first.sequence }
         history = replaced.reversed() + [base].compactMap { $0 } + history
@@ -56,7 +56,7 @@ public struct AOFManifest: Equatable, Sendable {
         increments.removeAll { $0.sequence < first.sequence }
     }
 
-    /// Removes the parts that were deleted.
+    /// Clears `history`, after the caller has deleted its files.
     public mutating func forgetHistory() { history = [] }
 
     // MARK: Writing
@@ -72,7 +72,7 @@ public struct AOFManifest: Equatable, Sendable {
     }
 }
 
-/// Puts `name` in quotation marks if a reader would not take it as one word otherwise.
+/// Quotes and escapes `name` if it would not be parsed as one word otherwise.
 private func quoted(_ name: String) -> String {
     let isPlain = name.utf8.allSatisfy { (0x21...0x7E).contains($0) && !#""'\"#.utf8.contains($0) }
     guard name.isEmpty || !isPlain else { return name }

@@ -1,13 +1,13 @@
-// Where the commands of an append-only file end in the stream that replicas get.
+// The replication ID and offset that the commands of an append-only file have reached.
 
 internal import Protocol
 
-/// A position in a replication history. After a restart, replicas can continue there instead of getting a snapshot.
+/// A position in the replication stream. After a restart, it allows a partial resynchronization instead of a full one.
 ///
-/// In the file, it is the last line of a block: "#AT ", the identifier of the history, the offset and the database that
-/// the stream has selected. Redis and Valkey skip it like any comment.
+/// It is stored as a comment after the last command of an `AOFBlock`: "#AT ", the replication ID, the offset and the
+/// database that the stream has selected. Redis and Valkey skip it like any comment.
 public struct AOFPosition: Equatable, Sendable {
-    /// 40 hexadecimal digits.
+    /// The replication ID: 40 hexadecimal digits.
     public var history: String
     public var offset: Int64
     public var database: Int

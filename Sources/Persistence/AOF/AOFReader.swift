@@ -18,15 +18,15 @@ public enum AOFItem {
 /// How an append-only file ends.
 public enum AOFEnd: Equatable, Sendable {
     case complete
-    /// A command, a transaction or a block is incomplete or damaged. The file must be cut to this size before it can be
-    /// continued. Commands of an incomplete transaction were returned already, so the caller must discard them.
+    /// The last command, transaction or block is incomplete or damaged. The file must be truncated to this size before
+    /// more is appended. The caller must discard any commands of an incomplete transaction that it has got.
     case cut(to: Int)
 }
 
-/// Call `append` or `fill` with the next bytes, then `next` until it returns nil, and so on. Call `finish` when there
-/// are no more bytes. A reader must not be used after an error.
+/// An incremental parser for append-only files. Call `append` or `fill` with the next bytes, then `next` until it
+/// returns nil, and so on. Call `finish` when there are no more bytes. A reader must not be used after an error.
 ///
-/// Commands between the marks of a block are returned only when the whole block has arrived and its checksum is right.
+/// The commands of a block (`AOFBlock`) are returned only when the whole block has arrived and its checksum is right.
 public final class AOFReader {
     private enum Phase {
         case start
@@ -38,8 +38,8 @@ public final class AOFReader {
         case intactBlock(end: Int, lastLineByteCount: Int, logOffset: Int64)
         /// After a damaged block.
         case search
-        /// At an end that consists of zeros. It remains after a loss of power if the size of the file was stored, but not
-        /// its last bytes.
+        /// In zeros at the end of the file. A power loss leaves such zeros if the file's new size reached the disk, but
+        /// its last bytes did not.
         case zeros
     }
 
@@ -56,10 +56,10 @@ public final class AOFReader {
     private var isInsideTransaction = false
     private let arguments = ArgumentVector(capacity: 16)
 
-    /// The size to which the file can be cut without breaking a command, a transaction or a block.
+    /// The size to which the file can be truncated without splitting a command, a transaction or a block.
     public private(set) var intactByteCount = 0
 
-    /// - Parameter rules: those for the RDB file at the beginning.
+    /// - Parameter rules: the rules for the RDB preamble, if the file has one.
     public init(_ rules: RDBReadingRules = RDBReadingRules()) { self.rules = rules }
 
     // MARK: Bytes in
@@ -72,7 +72,8 @@ public final class AOFReader {
         buffer.append(bytes)
     }
 
-    /// Lets `fill` write at most `limit` bytes. It returns the number of bytes written, or a negative number.
+    /// Lets the closure write at most `limit` bytes into the reader's buffer. Returns the closure's result: the number
+    /// of bytes written, or a negative number on failure.
     public func fill(atMost limit: Int, _ fill: (UnsafeMutableRawPointer, Int) -> Int) -> Int {
         if case .preamble(let reader) = phase { return unsafe reader.fill(atMost: limit, fill) }
         dropReadBytes()
@@ -127,7 +128,7 @@ public final class AOFReader {
                     finishBlock(lastLineByteCount: lastLineByteCount)
                     return .logOffset(logOffset)
                 }
-                // The commands were skipped once already, so this cannot fail.
+                // `checkBlock` has scanned these commands already, so this cannot fail.
                 guard (try? scanner.skip(buffer.bytes)) == true else { return nil }
                 if let item = try takeItem() { return item }
             case .search:
@@ -145,7 +146,7 @@ public final class AOFReader {
         }
     }
 
-    /// Returns how the file ends. There must be no more bytes, and no more items.
+    /// Returns how the file ends. Call it after the last bytes were added and `next` has returned nil.
     public func finish() throws(AOFError) -> AOFEnd {
         if case .preamble(let reader) = phase {
             do { try reader.finish() } catch { throw AOFError(.preamble(error), at: error.offset) }
@@ -165,7 +166,8 @@ public final class AOFReader {
         phase = .commands
     }
 
-    /// Takes the command or comment that the scanner has skipped. Returns nil if the caller need not know it.
+    /// Consumes the command or comment that the scanner has just passed. Returns nil for a comment that is neither a
+    /// timestamp nor a position.
     private func takeItem() throws(AOFError) -> AOFItem? {
         let bytes = buffer.bytes[readEnd..<scanner.offset]
         readEnd = scanner.offset
@@ -209,7 +211,8 @@ public final class AOFReader {
 
     // MARK: Blocks
 
-    /// Skips the commands of a block, and verifies the checksum at its end. Returns false if the end has not arrived.
+    /// Scans to the end of a block, verifies its checksum, and sets `phase` to `intactBlock` or `search`. Returns false
+    /// if more bytes are needed.
     private func checkBlock() -> Bool {
         while true {
             let start = scanner.isInsideCommand ? nil : scanner.offset
@@ -228,7 +231,8 @@ public final class AOFReader {
         }
     }
 
-    /// Skips the first bytes of a block that are followed by a zero. Returns false if there is something else.
+    /// Detects a torn write: a prefix of a block's first line, possibly empty, and then a zero byte. Skips the prefix
+    /// and returns true if the next bytes have this form.
     private func skipTornBegin() -> Bool {
         let rest = buffer.bytes[scanner.offset..<buffer.count]
         guard let count = rest.firstIndex(of: 0), count < AOFBlock.begin.count,
@@ -257,7 +261,7 @@ public final class AOFReader {
         noteIntact()
     }
 
-    /// Fails if an intact block follows the damaged one. Then the file must not be cut.
+    /// Throws if an intact block follows the damaged one, because truncating the file would then lose valid commands.
     private func searchBlock() throws(AOFError) {
         let (byteCount, hasFoundBlock) = search.search(buffer.bytes[readEnd..<buffer.count])
         readEnd += byteCount

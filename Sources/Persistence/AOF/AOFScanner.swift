@@ -10,14 +10,14 @@ public enum AOFSyntaxError: Error, Equatable, Sendable {
     case tooLongComment
 }
 
-/// Remembers how much of a command was read, so that a long one takes time in proportion to its size.
+/// A scanner that can resume inside a command, so that a command that arrives in many pieces is scanned only once.
 struct AOFScanner {
-    /// The offset of the next byte that was not understood.
+    /// The offset of the next byte to scan.
     var offset = 0
     /// The number of arguments of the current command that are missing.
     private var missingCount = 0
 
-    /// The maximum length of a comment with its end. Redis refuses longer ones.
+    /// The maximum length of a comment, including its line break. Redis refuses longer ones.
     static let longestComment = 1023
     /// The maximum length of an argument. It prevents overflows in sums of offsets and lengths.
     private static let longestArgument = Int64(1) << 48

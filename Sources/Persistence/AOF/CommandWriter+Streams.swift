@@ -1,7 +1,7 @@
 // Writes streams as commands.
 //
-// Data that no command of Redis 7.0 can set is lost: the times when consumers were seen, and which messages producers
-// have sent. Entries that were released (XNACK) are written with the consumer whose name is empty, as in RDB files.
+// Data that no command of Redis 7.0 can set is lost, such as the seen times of consumers and the idempotent ids of
+// producers. Entries that XNACK has released are assigned to a consumer with an empty name, as in RDB files.
 
 internal import Keyspace
 internal import Protocol
@@ -27,7 +27,7 @@ extension CommandWriter {
         }
     }
 
-    /// Sets the state of a stream that has all its entries. Its groups must follow.
+    /// Writes XSETID with the stream's metadata. Call it after the entries and before the consumer groups are written.
     mutating func write(_ state: StreamState, of key: Bytes) {
         begin("XSETID", argumentCount: 6)
         write(key)
@@ -38,7 +38,7 @@ extension CommandWriter {
         write(state.maxDeletedID)
     }
 
-    /// Adds an entry that is deleted at once.
+    /// Writes an XADD with MAXLEN 0, which creates the stream and removes the added entry at once.
     mutating func createEmptyStream(_ key: Bytes) {
         begin("XADD", argumentCount: 6)
         write(key)

@@ -7,10 +7,10 @@ internal import Protocol
 struct CommandWriter {
     private var bytes: [UInt8] = []
     private var block = AOFBlock()
-    /// The number of bytes of the current block; nil between two blocks.
+    /// The number of bytes of the current block that were passed to `output`; nil between two blocks.
     private var blockByteCount: Int?
     private let output: (Bytes) -> Void
-    /// The offset in the change log that all blocks contain. Nil: the commands form no blocks.
+    /// The change log offset that is written in the last line of every block. If it is nil, only commands are written.
     private let logOffset: Int64?
 
     private static let pieceByteCount = 64 << 10
@@ -46,7 +46,7 @@ struct CommandWriter {
     mutating func write(_ number: Int64) { withIntegerText(number) { write($0) } }
     mutating func write(_ id: StreamID) { id.withText { write($0) } }
 
-    /// Ends the block if it is large enough. There must be no incomplete command.
+    /// Ends the block if it has at least `pieceByteCount` bytes. Call it only between two commands.
     mutating func endLargeBlock() {
         if (blockByteCount ?? 0) + bytes.count >= Self.pieceByteCount { endBlock() }
     }
@@ -69,7 +69,7 @@ struct CommandWriter {
 }
 
 extension [UInt8] {
-    /// Appends the head of an array with `count` elements.
+    /// Appends the RESP header of an array with `count` elements.
     mutating func append(arrayOf count: Int) { append("*", count) }
 
     mutating func append(headOfBulk byteCount: Int) { append("$", byteCount) }

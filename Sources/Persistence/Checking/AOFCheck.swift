@@ -1,7 +1,7 @@
 // Checks an append-only file and reports what redis-check-aof reports.
 //
-// The lines and the sizes were compared with those of redis-check-aof 7.0.15. In addition, the checksums of Apus's own
-// blocks are verified.
+// The output was compared with that of redis-check-aof 7.0.15. In addition, this check verifies the checksums that Apus
+// writes (`AOFBlock`).
 
 public import Protocol
 
@@ -22,18 +22,18 @@ public struct AOFCheck {
         case increment
     }
 
-    /// A file that must become shorter.
+    /// A truncation of the file to `byteCount` bytes, which the caller carries out.
     public struct Cut: Equatable, Sendable {
         public let byteCount: Int
-        /// The question to ask before the cut. Without a yes, the tool prints "Aborting..." and ends with status 1.
+        /// The question to ask before truncating. Without a yes, the tool prints "Aborting..." and exits with status 1.
         public let question: String?
-        /// The line to print after the cut.
+        /// The line to print after truncating.
         public let success: String
     }
 
     /// The report so far. The tool prints these lines.
     public private(set) var lines: [String]
-    /// Whether the tool ends here with status 1.
+    /// Whether the check has failed, so that the tool must exit with status 1.
     public private(set) var hasFailed = false
     private let goal: Goal
     private let isSingle: Bool
@@ -59,7 +59,7 @@ public struct AOFCheck {
     /// - Parameters:
     ///   - file: the content of the part. It may be mapped into memory.
     ///   - name: the name of the file without its directory.
-    ///   - isLast: whether no other part follows. Only the last one may be cut.
+    ///   - isLast: whether no other part follows. Only the last part may be truncated.
     /// - Returns: how to repair the file, if that is possible and was asked for.
     public mutating func check(_ file: Bytes, name: String, as part: Part, isLast: Bool) -> Cut? {
         announce(part, isRDB: hasRDBPreamble(file))
@@ -146,9 +146,10 @@ public struct AOFCheck {
 
     // MARK: Blocks
 
-    /// Verifies the checksums of blocks in complete commands.
+    /// Verifies the checksums of the blocks from `start` on. `file` must end with a complete command.
     ///
-    /// - Returns: the size without damaged blocks.
+    /// - Returns: the number of bytes before the first damaged or incomplete block; the size of `file` if there is
+    ///   none.
     private mutating func checkBlocks(_ file: Bytes, from start: Int) -> Int {
         let reader = AOFReader()
         let pieceByteCount = 1 << 20
@@ -190,7 +191,8 @@ public struct AOFCheck {
         )
     }
 
-    /// Cuts the file before the timestamp that the walk has found, or before the transaction around it.
+    /// Returns a truncation before the timestamp that `walk` has found, or before the transaction that contains it.
+    /// Fails the check if nothing would remain, or if the file is not the last part.
     private mutating func cutAtTimestamp(_ walk: AOFWalk, name: String, isLast: Bool) -> Cut? {
         guard case .truncate(let seconds) = goal else { return nil }
         let byteCount = walk.intactByteCount

@@ -2,7 +2,7 @@
 
 internal import Protocol
 
-/// The position in a file, and the number of lines before it.
+/// Checks the syntax of one file, and tracks the current offset and line number.
 struct AOFWalk {
     struct Failure: Error {
         /// The text that redis-check-aof prints about the error; nil if the file just ends.
@@ -14,8 +14,7 @@ struct AOFWalk {
     private let file: Bytes
     private let name: String
     private(set) var offset: Int
-    /// The number of the current line. It continues from one part of the file to the next, and comments are not
-    /// counted.
+    /// The number of the current line, not counting comments. The count continues across the files of a multi-part AOF.
     private(set) var line: Int
     /// The position after the last complete command or transaction.
     private(set) var intactByteCount: Int

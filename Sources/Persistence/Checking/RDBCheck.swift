@@ -11,7 +11,7 @@ public struct RDBCheck {
     /// The report. The tool prints these lines and ends with status 0 if the file is intact, and otherwise with 1.
     public private(set) var lines: [String] = []
     public private(set) var isIntact = false
-    /// The end of an intact file. An append-only file continues there.
+    /// The offset after the RDB data, if they are intact. In an append-only file, the commands begin at this offset.
     public private(set) var end = 0
 
     private var (keyCount, volatileCount, expiredCount) = (0, 0, 0)
@@ -22,7 +22,7 @@ public struct RDBCheck {
     /// - Parameters:
     ///   - file: the content of the file. It may be mapped into memory, because it is read once from its beginning.
     ///   - name: the name of the file in the report.
-    ///   - now: the Unix time in milliseconds. Keys may have expired.
+    ///   - now: the Unix time in milliseconds, for counting the keys that have expired.
     public init(_ file: Bytes, name: String, now: Int64) {
         lines.append("[offset 0] Checking RDB file \(name)")
         var rules = RDBReadingRules()

@@ -1,4 +1,4 @@
-// Reads an LZ4 frame that arrives in pieces. Valkey 9.2 puts a whole RDB file into one if it is asked to.
+// Reads an LZ4 frame that arrives in pieces. Valkey 9.2 can compress a whole RDB file as one such frame.
 //
 //     4       0x184D2204
 //     1       flags: version 1 (bits 6 and 7), independent blocks (5), checksums of blocks (4), size (3), checksum (2),
@@ -22,9 +22,11 @@ public enum LZ4Error: Error, Equatable, Sendable {
     case wrongChecksum
 }
 
-/// Call `append` or `fill` with the next bytes, then `next` until it returns nil, and so on.
+/// An incremental decompressor. Call `append` or `fill` with the next bytes, then `next` until it returns nil, and so
+/// on.
 ///
-/// Memory: at most twice the greatest size of a block, which is four megabytes. Thread: one at a time.
+/// Memory: the unread input, one decompressed block of at most 4 MiB, and 64 KiB of earlier output. Thread: one at a
+/// time.
 final class LZ4FrameReader {
     private enum Phase { case header, blocks, checksum, end }
 
@@ -96,7 +98,8 @@ final class LZ4FrameReader {
         return true
     }
 
-    /// Reads a block into the window, or the mark after the last one. Returns nil if it has not arrived completely.
+    /// Reads a block into `window` and returns false, or reads the end mark and returns true. Returns nil if more bytes
+    /// are needed.
     private func readBlock() throws(LZ4Error) -> Bool? {
         let bytes = input.bytes
         guard bytes.count >= 4 else { return nil }

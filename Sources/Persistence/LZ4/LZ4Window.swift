@@ -1,9 +1,9 @@
 // Decompresses blocks of LZ4.
 //
-// A block is a sequence of literal bytes and references to earlier output. Each pair begins with a token: the upper
-// four bits are the number of literals, the lower four the length of the reference minus four. If four bits are all
-// set, bytes follow that are added to them, up to the first that is not 255. A reference is a distance of two bytes.
-// The last pair has no reference.
+// A block consists of pairs of literal bytes and a reference to earlier output (a match). Each pair begins with a
+// token: the upper four bits are the number of literals, the lower four the length of the match minus four. If such a
+// field is 15, further bytes are added to it, up to and including the first that is not 255. A reference is stored as a
+// two-byte distance. The last pair has no reference.
 //
 // - Source: the specification of the LZ4 block format. `lz4` 1.9.4 created the frames in the tests.
 
@@ -11,8 +11,8 @@ internal import Protocol
 
 /// The earlier output, to which a block may refer, followed by the output of the current block.
 ///
-/// Memory: owns its allocation of 64 KiB and the greatest size of a block. Invariant: bytes before `count` are
-/// initialized, and `start ≤ count ≤ capacity`. Thread: one at a time.
+/// Memory: owns a buffer of 64 KiB plus the maximum block size. Invariant: bytes before `count` are initialized, and
+/// `start ≤ count ≤ capacity`. Thread: one at a time.
 @safe
 final class LZ4Window {
     private let base: UnsafeMutableRawPointer
@@ -32,7 +32,7 @@ final class LZ4Window {
 
     deinit { unsafe base.deallocate() }
 
-    /// The output of the last block. It is valid until the next one.
+    /// The output of the last block. It is valid until the next call of `copy` or `decompress`.
     var block: Bytes { unsafe Bytes(base: base + start, count: count - start) }
 
     /// Adds a block that is not compressed. Returns false if it is too large.
@@ -70,7 +70,8 @@ final class LZ4Window {
         (start, count) = (kept, kept)
     }
 
-    /// Completes a length of four bits. The sum cannot overflow, since a block has at most four megabytes.
+    /// Returns a length: four bits of the token plus any extension bytes at `offset`; nil if the block ends too early.
+    /// The sum cannot overflow, since a block has at most 4 MiB.
     private func length(_ bits: Int, in block: Bytes, at offset: inout Int) -> Int? {
         guard bits == 0xF else { return bits }
         var sum = bits
@@ -95,8 +96,7 @@ final class LZ4Window {
         guard distance > 0, distance <= count, length <= capacity - count else { return false }
         var left = length
         while left > 0 {
-            // Each piece is a copy of the `distance` bytes before it, so the next piece can be copied from the last
-            // one.
+            // At most `distance` bytes are copied at a time, so that every source byte is written before it is read.
             let piece = min(left, distance)
             unsafe (base + count).copyMemory(from: base + count - distance, byteCount: piece)
             count += piece

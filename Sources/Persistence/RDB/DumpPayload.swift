@@ -5,7 +5,7 @@ public import Protocol
 
 /// The reason why a payload is refused. Redis has one error text for each.
 public enum DumpError: Error, Equatable {
-    /// The payload is incomplete, has changed, or has a version with another meaning.
+    /// The payload is too short, has an unsupported RDB version, or has a wrong checksum.
     case versionOrChecksum
     /// The version and the checksum are valid, but the value is not.
     case content(RDBError)
@@ -54,7 +54,7 @@ public enum DumpPayload {
         return encoder.bytes
     }
 
-    /// Decodes the value in `payload` as an entry of `key`. The caller must attach it to `keyspace`.
+    /// Decodes the value in `payload` as an entry of `key`. The caller stores the entry with `Keyspace.attach`.
     public static func decode(
         _ payload: Bytes,
         key: Bytes,

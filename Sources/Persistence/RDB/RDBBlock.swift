@@ -1,17 +1,18 @@
-// The bytes of a file that is being read. Each `RDBKey` refers to them, so that its value is not copied before it is decoded.
+// A buffer for a part of an RDB file that is being read. Each `RDBKey` refers to such a buffer, so that its value need
+// not be copied before it is decoded.
 
 internal import Protocol
 
 /// A block of bytes that only grows at its end, up to its capacity.
 ///
-/// Memory: owns its allocation, which exists until the reader and the last `RDBKey` have released it. Invariant: bytes
-/// before `count` do not change. Thread: the reader's thread appends. Any thread may read the bytes that were there
-/// when it got its reference.
+/// Memory: owns its allocation, which exists until the `RDBFileReader` and the last `RDBKey` have released the block.
+/// Invariant: bytes before `count` do not change. Thread: the reader's thread appends. Another thread may read the
+/// bytes that were appended before it received the block.
 @safe
 final class RDBBlock: @unchecked Sendable {
     private let base: UnsafeMutableRawPointer
     let capacity: Int
-    /// Only for the reader's thread.
+    /// The number of bytes appended. Only the reader's thread may use it.
     private(set) var count = 0
 
     /// The usual capacity. It is large enough that most keys fit into one block, and small enough to be freed soon.
@@ -26,7 +27,7 @@ final class RDBBlock: @unchecked Sendable {
 
     var bytes: Bytes { unsafe Bytes(base: base, count: count) }
 
-    /// The bytes at `range`, which must have been there when the caller got its reference.
+    /// The bytes at `range`, which must have been appended before the caller received the block.
     subscript(range: Range<Int>) -> Bytes {
         precondition(range.lowerBound >= 0 && range.upperBound <= capacity, "the range is out of bounds")
         return unsafe Bytes(base: base + range.lowerBound, count: range.count)
@@ -38,8 +39,8 @@ final class RDBBlock: @unchecked Sendable {
         count += bytes.count
     }
 
-    /// Lets `fill` write at most `limit` bytes at the end. It returns the number of bytes written, or a negative
-    /// number.
+    /// Lets the closure append at most `limit` bytes. Returns the closure's result: the number of bytes written, or a
+    /// negative number on failure.
     func fill(atMost limit: Int, _ fill: (UnsafeMutableRawPointer, Int) -> Int) -> Int {
         precondition(limit <= capacity - count, "the block is full")
         let written = unsafe fill(base + count, limit)

@@ -1,7 +1,6 @@
 // Decodes the elements of the RDB format from untrusted bytes.
 //
-// The decoder trusts a length only if enough bytes follow. It allocates no memory for a length before it has checked
-// this.
+// The decoder checks the length of a string against the remaining input before it allocates memory for the string.
 
 public import Protocol
 
@@ -82,8 +81,8 @@ public struct RDBDecoder {
         }
     }
 
-    /// Reads a string in any encoding, and lends its bytes to `body`. Unlike `readString`, this needs no array for a short
-    /// string that is compressed.
+    /// Reads a string in any encoding, and calls `body` with its bytes. Unlike `readString`, this allocates no array
+    /// for a short compressed string.
     mutating func withString<Result: ~Copyable>(_ body: (Bytes) -> Result) throws(RDBError) -> Result {
         let start = offset
         guard offset < bytes.count, bytes[offset] == LengthForm.special | StringForm.compressed.rawValue else {
@@ -98,7 +97,7 @@ public struct RDBDecoder {
         }
     }
 
-    /// Reads the head of a string and returns the number of bytes that follow it. They may be missing.
+    /// Reads the header of a string and returns the size of its encoded content. The content need not have arrived yet.
     mutating func readStringByteCount() throws(RDBError) -> UInt64 {
         let start = offset
         switch try readLengthOrForm() {
@@ -139,8 +138,8 @@ public struct RDBDecoder {
         }
     }
 
-    /// Reads a compressed string after its first byte. Returns the compressed block and the plausible size of its
-    /// content.
+    /// Reads a compressed string after its first byte. Returns the compressed bytes and the declared decompressed size,
+    /// which is checked against `greatestExpansion`.
     private mutating func readCompressedBlock(from start: Int) throws(RDBError) -> (block: Bytes, plainCount: Int) {
         let blockLength = try readLength()
         let blockCount = try byteCount(blockLength, at: start)
@@ -154,7 +153,7 @@ public struct RDBDecoder {
         return (block, Int(plainLength))
     }
 
-    /// Returns `length` as a number of bytes, all of which must follow.
+    /// Converts `length` to `Int`. Throws if fewer than `length` bytes remain.
     private func byteCount(_ length: UInt64, at start: Int) throws(RDBError) -> Int {
         guard let count = Int(exactly: length) else { throw .lengthTooLarge(length, offset: start) }
         guard count <= bytes.count - offset else {

@@ -6,19 +6,19 @@ public import Protocol
 public struct RDBEncoder {
     /// The bytes that were written, but not passed to `output` yet.
     public private(set) var bytes: [UInt8] = []
-    /// The version of the format. It increases when a type is written that the given version does not have.
+    /// The version of the format. Writing a hash with field expiries raises it to `.valkey9`.
     private(set) var version: RDBVersion
     private let compresses: Bool
     /// Gets the bytes whenever there are enough for a block. Nil: they stay in memory.
     private let output: ((Bytes) -> Void)?
     /// The checksum of the bytes that were passed to `output`.
     private(set) var checksum = CRC64()
-    /// The key to write between the next type and its value. Files need it, but payloads do not.
+    /// The key to write between the next type byte and its value. RDB files contain keys, but DUMP payloads do not.
     private var key: Bytes?
 
     private static let blockByteCount = 64 << 10
 
-    /// Shorter strings are not compressed, since it would save too little.
+    /// The minimum length of a string that is compressed. Compressing a shorter one would save too little.
     private static let compressedFrom = 21
     private static let leastSaving = 4
     /// The length of the longest 32-bit integer as text: "-2147483648".

@@ -1,7 +1,7 @@
 // Encodes a whole RDB file:
 //
 //     REDIS0010                   or VALKEY080 if there are hash fields with an expiry
-//     0xFA name value             a fact about the server that wrote the file; repeatable
+//     0xFA name value             an AUX field ("fact") about the server that wrote the file; repeatable
 //     0xF5 source                 a function library; repeatable
 //     0xFE number                 the beginning of a database
 //     0xFB keys keys-with-expiry  the numbers of its keys
@@ -11,10 +11,10 @@
 public import Keyspace
 public import Protocol
 
-/// Writes an RDB file, from the beginning to the end. It stays in memory, or is passed to `output` in blocks of 64 KiB.
+/// Encodes an RDB file sequentially. The bytes stay in memory, or are passed to `output` in blocks of about 64 KiB.
 public struct RDBFileEncoder {
     var encoder: RDBEncoder
-    /// The groups of the large stream that is being written. Their place is after all of its entries.
+    /// The consumer groups of the large stream that is being written. They are written after the stream's entries.
     var groups: CopiedGroups?
     private let hasChecksum: Bool
     private let isInMemory: Bool
@@ -23,7 +23,7 @@ public struct RDBFileEncoder {
     ///
     /// - Parameters:
     ///   - compresses: whether long strings are compressed (`rdbcompression`).
-    ///   - facts: facts about the writing server, in this order.
+    ///   - facts: the AUX fields, such as "redis-ver", in the order in which they are written.
     public init(compresses: Bool = true, facts: [(name: String, value: String)]) {
         self.init(RDBEncoder(compresses: compresses), hasChecksum: true, isInMemory: true, facts)
     }
@@ -31,8 +31,7 @@ public struct RDBFileEncoder {
     /// Begins a file that is passed to `output` in blocks.
     ///
     /// - Parameters:
-    ///   - version: must support the data. `.redis7` does, unless there are hash fields with an expiry. These need
-    ///     `.valkey9`.
+    ///   - version: the RDB version. Use `.valkey9` if any hash field has an expiry; otherwise `.redis7` is enough.
     ///   - hasChecksum: whether the file gets a checksum (`rdbchecksum`).
     ///   - output: gets the bytes of the file. They are valid during the call.
     public init(
@@ -76,7 +75,7 @@ public struct RDBFileEncoder {
         encoder.write(length: UInt64(volatileCount))
     }
 
-    /// Continues a database that has begun already.
+    /// Switches back to a database for which `begin` was called earlier.
     public mutating func select(database: Int) {
         encoder.write(byte: RDBOpcode.database)
         encoder.write(length: UInt64(database))
@@ -118,10 +117,10 @@ public struct RDBFileEncoder {
 
     /// Completes the file.
     ///
-    /// - Returns: the file if it stayed in memory; otherwise nothing.
+    /// - Returns: the file if it stayed in memory; otherwise an empty array.
     @discardableResult
     public consuming func finish() -> [UInt8] {
-        // The version that the data need is known only now. Bytes that were passed to `output` cannot be changed.
+        // The version that the data need is known only now, so the header is updated if it is still in memory.
         if isInMemory { encoder.overwriteStart(with: encoder.version.magic) }
         encoder.write(byte: RDBOpcode.end)
         encoder.passOn()

@@ -12,7 +12,7 @@ public struct RDBFileError: Error, Equatable {
         case unreadableVersion(Int, newest: Int)
         case unreadableType(UInt8, RDBVersion)
         case unreadableItem(UInt8)
-        /// Data of a module, which this server does not have.
+        /// The file contains data of a module. This server does not support modules.
         case moduleData(name: String)
         case missingDatabase(Int, count: Int)
         case wrongChecksum(expected: UInt64, actual: UInt64)

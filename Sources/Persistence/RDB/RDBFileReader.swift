@@ -3,7 +3,7 @@
 // The reader finds the end of each key without decoding its value. So one thread can read while others decode.
 //
 // Valkey 9.2 can compress a whole file: "VCS", a version, the compression, 0, 1, and then an LZ4 frame. The reader
-// decompresses it. Its positions then are those in the decompressed file.
+// decompresses such a file. Offsets then refer to the decompressed data, except for `positionInFile`.
 
 public import Protocol
 
@@ -11,19 +11,19 @@ public import Protocol
 public struct RDBReadingRules: Sendable {
     /// Whether data of modules are skipped. Otherwise they are an error, since the server could not save them again.
     public var skipsModuleData = false
-    /// Whether the checksum at the end is verified. A checksum of zero always means that there is none.
+    /// Whether the checksum at the end is verified. In a file, but not in a DUMP payload, zero means "no checksum".
     public var checksChecksum = true
-    /// Whether versions that are newer than this server are read as far as it knows their items.
+    /// Whether unknown, newer RDB versions are accepted. An unknown type or opcode is still an error.
     public var acceptsNewerVersions = false
 
     public init() {}
 }
 
-/// Call `append` or `fill` with the next bytes, then `next` until it returns nil, and so on. Call `finish` when there
-/// are no more bytes. A reader must not be used after an error.
+/// An incremental parser for RDB files. Call `append` or `fill` with the next bytes, then `next` until it returns nil,
+/// and so on. Call `finish` when there are no more bytes. A reader must not be used after an error.
 ///
-/// Memory: an item needs at most twice its size. Memory is allocated only for bytes that have arrived, not for lengths
-/// in the file. Thread: one at a time.
+/// Memory: the buffer for a large item grows to about twice the item's size. Memory is allocated only for bytes that
+/// arrive, not for lengths that the file declares. Thread: one at a time.
 public final class RDBFileReader {
     private enum Phase { case magic, items, checksum, end }
 
@@ -58,7 +58,7 @@ public final class RDBFileReader {
     /// The size of the block that the reader has allocated.
     public var allocatedByteCount: Int { block.capacity }
 
-    /// The bytes after the end of the file. An append-only file continues there with commands.
+    /// The bytes after the RDB data. In an append-only file, these are the first commands.
     public var rest: Bytes { frame?.rest ?? block.bytes[offset..<block.count] }
 
     // MARK: Bytes in
@@ -72,15 +72,17 @@ public final class RDBFileReader {
         block.append(bytes)
     }
 
-    /// Lets `fill` write at most `limit` bytes. It returns the number of bytes written, or a negative number.
+    /// Lets the closure write at most `limit` bytes into the reader's buffer. Returns the closure's result: the number
+    /// of bytes written, or a negative number on failure.
     public func fill(atMost limit: Int, _ fill: (UnsafeMutableRawPointer, Int) -> Int) -> Int {
         if let frame { return unsafe frame.fill(atMost: limit, fill) }
         makeRoom(for: limit)
         return unsafe block.fill(atMost: limit, fill)
     }
 
-    /// Moves the current item to a new block if the bytes do not fit after it. The new block has twice the size of the
-    /// item, so that a large item is moved only a few times. It gets no other items, since these would keep it alive.
+    /// Moves the unread bytes to a new block if `count` more bytes do not fit. The new block is at least twice as large
+    /// as the unread bytes, so a large item is moved only a few times. An enlarged block is also replaced once its
+    /// large item is read, because later keys in the block would keep it allocated.
     private func makeRoom(for count: Int) {
         guard block.capacity - block.count < count || itemStart >= RDBBlock.usualCapacity else { return }
         sum(until: itemStart)
@@ -154,7 +156,7 @@ public final class RDBFileReader {
         return .version(version)
     }
 
-    /// Returns false if the item has not arrived completely.
+    /// Moves `offset` to the end of the current item. Returns false if the item has not arrived completely.
     private func skipItem() throws(RDBFileError) -> Bool {
         let bytes = block.bytes
         if offset == itemStart {
@@ -172,7 +174,8 @@ public final class RDBFileReader {
         }
     }
 
-    /// Decodes the item that was skipped. Returns nil if it belongs to the next key, or if only the checksum follows.
+    /// Decodes the item whose end `skipItem` has found. Returns nil for the end opcode, and for the expiry, idle time
+    /// or frequency of the next key.
     private func readItem() throws(RDBFileError) -> RDBItem? {
         let opcode = block.bytes[itemStart]
         if opcode == RDBOpcode.end {
@@ -216,13 +219,13 @@ public final class RDBFileReader {
     /// The first byte of the item that is being read; nil between two items.
     var currentOpcode: UInt8? { phase == .items && offset > itemStart ? block.bytes[itemStart] : nil }
 
-    /// Whether the file had a checksum that was not zero; nil if its version has none, or before its end.
+    /// Whether the file's checksum is not zero; nil until the checksum is read, and for RDB versions without checksums.
     private(set) var hasChecksum: Bool?
 
     /// Whether only the checksum is missing.
     var isBeforeChecksum: Bool { phase == .checksum }
 
-    /// The key that is being read, if its bytes are there.
+    /// The name of the key that is being read; nil if the item is not a key, or the name is incomplete or invalid.
     private var currentKey: [UInt8]? {
         guard let opcode = currentOpcode, RDBItemDecoder.isKey(opcode) else { return nil }
         var decoder = RDBDecoder(block.bytes, version: items.version, from: itemStart + 1)

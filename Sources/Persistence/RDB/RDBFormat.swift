@@ -11,7 +11,7 @@ public struct RDBVersion: Equatable, Sendable {
 
     /// The version of Redis 7.0, which all later servers can read.
     public static let redis7 = RDBVersion(10)
-    /// The version of Redis 7.2 and Valkey 8. It has compact sets, and the active times of stream consumers.
+    /// The version of Redis 7.2 and Valkey 8. It adds sets as listpacks, and the active times of stream consumers.
     public static let valkey8 = RDBVersion(11)
     /// The version of Valkey 9.0. It also has hash fields with an expiry.
     public static let valkey9 = RDBVersion(80)
@@ -21,7 +21,7 @@ public struct RDBVersion: Equatable, Sendable {
 
     var isValkey: Bool { number >= RDBVersion.valkey9.number }
 
-    /// Whether files and payloads of this version can be read. They may still contain a type that cannot.
+    /// Whether files and payloads of this version can be read. They may still contain an unsupported type.
     func isReadable(by rules: RDBReadingRules) -> Bool {
         number >= 1 && (rules.acceptsNewerVersions || number <= (isValkey ? Self.newest.valkey : Self.newest.redis))
     }
@@ -58,8 +58,8 @@ public enum RDBType: UInt8, Sendable {
     case streamWithMessages = 26
     case streamWithReleased = 27
 
-    /// A hash whose fields may have an expiry. Valkey writes the time itself, and Redis the distance to the earliest
-    /// time. The two early forms are those of the release candidates of Redis 7.4.
+    /// The types of hashes whose fields may have an expiry. `volatileHash` is Valkey's; the other four are Redis's. The
+    /// two `early` types come from the release candidates of Redis 7.4.
     case volatileHash = 150
     case earlyHashWithTimes = 22
     case earlyHashWithTimesAsListpack = 23
@@ -71,7 +71,8 @@ public enum RDBType: UInt8, Sendable {
 
     /// The type with this number in `version`; nil if it cannot be read.
     ///
-    /// Dragonfly writes Valkey's hashes into files of version 11 and earlier, in which Redis has no type 22.
+    /// Before version 12, Redis has no type 22, and Dragonfly uses this number for Valkey's `volatileHash`. So these
+    /// versions are read with Valkey's numbers.
     init?(number: UInt8, in version: RDBVersion) {
         guard number < RDBType.valkeyOffset else { return nil }
         let isOfValkey = number >= RDBType.firstAmbiguous && (version.isValkey || version.number < 12)

@@ -1,4 +1,4 @@
-// The items of an RDB file, in the order in which a reader returns them.
+// The items that `RDBFileReader` returns, and the loading of a key into a keyspace.
 
 public import Keyspace
 public import Protocol
@@ -6,7 +6,7 @@ public import Protocol
 public enum RDBItem: Sendable {
     /// The first item.
     case version(RDBVersion)
-    /// A fact about the server that wrote the file, such as "redis-ver" or "repl-offset".
+    /// An AUX field, such as "redis-ver" or "repl-offset".
     case fact(name: [UInt8], value: [UInt8])
     /// The source text of a function library.
     case library([UInt8])
@@ -27,7 +27,7 @@ public enum RDBItem: Sendable {
 
 /// A key in a file, with its value in the format of the file. Any thread can decode it.
 ///
-/// Memory: keeps the block that contains the value. So keys should not be stored longer than it takes to decode them.
+/// Memory: retains the whole `RDBBlock` that contains the value, so release an `RDBKey` as soon as it is decoded.
 public struct RDBKey: Sendable {
     public let database: Int
     /// In Unix milliseconds. The key may have expired already.
@@ -62,20 +62,22 @@ public struct RDBKey: Sendable {
         }
     }
 
-    /// The bytes of the key if they are stored in the block as they are. They are valid as long as this value exists.
+    /// The key's name without a copy; nil if the file stores the name compressed or as an integer. The bytes are valid
+    /// as long as this `RDBKey` exists.
     public var nameInBlock: Bytes? { if case .inBlock(let range) = name { block[range] } else { nil } }
 
     public enum Loading: Sendable {
         case done
         /// The key exists already. A file of a healthy server has each key once.
         case duplicate
-        /// Some old servers have saved collections without elements. They do not become keys.
+        /// The value is an empty collection, as some old servers have saved them. No key is created.
         case empty
     }
 
     /// Decodes the value and stores it in `keyspace`, unless the key exists there.
     ///
-    /// - Parameter isStaged: whether it is stored in the staged database, which clients do not see.
+    /// - Parameter isStaged: whether to store the key in a staged database, which clients do not see until it replaces
+    ///   the current one.
     public func load(into keyspace: Keyspace, isStaged: Bool = false) throws(RDBFileError) -> Loading {
         guard database < keyspace.databaseCount else {
             throw RDBFileError(.missingDatabase(database, count: keyspace.databaseCount), at: offset)
@@ -114,7 +116,8 @@ public struct RDBKey: Sendable {
 }
 
 extension Keyspace {
-    /// Applies the idle time or access frequency from a file to `entry`. The keyspace ignores what it does not record.
+    /// Applies the idle time or access frequency from a file to `entry`. An LFU eviction policy ignores the idle time;
+    /// other policies ignore the frequency.
     fileprivate func setAccess(_ access: RDBAccess?, of entry: Entry) {
         switch access {
         case .idleSeconds(let seconds): setIdleSeconds(seconds, of: entry)

@@ -1,8 +1,8 @@
-// Decodes the items of an RDB file after their ends were found.
+// Decodes the items of an RDB file once they have arrived completely. Also reads and writes the file's magic string.
 
 internal import Protocol
 
-/// Remembers the items that apply to the following keys: the database, and the items directly before a key.
+/// Decodes items, and keeps the state for the next key: its database, expiry, and idle time or frequency.
 struct RDBItemDecoder {
     let version: RDBVersion
     private var database = 0
@@ -14,7 +14,7 @@ struct RDBItemDecoder {
     /// Whether an item that begins with `opcode` is a key. The byte is then the type of its value.
     static func isKey(_ opcode: UInt8) -> Bool { opcode < 128 }
 
-    /// Whether a complete item that begins with `opcode` can be decoded. If not, it is a key with an unknown value.
+    /// Whether an item whose layout is known can be decoded. False for a key with an unsupported value type.
     func canDecode(_ opcode: UInt8) -> Bool {
         !Self.isKey(opcode) || opcode == RDBOpcode.moduleValue || RDBType(number: opcode, in: version) != nil
     }
@@ -40,7 +40,8 @@ struct RDBItemDecoder {
         }
     }
 
-    /// Decodes the item at `range` of `block`. Returns nil if it belongs to the next key.
+    /// Decodes the item at `range` of `block`. Returns nil for an expiry, idle time or frequency, which is kept for the
+    /// next key.
     ///
     /// - Parameter position: the position of the block in the file.
     mutating func decode(_ block: RDBBlock, _ range: Range<Int>, at position: Int) throws(RDBError) -> RDBItem? {
@@ -126,8 +127,8 @@ struct RDBItemDecoder {
         return .slotImport(job: job, slots: slots)
     }
 
-    /// Valkey writes the sizes of a slot as a fact with the name "slot-info" and the value "slot,keys,keys with an
-    /// expiry,hashes with an expiry".
+    /// Returns the item for an AUX field. Valkey's field "slot-info" becomes `slotSizes`; its value is "slot,keys,keys
+    /// with an expiry,hashes with an expiry".
     private func fact(_ name: [UInt8], _ value: [UInt8]) -> RDBItem {
         guard name == Array("slot-info".utf8) else { return .fact(name: name, value: value) }
         let numbers = value.split(separator: UInt8(ascii: ",")).map { Array($0).withBytes { parseInteger($0) } }

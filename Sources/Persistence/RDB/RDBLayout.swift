@@ -1,11 +1,12 @@
-// Describes the parts of everything that an RDB file contains, so that its end can be found without decoding it.
+// Describes the layout of each kind of item in an RDB file, so that an item's end can be found without decoding it.
 
 /// A part of an item in a file.
 indirect enum RDBPart {
     case length
     case string
     case bytes(Int)
-    /// A score of the oldest encoding: its length in one byte, and its text. Three lengths have no text.
+    /// A score of the oldest encoding: its length in one byte, and its text. The lengths 253 to 255 mean NaN and the
+    /// infinities, and have no text.
     case score
     /// A list of module data: kind and content, until a kind is 0.
     case moduleData
@@ -13,7 +14,7 @@ indirect enum RDBPart {
     case repeated([RDBPart])
 }
 
-/// The parts in the order in which a reader takes them, with jumps in place of nesting.
+/// The parts of an item as a flat list of steps for `RDBSkipper`. Repetitions become jumps.
 struct RDBLayout: Sendable {
     enum Step {
         case length, string, score, moduleData
@@ -75,7 +76,7 @@ extension RDBLayout {
         }
     }
 
-    /// A key whose value cannot be read. The key is needed for the error.
+    /// A key with an unsupported value type. Only its name is read, for the error message.
     static let keyOnly = RDBLayout(.string)
     static let keyAndModule = RDBLayout(.string, .length, .moduleData)
 

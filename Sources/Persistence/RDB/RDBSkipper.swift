@@ -4,8 +4,8 @@ internal import Protocol
 
 /// Skips the parts of one item.
 ///
-/// Each part is visited once, so an item takes time in proportion to its size. Counts in the file are only counted down,
-/// so a wrong one cannot cause a large allocation.
+/// The skipper resumes where it stopped, so the time is linear in the item's size. No memory is allocated for the
+/// counts in the file, so a corrupted count cannot cause a large allocation.
 struct RDBSkipper {
     private let layout: RDBLayout
     private var step = 0
@@ -30,13 +30,13 @@ struct RDBSkipper {
             do {
                 try take(layout.steps[step], from: &decoder)
             } catch .truncated {
-                return false  // The part is read again when more bytes are there.
+                return false  // This step is retried when more bytes have arrived.
             }
             offset = decoder.offset
         }
     }
 
-    /// Takes a step. Changes nothing if it fails.
+    /// Runs one step of the layout. If the step throws, the skipper's state is unchanged.
     private mutating func take(_ part: RDBLayout.Step, from decoder: inout RDBDecoder) throws(RDBError) {
         switch part {
         case .length: _ = try decoder.readLength()
@@ -46,7 +46,7 @@ struct RDBSkipper {
             let count = try decoder.readByte()
             byteCount = count < ScoreText.firstSpecial ? UInt64(count) : 0
         case .moduleData:
-            guard try !skipModuleItem(from: &decoder) else { return }  // Another one follows.
+            guard try !skipModuleItem(from: &decoder) else { return }  // Repeats this step for the next value.
         case .repeatStart(let end):
             let count = try decoder.readLength()
             guard count > 0 else {
@@ -65,7 +65,7 @@ struct RDBSkipper {
         step += 1
     }
 
-    /// Returns false at the end of the module's data.
+    /// Skips one value of a module's data. Returns false at the end marker.
     private mutating func skipModuleItem(from decoder: inout RDBDecoder) throws(RDBError) -> Bool {
         let start = decoder.offset
         switch try decoder.readLength() {

@@ -4,7 +4,7 @@ public import Keyspace
 internal import Protocol
 
 extension RDBEncoder {
-    /// Writes the type of a value and the number of its elements.
+    /// Writes the type of a value and its length: the number of elements, of list or stream nodes, or of bytes.
     mutating func begin(_ value: CopiedValue) {
         switch value.type {
         case .hash: begin(hashOf: value.count, isVolatile: value.isVolatile)
@@ -13,7 +13,7 @@ extension RDBEncoder {
         case .list: begin(listOf: value.nodeCount)
         case .string:
             write(type: .string)
-            write(length: UInt64(value.count))  // Compression would need the whole string.
+            write(length: UInt64(value.count))  // Not compressed, because that needs the whole string at once.
         case .stream: begin(streamOf: value.nodeCount)
         }
     }

@@ -3,7 +3,7 @@
 // Hashes with fields that expire are written as Valkey does: the expiry follows each value, −1 if there is none. Redis
 // has other types for them, which are only decoded:
 //
-//     earliest expiry; count; for each field its distance plus one (0: no expiry), field, value
+//     earliest expiry; count; for each field its expiry − earliest + 1 (0: no expiry), field, value
 //     earliest expiry; a listpack of field, value, expiry (0: none), …
 
 internal import Keyspace
@@ -58,9 +58,9 @@ extension RDBDecoder {
             }
         case .volatileHash: try readVolatileFields(into: hash)
         case .hashWithTimes: try readFields(after: try readFixed(Int64.self), into: hash)
-        case .earlyHashWithTimes: try readFields(after: 1, into: hash)  // Its distances are the times themselves.
+        case .earlyHashWithTimes: try readFields(after: 1, into: hash)  // With a base of 1, times are absolute.
         case .hashWithTimesAsListpack:
-            _ = try readFixed(Int64.self)  // The earliest expiry follows from the fields.
+            _ = try readFixed(Int64.self)  // Skips the earliest expiry, since each field has its own.
             try readTriplets(into: hash)
         case .earlyHashWithTimesAsListpack: try readTriplets(into: hash)
         default: try readFields(into: hash)
@@ -89,7 +89,7 @@ extension RDBDecoder {
         }
     }
 
-    /// Reads fields whose expiry is given as the distance to `earliest`, plus one.
+    /// Reads fields whose expiry is stored as `expiry - earliest + 1`, or as 0 if they have none.
     private mutating func readFields(after earliest: Int64, into hash: HashValue) throws(RDBError) {
         let start = offset
         for _ in 0..<(try readLength()) {
@@ -146,7 +146,7 @@ extension RDBDecoder {
     }
 }
 
-/// Returns fields and values in turn, from an untrusted old encoding.
+/// A reader of a ziplist or zipmap that returns fields and values alternately.
 private protocol PairReader {
     mutating func next() throws(RDBError) -> StringValue?
 }

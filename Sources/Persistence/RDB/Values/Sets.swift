@@ -1,4 +1,4 @@
-// Encodes and decodes sets in RDB format: as a block of integers, as a listpack if the version has them, or as members.
+// Encodes and decodes sets in RDB format: as an intset, as a listpack (from version 11 on), or member by member.
 
 internal import Keyspace
 internal import Protocol

@@ -4,7 +4,7 @@
 internal import Keyspace
 internal import Protocol
 
-/// The lengths that mean a score without a text. The first one is NaN.
+/// The special length bytes of a score that is stored as text. No text follows them. `firstSpecial` means NaN.
 enum ScoreText {
     static let firstSpecial: UInt8 = 253
     static let infinity: UInt8 = 254

@@ -15,12 +15,13 @@
 //         name; number of messages, and for each its name and its entry's id
 //     number of messages ever; number of repetitions               Redis 8.6
 //
-// Other ids are written as two lengths. An unknown number of a group is −1, a length with all bits set.
+// Ids without a size above are written as two RDB lengths. If a group's number of entries read is unknown, it is
+// written as −1, a length with all bits set. "Messages" are the idempotent ids of XADD IDMP.
 //
-// The parts of Redis 8.6 and 8.8 are only decoded. In the written versions, every pending entry must belong to a
-// consumer. So entries that were released (XNACK) are written with the consumer whose name is empty. If there is none,
-// one with the seen time 0 is added. Such entries are recognized by their delivery time, which is 0. The idempotent ids
-// of producers are not saved.
+// The parts of Redis 8.6 and 8.8 are only decoded, so idempotent ids are not saved. In the versions that Apus writes,
+// every pending entry must belong to a consumer. So entries that XNACK has released are assigned to the consumer with
+// the empty name, which is added with the seen time 0 if it does not exist. The decoder recognizes released entries by
+// this consumer and their delivery time of 0.
 
 internal import Keyspace
 internal import Protocol
@@ -35,7 +36,7 @@ extension RDBEncoder {
         stream.forEachGroup { write($0) }
     }
 
-    /// Writes the type of a stream and the number of its blocks. They follow, and then the state and the groups.
+    /// Writes the type of a stream and the number of its blocks. The caller then writes the blocks, state and groups.
     mutating func begin(streamOf blockCount: Int) {
         write(type: version.hasActiveTimes ? .streamWithActivity : .streamWithCounts)
         write(length: UInt64(blockCount))
@@ -207,7 +208,7 @@ extension RDBDecoder {
         }
     }
 
-    /// Reads the messages that producers may send again. The time when one was sent is that of its entry.
+    /// Reads the idempotent ids of producers. The time of each is taken from the id of its stream entry.
     private mutating func readMessages(into stream: StreamValue) throws(RDBError) {
         let start = offset
         guard let seconds = Int64(exactly: try readLength()), let limit = Int64(exactly: try readLength()),
@@ -223,7 +224,7 @@ extension RDBDecoder {
                 }
             }
         }
-        _ = (try readLength(), try readLength())  // The statistics begin at zero.
+        _ = (try readLength(), try readLength())  // The counts of added and duplicate messages are not restored.
     }
 
     private mutating func readID() throws(RDBError) -> StreamID {
@@ -245,7 +246,7 @@ extension RDBType {
 }
 
 extension StreamValue {
-    /// Records a message from untrusted data, unless it is there already.
+    /// Records the idempotent id of the entry `id`. A duplicate in the input is ignored.
     fileprivate func load(_ message: StreamMessage, as id: StreamID) {
         let time = Int64(clamping: id.milliseconds)
         guard entryID(of: message, now: time) == nil else { return }
@@ -280,7 +281,7 @@ private struct PendingList {
 extension StreamID {
     fileprivate static let byteCount = 16
 
-    /// Parses both numbers in big-endian order.
+    /// Parses 16 bytes: the milliseconds and the sequence number, both big-endian.
     fileprivate init?(fixed bytes: Bytes) {
         guard bytes.count == Self.byteCount else { return nil }
         self.init(bytes.word64(at: 0).byteSwapped, bytes.word64(at: 8).byteSwapped)

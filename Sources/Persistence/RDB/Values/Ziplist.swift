@@ -1,5 +1,4 @@
-// Reads ziplists, which old files contain for small collections. Listpacks have replaced them, so they are never
-// written.
+// Reads ziplists, which old RDB files contain for small collections. Apus writes listpacks instead.
 //
 //     offset   bytes
 //     0        4       total number of bytes, little-endian
@@ -54,7 +53,7 @@ struct ZiplistReader {
         return value
     }
 
-    /// Whether the header has the right place of the last entry, and the right number of entries.
+    /// Whether the header has the right offset of the last entry, and the right number of entries.
     private var agreesWithHeader: Bool {
         let noted = Int(bytes.word16(at: 8))
         return Int(bytes.word32(at: 4)) == offset - previousByteCount && (noted == Int(UInt16.max) || noted == count)

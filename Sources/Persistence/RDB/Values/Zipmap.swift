@@ -4,8 +4,8 @@
 //     …       the pairs: field, value, field, value, …
 //     1       0xFF
 //
-// A field consists of its length (one byte; from 254 on 0xFE and four more) and its bytes. A value is the same, except
-// that another byte after its length gives the number of unused bytes after it.
+// A field consists of its length (one byte; from 254 on 0xFE and four more) and its bytes. A value has one more byte
+// after its length: the number of unused bytes that follow the value.
 //
 // - Source: the zipmap specification. Redis 7.0 and Valkey 9.1 accept the payloads in `HashesTests`.
 
