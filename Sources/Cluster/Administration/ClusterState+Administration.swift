@@ -1,4 +1,5 @@
-// CLUSTER commands that change nodes, epochs and roles. Those for slots are in +SlotAdministration, replies in +Views.
+// The CLUSTER commands about nodes, epochs and roles. `ClusterState+SlotAdministration.swift` has the commands about
+// slots.
 
 import Protocol
 
@@ -54,7 +55,8 @@ extension ClusterState {
         if everywhere { removeEverywhere(id) }
     }
 
-    /// CLUSTER RESET: removes all other nodes and all slots. `hard` also resets the epochs and takes a new random id.
+    /// CLUSTER RESET: removes all other nodes, unassigns all slots, and makes this node a primary. `hard` also resets
+    /// the epochs and chooses a new random id.
     ///
     /// - Parameter hasKeys: whether this node has data. A primary must be empty, a replica deletes its copy.
     public mutating func reset(hard: Bool, hasKeys: Bool, at now: Instant) throws(ClusterError) {
@@ -106,8 +108,8 @@ extension ClusterState {
         deferred.pongBroadcast = true
     }
 
-    /// CLUSTER SET-CONFIG-EPOCH: sets the epoch of this node before it knows others. If each node of a new cluster gets
-    /// a different one, no collisions have to be resolved.
+    /// CLUSTER SET-CONFIG-EPOCH: sets the config epoch of this node before it knows other nodes. If each node of a new
+    /// cluster gets a different epoch, no epoch collisions have to be resolved.
     public mutating func setConfigEpoch(_ epoch: Int64, at now: Instant) throws(ClusterError) {
         self.now = now
         guard epoch >= 0 else { throw .invalidConfigEpoch(epoch) }
@@ -119,7 +121,7 @@ extension ClusterState {
         deferred.healthCheck = true
     }
 
-    /// CLUSTER BUMPEPOCH.
+    /// CLUSTER BUMPEPOCH: takes a new config epoch without a vote, unless this node alone has the greatest one.
     public mutating func bumpEpoch(at now: Instant) -> EpochBump {
         self.now = now
         return bumpEpochWithoutConsensus() ? .bumped(myself.configEpoch) : .still(myself.configEpoch)

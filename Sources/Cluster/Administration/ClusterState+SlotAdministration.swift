@@ -23,8 +23,8 @@ extension ClusterState {
             slots.importing[slot] = nil
             setOwner(of: slot, to: .myself)
         }
-        // The save does not wait for the disk, because no epoch changes, and because redis-cli adds thousands of slots
-        // one by one.
+        // nodes.conf is saved without waiting for fsync, because no epoch changes, and because redis-cli adds thousands
+        // of slots one by one.
         deferred.save = true
     }
 
@@ -69,8 +69,8 @@ extension ClusterState {
             assign(slot, to: owner, holdsKeys: holdsKeys)
             guard slots.owner(of: slot) == owner else { throw .slotHoldsKeys(slot) }
         }
-        // A new epoch that `assign` takes is synced before it is sent. A new owner alone is synced at the next tick,
-        // because moving a slot would otherwise wait for the disk several times.
+        // nodes.conf is written now and synced at the next tick, because moving a slot would otherwise wait for the
+        // disk several times. If `assign` has taken a new epoch, it has requested an immediate sync.
         deferred.save = true
         deferred.slotMap = true
     }
@@ -82,14 +82,15 @@ extension ClusterState {
         return index
     }
 
-    /// Changes nothing if keys would be lost.
+    /// Makes `owner` the owner of the slot. Does nothing if this node would give away a slot in which it still has
+    /// keys.
     private mutating func assign(_ slot: Int, to owner: NodeIndex, holdsKeys: Bool) {
         let isGivenAway = slots.owner(of: slot) == .myself && owner != .myself
         guard !(isGivenAway && holdsKeys) else { return }
         if !holdsKeys { slots.migrating[slot] = nil }
         if owner == .myself, slots.importing[slot] != nil {
-            // The others only accept the new owner if its epoch is greater than that of the old one. It tells them at
-            // once.
+            // Other nodes accept this node as the new owner only if its epoch is greater than that of the old owner.
+            // The broadcast tells them of the change at once.
             if bumpEpochWithoutConsensus() {
                 log(.notice, "This node has taken epoch \(currentEpoch), because slot \(slot) was moved to it")
             }

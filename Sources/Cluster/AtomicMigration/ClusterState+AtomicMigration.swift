@@ -1,13 +1,14 @@
 // Decides which slots may move atomically, and changes their owner at the end. `Server/Node/Migration` moves the keys.
 //
-// The target takes the slots with a new epoch, without a vote. The source has granted this before, and therefore accepts
-// the claim even if its own epoch has become greater in the meantime. Otherwise both would claim the slots.
+// The target takes the slots with a new epoch, without a vote. The source has allowed this before (`grant`), and
+// therefore accepts the target's claim even if the source's epoch has become greater in the meantime. Otherwise both
+// nodes would claim the slots.
 
 /// Slots that one command moves to one target.
 public struct SlotExportRequest: Sendable {
     public let ranges: SlotRanges
     public let target: NodeID
-    /// The address of the target for clients.
+    /// The IP address of the target. The two ports are those for clients.
     public let host: String
     public let port: Int
     public let tlsPort: Int
@@ -82,15 +83,15 @@ extension ClusterState {
 
     // MARK: Changing the owner
 
-    /// Accepts the next claim of `target` to these slots, whatever its epoch is.
+    /// Lets this node accept a claim of `target` to these slots, whatever the epoch of the claim, until `endGrant`.
     public mutating func grant(_ granted: SlotSet, to target: NodeID) {
         grants[target, default: SlotSet()].formUnion(granted)
     }
 
     /// Revokes a `grant`. If the target has not taken the slots, this node keeps them with a new epoch.
     ///
-    /// The target may have taken them and then failed before it could tell anyone. When it is started again, its claim has an
-    /// older epoch than this node.
+    /// The target may have taken the slots and crashed before it could tell any node. The new epoch ensures that the
+    /// target's claim loses after its restart.
     public mutating func endGrant(of granted: SlotSet, to target: NodeID, at now: Instant) {
         guard let present = grants[target], !present.intersection(granted).isEmpty else { return }
         let left = present.subtracting(granted)

@@ -14,10 +14,10 @@ public enum SlotMigrationMessage: String, CaseIterable, Sendable {
     case pause = "PAUSED"
     /// The target wants to own the slots.
     case ownershipRequest = "REQUEST-FAILOVER"
-    /// The source keeps the pause until the target has taken the slots.
+    /// The source allows the target to take the slots, and keeps client writes paused meanwhile.
     case ownershipGrant = "FAILOVER-GRANTED"
 
-    /// Ignores case.
+    /// Parses the name of a message, ignoring case.
     public init?(word: String) { self.init(rawValue: word.uppercased()) }
 }
 
@@ -49,7 +49,8 @@ public enum SlotMigrationState: String, CaseIterable, Sendable {
 
     public var isFinal: Bool { self == .succeeded || self == .cancelled || self == .failed }
 
-    /// The state after a message of the other node. Nil: this message is wrong now, so the migration must fail.
+    /// The state after a message from the other node. Nil if the message is not allowed in this state; the migration
+    /// must then fail.
     public func after(_ message: SlotMigrationMessage) -> SlotMigrationState? {
         switch (self, message) {
         case (.waitsForSource, .acknowledgement): .receivesSnapshot

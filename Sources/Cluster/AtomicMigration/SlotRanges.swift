@@ -7,7 +7,8 @@ public struct SlotRanges: Equatable, Sendable, CustomStringConvertible {
     public private(set) var ranges: [ClosedRange<Int>] = []
     public private(set) var slots = SlotSet()
 
-    /// Takes all ranges from the beginning of `words`. They end at the first word that is not a number.
+    /// Parses pairs of first and last slot, and removes them from the beginning of `words`. Stops at the first word
+    /// after a pair that is not a number.
     init(taking words: inout ArraySlice<String>) throws(ClusterError) {
         while let word = words.first, Int64(word) != nil {
             let start = try Self.slot(word)

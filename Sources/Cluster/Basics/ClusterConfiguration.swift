@@ -1,11 +1,11 @@
-// The settings of this node that concern the cluster. The directives of redis.conf are in brackets.
+// The cluster settings of this node. Comments name the directives of redis.conf in parentheses.
 
 /// The kind of address that redirections and CLUSTER SLOTS contain.
 public enum EndpointType: Sendable {
     case ip, hostname, unknown
 }
 
-/// The extensions of a node's heartbeats. Empty texts and 0 are not announced.
+/// The names and addresses that a node announces in its heartbeats. Empty strings and port 0 are not announced.
 public struct NodeAnnouncement: Equatable, Sendable {
     public var hostname = ""
     public var nodename = ""
@@ -21,8 +21,8 @@ public struct NodeAnnouncement: Equatable, Sendable {
 /// How a node chooses what it gossips about. The packets have the same format, so nodes with different rules work
 /// together.
 public enum GossipRules: Sendable {
-    /// The rules of Redis and Valkey: a random tenth of the nodes, and all suspected ones. Measurements compare
-    /// `frugal` with it.
+    /// The rules of Redis and Valkey: a random tenth of the nodes, and all suspected ones. This is the baseline for
+    /// measurements of `frugal`.
     case classic
     /// Only what is useful to the receiver, see `GossipSelection`.
     case frugal
@@ -37,10 +37,11 @@ public struct ClusterConfiguration: Equatable, Sendable {
     /// Whether the bus uses TLS (`tls-cluster`).
     public var usesTLS = false
 
-    /// `AnnouncedText.isAddress` must be true for it. Empty: other nodes use the address of the connection
-    /// (`cluster-announce-ip`).
+    /// The address that other nodes should connect to (`cluster-announce-ip`). It must satisfy
+    /// `AnnouncedText.isAddress`. If it is empty, other nodes use the peer address of the socket.
     public var announcedIP = ""
-    /// 0: the port that is listened on (`cluster-announce-port`, `-tls-port`, `-bus-port`).
+    /// The ports to announce instead of the listening ports; 0 means the listening port (`cluster-announce-port`,
+    /// `-tls-port`, `-bus-port`).
     public var announcedPort: UInt16 = 0
     public var announcedTLSPort: UInt16 = 0
     public var announcedBusPort: UInt16 = 0
@@ -48,8 +49,8 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var announcement = NodeAnnouncement()
 
     public var nodeTimeout: Duration = .seconds(15)
-    /// How long a node may be silent before it is sent a PING; nil: a part of the node timeout
-    /// (`cluster-ping-interval`).
+    /// How long a node may be silent before it is sent a PING (`cluster-ping-interval`). Nil means 3/8 of the node
+    /// timeout, or half of it with classic gossip.
     public var pingInterval: Duration?
     /// The time for which gossip cannot add a removed node again (`cluster-blacklist-ttl`).
     public var blacklistTime: Duration = .seconds(60)
@@ -73,7 +74,8 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var allowsReplicaMigration = true
     /// The number of replicas that must stay with a primary when one moves (`cluster-migration-barrier`).
     public var migrationBarrier = 1
-    /// Whether a primary refuses clients as soon as the others may have replaced it (`cluster-primary-lease`).
+    /// Whether a primary refuses clients when it has been cut off from the majority for so long that a replica may have
+    /// replaced it (`cluster-primary-lease`).
     public var needsLease = true
     public var preferredEndpoint: EndpointType = .ip
     /// The nodes to meet when no other node is known, or none answers (`cluster-seeds`).
@@ -88,8 +90,8 @@ public struct ClusterConfiguration: Equatable, Sendable {
 
     /// The same configuration with numbers that the state machine can add and multiply without overflow.
     ///
-    /// CONFIG SET accepts times of up to 2^63 - 1 ms. They are limited to 35 years, which has the same effect and can be
-    /// multiplied by a million in 64 bits.
+    /// CONFIG SET accepts times of up to 2^63 - 1 ms. This function limits them to 35 years, which is practically
+    /// unlimited and can be multiplied by a million in 64 bits.
     func bounded() -> ClusterConfiguration {
         let longest = Duration.milliseconds(1 << 40)
         func bounded(_ time: Duration) -> Duration { min(max(time, .zero), longest) }
@@ -104,7 +106,7 @@ public struct ClusterConfiguration: Equatable, Sendable {
         return configuration
     }
 
-    /// How long a handshake may take, and how long a member may have no link to this node.
+    /// How long a handshake may take. A known node that opens no link to this node for this long gets another MEET.
     var handshakeTimeout: Duration { max(nodeTimeout, .seconds(1)) }
 
     /// The ports that this node announces to other nodes and clients.

@@ -1,5 +1,5 @@
-// Literal IP addresses. Nodes are not addressed by host names, because a lookup can take seconds and its result can
-// change.
+// Parses and normalizes literal IP addresses. Nodes are not addressed by host names, because a DNS lookup can take
+// seconds and its result can change.
 
 public enum IPAddress {
     /// The canonical text of a literal IPv4 or IPv6 address, nil for anything else.
@@ -12,9 +12,9 @@ public enum IPAddress {
 
     public static func isIPv6(_ address: String) -> Bool { address.utf8.contains(UInt8(ascii: ":")) }
 
-    /// Four decimal numbers below 256 without leading zeros, the first in the highest byte.
+    /// Parses four decimal numbers below 256 without leading zeros. The first number becomes the highest byte.
     ///
-    /// It does not allocate memory: heartbeats carry up to thousands of addresses.
+    /// This function allocates no memory, because a heartbeat can contain thousands of addresses.
     private static func ipv4(_ text: some Sequence<UInt8>) -> UInt32? {
         var (address, octet): (UInt32, UInt32) = (0, 0)
         var (digitCount, dotCount) = (0, 0)
@@ -35,8 +35,8 @@ public enum IPAddress {
         return digitCount > 0 && dotCount == 3 ? address << 8 | octet : nil
     }
 
-    /// Eight groups of 16 bits. `::` may replace one run of zero groups, and the last two groups may have the form of
-    /// IPv4.
+    /// Parses eight groups of 16 bits. `::` may replace one run of zero groups, and the last two groups may be written
+    /// as an IPv4 address.
     private static func ipv6(_ text: Substring.UTF8View) -> [UInt16]? {
         let halves = split(text, atFirstDoubleColon: ())
         guard let head = groups(halves.head, mayEndInIPv4: halves.tail == nil) else { return nil }

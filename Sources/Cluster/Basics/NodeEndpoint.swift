@@ -19,7 +19,7 @@ public struct NodeEndpoint: Equatable, Sendable {
     public let tlsPort: UInt16
     public let announcement: NodeAnnouncement
 
-    /// The address for this client. If the node announces one for clients, it replaces the one that nodes use.
+    /// The address to give this client: the announced client address of the same IP version if there is one, else `ip`.
     public func ip(for client: ClientView) -> String {
         let announced = client.isIPv6 ? announcement.clientIPv6 : announcement.clientIPv4
         return announced.isEmpty ? ip : announced

@@ -10,27 +10,27 @@ public struct NodeFlags: OptionSet, Hashable, Sendable {
     public static let replica = NodeFlags(rawValue: 0x0002)
     /// PFAIL: the node does not answer the sender of this flag.
     public static let suspected = NodeFlags(rawValue: 0x0004)
-    /// FAIL: a majority suspects the node, so it is dead.
+    /// FAIL: the node was declared dead, usually because a majority of the primaries suspects it.
     public static let failed = NodeFlags(rawValue: 0x0008)
     public static let myself = NodeFlags(rawValue: 0x0010)
-    /// The id is temporary. Such nodes are not in gossip.
+    /// The handshake with the node is not complete, so its id is temporary. Gossip does not mention such nodes.
     public static let handshake = NodeFlags(rawValue: 0x0020)
     public static let withoutAddress = NodeFlags(rawValue: 0x0040)
-    /// The first packet to it is a MEET.
+    /// The first packet to the node must be a MEET instead of a PING.
     public static let meet = NodeFlags(rawValue: 0x0080)
-    /// The primary has or had replicas, so a spare replica may move to it when it has none.
+    /// A spare replica of another primary may move to this primary when this primary has no live replica.
     public static let attractsReplicas = NodeFlags(rawValue: 0x0100)
     public static let noFailover = NodeFlags(rawValue: 0x0200)
     public static let understandsExtensions = NodeFlags(rawValue: 0x0400)
     public static let understandsLightPublish = NodeFlags(rawValue: 0x0800)
-    /// The node understands light MODULE messages, and a MEET on a link that is in use.
+    /// The node understands MODULE messages with the short header, and a MEET on an established link.
     public static let understandsLightModule = NodeFlags(rawValue: 0x1000)
     /// A replica reports that its primary has failed.
     public static let primaryFailed = NodeFlags(rawValue: 0x2000)
 
     /// The flags that every node of Apus has.
     static let capabilities: NodeFlags = [.understandsExtensions, .understandsLightPublish, .understandsLightModule]
-    /// The flags that only the node itself knows. Every header from it sets or clears them.
+    /// The flags that are copied from each packet header of the node itself.
     static let selfReported: NodeFlags = [
         .noFailover, .understandsLightPublish, .understandsLightModule, .primaryFailed,
     ]

@@ -48,8 +48,8 @@ public struct NodeID: Hashable, Comparable, Sendable {
 
     private static func read(_ digits: UnsafeRawBufferPointer, at offset: Int, into value: inout UInt64) -> Bool {
         let text = UInt64(bigEndian: unsafe digits.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-        // The low four bits of a digit are its value, those of a letter are its value - 9. If a byte was neither, the
-        // result does not give the same text again.
+        // The low four bits of `0`…`9` are the digit's value; those of `a`…`f` are the value minus 9. Invalid bytes are
+        // detected by converting the result back to text and comparing.
         var nibbles = (text & 0x0f0f_0f0f_0f0f_0f0f) &+ ((text >> 6) & 0x0101_0101_0101_0101) &* 9
         guard nibbles & 0xf0f0_f0f0_f0f0_f0f0 == 0, NodeID.digits(ofNibbles: nibbles) == text else { return false }
         nibbles = (nibbles | nibbles >> 4) & 0x00ff_00ff_00ff_00ff
@@ -101,7 +101,8 @@ extension NodeID: CustomStringConvertible {
 
 /// The id that a primary and its replicas share.
 ///
-/// Nodes of Redis 7.0 have none. Each other node creates a random one for them, so it differs from node to node.
+/// Nodes of Redis 7.0 announce no shard id. Each node that knows such a node chooses a random id for it, so these ids
+/// differ from node to node.
 public struct ShardID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// A shard id has the same format as a node id.
     public let name: NodeID

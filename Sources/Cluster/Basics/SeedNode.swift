@@ -4,7 +4,7 @@
 public struct SeedNode: Hashable, Sendable {
     /// A name or a literal address.
     public let host: String
-    /// The port for clients. If the bus uses TLS, this is their TLS port.
+    /// The port for clients: the TLS port if the bus uses TLS, else the plain one.
     public let port: UInt16
     public let busPort: UInt16
 

@@ -1,4 +1,5 @@
-// A random number generator with a seed. The state machine uses no other, so a seed repeats a simulation.
+// A seeded random number generator. The cluster's state machine has no other source of randomness, so a seed reproduces
+// a simulation.
 
 /// xoshiro256**, seeded through SplitMix64 as its authors advise. It must not be used for secrets.
 ///
@@ -6,7 +7,8 @@
 public struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var state: (UInt64, UInt64, UInt64, UInt64)
 
-    /// A server passes 64 random bits of the system, a test a number that it prints if it fails.
+    /// The server seeds the generator with 64 random bits from the system. A test passes a seed that it prints on
+    /// failure.
     public init(seed: UInt64) {
         var seed = seed
         func mixed() -> UInt64 {

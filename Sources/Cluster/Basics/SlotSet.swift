@@ -5,8 +5,8 @@ import Protocol
 
 /// A set of hash slots. A slot is an `Int` in `0 ..< slotCount`.
 ///
-/// Only the words from the first to the last slot are stored. In a large cluster a node owns few slots, and every node
-/// stores the sets of all others.
+/// Only the 64-bit words from the first to the last slot of the set are stored. This saves memory in a large cluster,
+/// where each node owns few slots and stores the sets of all other nodes.
 public struct SlotSet: Sendable {
     /// The length of the bitmap in packets.
     public static var byteCount: Int { slotCount / 8 }
@@ -15,7 +15,7 @@ public struct SlotSet: Sendable {
     /// Slot s is bit s % 64 of word s / 64. The bitmap in packets has the same words in little-endian order.
     /// Invariant: neither the first nor the last word is 0.
     private var words: [UInt64] = []
-    /// The number of the first word in `words`, 0 for the empty set.
+    /// The index that `words[0]` would have in the full bitmap; 0 for the empty set.
     private var start = 0
     /// The number of slots in the set.
     public private(set) var count = 0
@@ -124,7 +124,7 @@ public struct SlotSet: Sendable {
         bytes.append(contentsOf: repeatElement(0, count: (SlotSet.wordCount - end) * 8))
     }
 
-    /// One past the number of the last word in `words`.
+    /// The index in the full bitmap just after the last stored word.
     private var end: Int { start + words.count }
 
     private static func bit(of slot: Int) -> UInt64 { 1 << UInt64(slot % 64) }

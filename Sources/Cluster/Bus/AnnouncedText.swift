@@ -1,5 +1,5 @@
-// The bytes that an announced name or address may have. Other nodes print it, write it into nodes.conf and read it
-// again.
+// Checks the characters of the names and addresses that a node announces. Other nodes must be able to write these
+// strings to nodes.conf and parse them again.
 
 public enum AnnouncedText {
     /// Whether `text` is allowed as `cluster-announce-ip`: it must fit into the address field of a packet.
@@ -12,8 +12,8 @@ public enum AnnouncedText {
         text.utf8.count < 256 && text.utf8.allSatisfy(isAllowedInLine)
     }
 
-    /// Letters, digits and `.:-_%`: literal addresses with a zone, and host names, which some administrators announce
-    /// instead.
+    /// Allows letters, digits and `.:-_%`. This covers IP addresses, including an IPv6 zone, and host names, which some
+    /// administrators announce instead of an address.
     static func isAllowedInAddress(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "a")...UInt8(ascii: "z"),

@@ -22,14 +22,13 @@ public enum BusFramingError: Error, Equatable {
 struct BusInbox {
     /// A heartbeat has at most 65,535 gossip entries, which are 6.8 MB, and small extensions.
     static let longestHeartbeat = 16 << 20
-    /// A message is as long as a client may send it (`proto-max-bulk-len`, 512 MB), and a megabyte is left for its
-    /// channel.
+    /// 512 MiB for a published message (the default of `proto-max-bulk-len`), and 1 MiB for its channel and header.
     static let longestPublication = 513 << 20
 
     private var bytes: [UInt8] = []
     private var start = 0
 
-    /// The number of stored bytes of an incomplete packet.
+    /// The number of buffered bytes that `next` has not returned yet.
     var byteCount: Int { bytes.count - start }
 
     mutating func append(_ arrived: [UInt8]) {
@@ -60,7 +59,7 @@ struct BusInbox {
         guard byteCount >= length else { return nil }
         let packet = bytes[start..<start + length]
         start += length
-        // Otherwise each of thousands of links would keep the memory of its last packet.
+        // Free the buffer. Otherwise each of thousands of links would keep the memory of its last packet.
         if start == bytes.count { (bytes, start) = ([], 0) }
         return packet
     }

@@ -5,9 +5,9 @@
 enum BusLayout {
     static let signature = Array("RCmb".utf8)
     static let version: UInt16 = 1
-    /// Bit 15 of the type: the header is the light one.
+    /// Bit 15 of the type field. If it is set, the packet has the light header of 16 bytes instead of the full one.
     static let lightBit: UInt16 = 0x8000
-    /// The first bytes of a packet, up to its type. They contain its length.
+    /// The number of bytes up to and including the type field. These bytes also contain the packet's length.
     static let prefixLength = 14
     static let lightHeaderLength = 16
     static let fullHeaderLength = 2256
@@ -19,7 +19,7 @@ enum BusLayout {
     static let publicationHeadLength = 8
     static let moduleHeadLength = 13
 
-    /// Offsets in the full header; the first five also hold for the light one.
+    /// Offsets in the full header. `length`, `version` and `type` have the same offsets in the light header.
     enum Header {
         static let length = 4
         static let version = 8
@@ -74,7 +74,7 @@ extension BusMessage {
         BusLayout.fullHeaderLength + nodeCount * (BusLayout.gossipEntryLength + 56) + 8 * (256 + 16)
     }
 
-    /// The `configEpoch` in a packet's header, nil if the header is a light one.
+    /// The `configEpoch` in a packet's header; nil if the packet has no full header.
     public static func claimedEpoch(in packet: [UInt8]) -> UInt64? {
         guard packet.count >= BusLayout.fullHeaderLength, packet[BusLayout.Header.type] & 0x80 == 0 else { return nil }
         return packet[BusLayout.Header.configEpoch...].prefix(8).reduce(0) { $0 << 8 | UInt64($1) }

@@ -206,7 +206,7 @@ extension ModuleMessage {
     }
 }
 
-/// The bytes of a packet by their offset. Every access is checked against the end of the packet.
+/// Reads the fields of a packet by offset. An access beyond the end traps, so callers must check lengths first.
 private struct Packet {
     private let slice: ArraySlice<UInt8>
 
@@ -229,8 +229,7 @@ private struct Packet {
         guard count == length else { throw .wrongLength(type, expected: length, found: count) }
     }
 
-    /// A node cannot be both a primary and a replica. If a packet has both flags, the node counts as a replica, which
-    /// owns no slots.
+    /// Reads the flags of a node. If both `primary` and `replica` are set, the node counts as a replica.
     func nodeFlags(at offset: Int) -> NodeFlags {
         let flags = NodeFlags(rawValue: uint16(at: offset))
         return flags.isSuperset(of: [.primary, .replica]) ? flags.subtracting(.primary) : flags
@@ -245,14 +244,14 @@ private struct Packet {
 
     /// The canonical text of a literal address, empty if the field contains anything else.
     ///
-    /// Real servers also send host names (`cluster-announce-ip`). A lookup can take seconds, and anyone can send a
-    /// packet that would cause one.
+    /// Redis and Valkey may send a host name here (`cluster-announce-ip`). Host names are ignored, because a DNS lookup
+    /// can take seconds, and anyone could cause lookups by sending packets.
     func address(at offset: Int) -> String {
         let text = bytes(at: offset, count: BusLayout.ipLength).prefix { $0 != 0 }
         return IPAddress.canonical(String(decoding: text, as: UTF8.self)) ?? ""
     }
 
-    /// The NUL-terminated text that fills the packet, nil if it has no NUL or contains forbidden bytes.
+    /// The text up to the first NUL; nil if there is no NUL or the text contains forbidden bytes.
     var announcedText: String? {
         guard let end = slice.firstIndex(of: 0) else { return nil }
         let text = slice[..<end]

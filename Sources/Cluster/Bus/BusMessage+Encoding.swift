@@ -64,7 +64,7 @@ extension BusBody {
         }
     }
 
-    /// About how many bytes the body takes, for one allocation.
+    /// The estimated size of the encoded body in bytes, used to reserve the packet's buffer.
     fileprivate var reservation: Int {
         switch self {
         case .ping(let heartbeat), .pong(let heartbeat), .meet(let heartbeat):

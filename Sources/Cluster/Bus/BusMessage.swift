@@ -49,10 +49,10 @@ public struct BusHeader: Equatable, Sendable {
     /// A literal address. Empty: the receiver uses the address of the socket.
     public var ip: String
     public var currentEpoch: UInt64
-    /// Of the sender, or of its primary if the sender is a replica.
+    /// The config epoch of the sender, or of its primary if the sender is a replica.
     public var configEpoch: UInt64
     public var replicationOffset: UInt64
-    /// Of the sender, or of its primary if the sender is a replica.
+    /// The slots of the sender, or of its primary if the sender is a replica.
     public var slots: SlotSet
     /// The sender's primary, nil if the sender is a primary.
     public var replicaOf: NodeID?
@@ -67,7 +67,7 @@ public struct MessageTraits: OptionSet, Hashable, Sendable {
 
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// The sender is a primary and has paused its writers for a manual failover.
+    /// The sender is a primary and has paused client writes for a manual failover.
     public static let paused = MessageTraits(rawValue: 0x01)
     /// The receiver is asked to vote even if the primary is alive.
     public static let forceAck = MessageTraits(rawValue: 0x02)
@@ -120,7 +120,7 @@ public struct Heartbeat: Equatable, Sendable {
 /// The sender's description of another node.
 public struct GossipEntry: Equatable, Sendable {
     public var id: NodeID
-    /// Seconds since 1970, 0 if no PING is unanswered.
+    /// When the sender sent an unanswered PING to the node, in Unix seconds; 0 if no PING is unanswered.
     public var pingSentSeconds: UInt32
     public var pongReceivedSeconds: UInt32
     /// A literal address, empty if there is none.
@@ -148,7 +148,8 @@ public struct Publication: Equatable, Sendable {
 
 /// The body of MODULE: bytes that a module sends to the same module on another node.
 public struct ModuleMessage: Equatable, Sendable {
-    /// Little-endian in packets, because Redis and Valkey send the integer as it is in memory.
+    /// The id of the module. It is little-endian in packets, because Redis and Valkey send the integer as it is in
+    /// memory.
     public var module: UInt64
     public var type: UInt8
     public var payload: [UInt8]

@@ -9,14 +9,15 @@ public struct ClusterStatistics: Equatable, Sendable {
     public private(set) var pubsubBytesReceived: UInt64 = 0
     public private(set) var moduleBytesSent: UInt64 = 0
     public private(set) var moduleBytesReceived: UInt64 = 0
-    /// The bytes by type, indexed by the type's number. Received bytes are counted when the packet has been decoded.
+    /// Byte counts for each message type, indexed by `BusMessageType.rawValue`. `receivedBytes` includes only packets
+    /// that could be decoded.
     public private(set) var sentBytes = [UInt64](repeating: 0, count: BusMessageType.allCases.count)
     public private(set) var receivedBytes = [UInt64](repeating: 0, count: BusMessageType.allCases.count)
     public internal(set) var overflowedLinks: UInt64 = 0
 
     public init() {}
 
-    /// PING, PONG and MEET.
+    /// The bytes of all PING, PONG and MEET messages that were sent.
     public var heartbeatBytesSent: UInt64 { sentBytes[0] + sentBytes[1] + sentBytes[2] }
 
     mutating func noteSent(_ type: BusMessageType, byteCount: Int) {
@@ -30,7 +31,7 @@ public struct ClusterStatistics: Equatable, Sendable {
         }
     }
 
-    /// `bytesReceived` was already increased when the bytes arrived.
+    /// Counts a decoded message. `bytesReceived` is not changed here, because it was increased when the bytes arrived.
     mutating func noteReceived(_ type: BusMessageType, byteCount: Int) {
         received[Int(type.rawValue)] += 1
         receivedBytes[Int(type.rawValue)] += UInt64(byteCount)

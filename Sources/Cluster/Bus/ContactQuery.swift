@@ -1,9 +1,9 @@
-// The query with which a primary asks another one whether it still receives messages from this node. While a majority
-// answers, no replica can replace this node (see `Lease`).
+// The query with which a primary checks that another primary still receives its messages. While a majority answers, no
+// replica can automatically replace the asking primary (see `Lease`).
 
 /// The query “do you hear me?” and its answer, as a MODULE message.
 struct ContactQuery: Equatable {
-    /// The name “apuslease” with version 0.
+    /// The module id that marks these messages: the name “apuslease” with version 0.
     static let module = moduleID("apuslease")
 
     enum Kind: UInt8 { case question, answer }
@@ -28,7 +28,8 @@ struct ContactQuery: Equatable {
         return ModuleMessage(module: Self.module, type: kind.rawValue, payload: payload)
     }
 
-    /// Nine characters of six bits each, the first in the highest bits, then ten bits of version.
+    /// Encodes a name as a module id: nine characters of six bits each, the first in the highest bits, then ten bits
+    /// for the version, which is 0.
     ///
     /// - Source: Redis's documentation of module data types.
     static func moduleID(_ name: String) -> UInt64 {

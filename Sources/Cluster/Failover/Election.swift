@@ -9,8 +9,8 @@ struct Election: Sendable {
         case win(epoch: UInt64)
     }
 
-    /// When votes are or were asked for. It is kept after a failed attempt, because the pause before the next one
-    /// begins at this time.
+    /// When the vote request is or was due. The value is kept after a failed attempt, because the retry delay is
+    /// measured from this time.
     private(set) var due: Instant?
     private(set) var rank = ElectionRank()
     /// Whether voters are asked to vote even if they do not know that the primary is dead.
@@ -35,7 +35,7 @@ struct Election: Sendable {
         due.map { now - $0 > configuration.electionRetryTime } ?? true
     }
 
-    /// Applies a new rank, which changes the delay. Only before votes are asked for.
+    /// Applies a new rank, and shifts `due` accordingly. Must be called only before votes are requested.
     ///
     /// - Returns: whether the rank has changed.
     mutating func adjust(to rank: ElectionRank, _ configuration: ClusterConfiguration) -> Bool {
@@ -56,7 +56,7 @@ struct Election: Sendable {
 
     /// Counts a vote for this node.
     ///
-    /// - Parameter epoch: that of the voter. A vote for an earlier election does not count.
+    /// - Parameter epoch: the voter's current epoch. A vote for an earlier election does not count.
     /// - Returns: whether the vote is new and counts.
     mutating func addVote(of voter: NodeID, in epoch: UInt64) -> Bool {
         guard let own = self.epoch, epoch >= own, !voters.contains(voter) else { return false }
@@ -113,8 +113,9 @@ extension ClusterConfiguration {
     var electionTimeout: Duration { max(nodeTimeout * 2, .seconds(2)) }
     /// How long after `due` the next election may be scheduled.
     var electionRetryTime: Duration { electionTimeout * 2 }
-    /// The unit of all delays before an election, Valkey 9.1's: a thirtieth of the node timeout, half a second at most.
+    /// The unit of the delays before an election, as in Valkey 9.1: a thirtieth of the node timeout, at most 500 ms.
     ///
-    /// In this time FAIL reaches the voters, and one candidate can win before the next one asks.
+    /// One step should be long enough for FAIL to reach the voters, and for one candidate to win before the next one
+    /// asks.
     var electionStep: Duration { min(max(nodeTimeout / 30, .milliseconds(1)), .milliseconds(500)) }
 }

@@ -2,9 +2,10 @@
 
 /// The number of other candidates that should ask for votes before this one. Each adds a delay.
 struct ElectionRank: Equatable, Sendable {
-    /// Other replicas of the same primary.
+    /// The number of replicas of the same primary that go first.
     var amongReplicas = 0
-    /// Other shards with a dead primary, because two requests in one epoch split the votes.
+    /// The number of other shards with a dead primary that go first. Shards take turns, because two requests in one
+    /// epoch would split the votes.
     var amongShards = 0
 
     /// The rank of a node that asks at once.

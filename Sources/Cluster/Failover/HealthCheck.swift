@@ -9,7 +9,7 @@ struct HealthCheck: Sendable {
     /// The view that this node has of the cluster.
     struct Findings {
         let isPrimary: Bool
-        /// Whether all slots are served, or need not be.
+        /// Whether all slots are served, or `cluster-require-full-coverage` is off.
         let isCovered: Bool
         /// Whether this node has been in touch with a majority since the last check.
         let reachesMajority: Bool
@@ -33,9 +33,9 @@ struct HealthCheck: Sendable {
         firstCheck.map { now - $0 >= HealthCheck.startDelay } ?? false
     }
 
-    /// Must be called before `update`.
+    /// Records the time of the first check. Must be called before `update`.
     ///
-    /// - Returns: whether a check can change anything. A primary that has just started does not serve clients yet.
+    /// - Returns: false if `update` must be skipped, because this node is a primary that is still within `startDelay`.
     mutating func begin(isPrimary: Bool, at now: Instant) -> Bool {
         if firstCheck == nil { firstCheck = now }
         return !isPrimary || health == .ok || hasListenedSinceStart(at: now)
@@ -43,14 +43,16 @@ struct HealthCheck: Sendable {
 
     /// Computes the cluster state.
     ///
-    /// - Returns: whether it has changed.
+    /// - Returns: whether the state has changed.
     mutating func update(_ findings: Findings, nodeTimeout: Duration, at now: Instant) -> Bool {
         if !findings.reachesMajority { lastMinority = now }
-        // A new primary may not have a lease yet. That alone does not mean that it was cut off from the majority.
+        // A missing lease does not set `lastMinority`: a new primary may have no lease yet, although it was never cut
+        // off.
         let isOK = findings.isCovered && findings.reachesMajority && findings.holdsLease
         guard isOK != (health == .ok) else { return false }
         if isOK, findings.isPrimary, let lastMinority {
-            // While this node was cut off, others may have taken over its slots. It waits until they have told it.
+            // While this node was cut off, another node may have taken over its slots. The delay leaves time to learn
+            // that.
             let rejoinDelay = min(max(nodeTimeout, .milliseconds(500)), .seconds(5))
             guard now - lastMinority >= rejoinDelay else { return false }
         }

@@ -1,11 +1,11 @@
 // How long a primary can be sure that no replica has replaced it. docs/cluster-lease.md has the proof.
 //
-// A contact is proof that another primary has heard from this one. The time of a contact is the moment when this node sent
-// the message that was answered. The other primary cannot suspect this node before the node timeout has passed since then.
-// Clocks must run at nearly the same speed, but need not show the same time.
+// A contact is proof that another primary has heard from this node. The time of a contact is the moment when this node
+// sent the message that was answered. The other primary cannot suspect this node until one node timeout after that
+// moment. Clocks must run at nearly the same speed, but need not show the same time.
 
-/// A majority of the primaries has heard from this one. Until the lease ends, the node timeout cannot have passed for
-/// all of them, so no majority can have declared this node dead.
+/// The period in which a majority of the primaries has heard from this node within the node timeout. During this
+/// period, no majority can have declared this node dead.
 struct Lease: Sendable {
     /// The conditions on which the lease of a primary depends.
     struct Terms {
@@ -19,8 +19,8 @@ struct Lease: Sendable {
 
     /// When the lease ends. Nil if this node needs no lease, for example because it owns no slots or is the only voter.
     private(set) var end: Instant?
-    /// Whether this node has held a lease since it began to need one. Losing a lease has other effects than not having
-    /// one yet.
+    /// Whether this node has held a lease since it began to need one. Only the end of a lease that was held counts as a
+    /// lapse.
     private var wasHeld = false
     /// Whether the lease has ended since `takeLapse` was last called, even for a moment.
     private var hasLapsed = false
@@ -28,11 +28,11 @@ struct Lease: Sendable {
     private var contactsNeeded = 0
     private var countDue = Instant(milliseconds: .min)
 
-    /// The greatest error in the speed of a clock, in percent. A computer's clock is wrong by 0.01 %, and by
-    /// 0.05 % while it is being corrected.
+    /// The greatest tolerated clock drift, in percent. A typical clock drifts by 0.01 %, and by 0.05 % while it is
+    /// being corrected.
     static let allowedDriftPercent = 1
 
-    /// The shortest node timeout with a lease. A shorter lease could end before the next tick (100 ms)
+    /// Leases are disabled below this node timeout. A shorter lease could end before the next tick (every 100 ms)
     /// renews it, and a healthy node would refuse clients.
     static let leastNodeTimeout = Duration.milliseconds(500)
 
@@ -51,13 +51,13 @@ struct Lease: Sendable {
         return hasLapsed
     }
 
-    /// Applies the time and the terms.
+    /// Records whether the lease has lapsed, and decides whether its end must be computed again.
     ///
     /// Counting the contacts at every tick is too much work with hundreds of voters. So they are counted 25 times per node
     /// timeout, and at once if the lease is missing.
     ///
     /// - Parameter terms: nil if this node would need no lease even with slots.
-    /// - Returns: whether the contacts must be counted now. Then `count` must be called.
+    /// - Returns: true if the caller must call `count` now.
     mutating func update(_ terms: Terms?, at now: Instant) -> Bool {
         if !isHeld(at: now), wasHeld { hasLapsed = true }
         if terms?.ownsSlots != true { end = nil }

@@ -1,9 +1,9 @@
 // The steps of CLUSTER FAILOVER. Without FORCE and TAKEOVER, a replica replaces a living primary, and no write is lost.
 //
-// The replica sends MFSTART. The primary pauses its writers. From then on, the headers of its packets contain the offset
-// of the last write. When the replica has all data up to that offset, it asks for votes at once, and voters do not check
-// whether the primary is dead. Both nodes give up after `cluster-manual-failover-timeout`, and the writers continue. The
-// pause itself would end after twice that time.
+// The replica sends MFSTART. The primary pauses its writers (the clients that write). From then on, the primary's
+// packet headers contain the replication offset of the last write. When the replica has all data up to that offset, it
+// asks for votes at once, and voters do not check whether the primary is dead. Both nodes give up after
+// `cluster-manual-failover-timeout`, and the writers continue. As a safeguard, the pause expires after twice that time.
 
 /// The forms of CLUSTER FAILOVER.
 public enum FailoverMode: Sendable {
@@ -52,7 +52,7 @@ struct ManualFailover: Sendable {
 
     /// Records that the writers are paused.
     ///
-    /// - Returns: false if this node does not wait for that.
+    /// - Returns: false if the step is not `pausing`. Nothing is changed in that case.
     mutating func notePause(at offset: UInt64) -> Bool {
         guard case .pausing(let replica) = step else { return false }
         step = .paused(for: replica, at: offset)
@@ -63,7 +63,7 @@ struct ManualFailover: Sendable {
 
     /// Records the offset at which the primary has paused its writers.
     ///
-    /// - Returns: false if the replica does not wait for that.
+    /// - Returns: false if the step is not `awaitingOffset`. Nothing is changed in that case.
     mutating func noteOffset(_ offset: UInt64) -> Bool {
         guard step == .awaitingOffset else { return false }
         step = .awaitingData(upTo: offset)
@@ -72,7 +72,7 @@ struct ManualFailover: Sendable {
 
     /// Records that the replica has the data up to this offset.
     ///
-    /// - Returns: whether it has all data now. It must then ask for votes.
+    /// - Returns: true if the replica has just caught up with the paused primary, and must now ask for votes.
     mutating func noteData(upTo offset: UInt64) -> Bool {
         guard case .awaitingData(let needed) = step, offset >= needed else { return false }
         step = .requestingVotes

@@ -4,7 +4,8 @@
 
 /// Remembers which primaries have lost all their replicas. Only replicas need this.
 struct ReplicaMigration: Sendable {
-    /// How long a primary must have been without replicas before one moves to it, because its own may soon come back.
+    /// How long a primary must have been without replicas before a spare replica moves to it. The delay gives the
+    /// primary's own replicas time to come back.
     private static let orphanTime = Duration.seconds(5)
 
     /// The time since which each primary has been without replicas.
@@ -13,7 +14,7 @@ struct ReplicaMigration: Sendable {
     /// Must be called when a node is removed from the table.
     mutating func remove(_ index: NodeIndex) { orphanedSince[index] = nil }
 
-    /// The primary that this node, a replica of `primary`, must move to.
+    /// The primary that this node, a replica of `primary`, must move to; nil if this node stays.
     ///
     /// - Parameter isHealthy: whether the cluster state is ok.
     mutating func target(
@@ -28,7 +29,7 @@ struct ReplicaMigration: Sendable {
         guard let orphan, let since = orphanedSince[orphan], now - since > ReplicaMigration.orphanTime, isHealthy,
             !configuration.hasNoFailover
         else { return nil }
-        // The primary must have more healthy replicas than the barrier, this node included.
+        // The current primary must have more healthy replicas than `cluster-migration-barrier`, this node included.
         let healthy = nodes.replicas(of: primary).count { nodes[$0].flags.isDisjoint(with: [.failed, .suspected]) }
         guard healthy > configuration.migrationBarrier else { return nil }
         // The candidate is the replica with the smallest id among those of the primaries with the most replicas.
@@ -51,11 +52,11 @@ struct ReplicaMigration: Sendable {
 
     /// Updates `orphanedSince`.
     ///
-    /// - Returns: of the primaries that have lost their replicas, the one with the lowest index.
+    /// - Returns: the first primary in `nodes.indices` that has lost all its replicas; nil if there is none.
     private mutating func noteOrphans(in nodes: NodeTable, _ coverage: [[NodeIndex]], at now: Instant) -> NodeIndex? {
         let orphans = nodes.indices.filter { index in
             let node = nodes[index]
-            // A primary that never had a replica does not get one.
+            // Only a primary with the flag `attractsReplicas` is meant to have replicas.
             return node.isVotingPrimary && !node.isFailed && node.flags.contains(.attractsReplicas)
                 && coverage[Int(index.rawValue)].isEmpty
         }

@@ -1,4 +1,4 @@
-// Remembers which primary the caller was told to replicate, and how current the data of this node is.
+// Remembers the replication role that `ClusterState` last reported to the server, and how current this node's data is.
 
 /// The primary that a replica copies.
 public struct ReplicationSource: Equatable, Sendable {
@@ -8,7 +8,7 @@ public struct ReplicationSource: Equatable, Sendable {
     public let tlsPort: UInt16
 }
 
-/// The role that the caller was told last, and when it last received data.
+/// The state of replication, as far as the cluster logic needs it.
 struct Replication: Sendable {
     enum Role: Equatable, Sendable {
         case primary
@@ -16,7 +16,7 @@ struct Replication: Sendable {
         case replica(of: ReplicationSource?)
     }
 
-    /// The role in the last effect.
+    /// The role that was last reported to the server in a `ClusterEffect`, or the role at the start.
     private(set) var role: Role
     /// When the data here was last equal to that of the primary. Nil: this node has no data of its shard.
     var upToDateAt: Instant?
@@ -25,7 +25,7 @@ struct Replication: Sendable {
 
     /// Changes the role.
     ///
-    /// - Returns: whether the caller must learn the new role.
+    /// - Returns: whether the role has changed and must be reported to the server.
     mutating func change(to new: Role) -> Bool {
         // While the address of the primary is unknown, replication continues as before.
         guard new != role, new != .replica(of: nil) else { return false }

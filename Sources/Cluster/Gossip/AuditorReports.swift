@@ -1,14 +1,15 @@
 // Sends failure reports directly to three nodes, the auditors, so that one of them soon has reports from a majority.
 //
-// With random gossip alone, that takes longer the more nodes there are. When many nodes die at the same time, it takes
-// longer than reports are valid. The auditors are the voting primaries with the smallest ids that seem to be alive, so
-// all nodes choose the same ones. An auditor needs no extra code: it receives a PONG with gossip, counts the reports
-// like any node, and sends FAIL to all nodes when it has a majority.
+// With random gossip alone, collecting a majority takes longer the more nodes there are. When many nodes die at the
+// same time, reports expire before a majority is collected. The auditors are the voting primaries with the smallest ids
+// that seem to be alive, so nodes mostly choose the same ones. An auditor needs no extra code: it receives a PONG with
+// gossip, counts the reports like any node, and sends FAIL to all nodes when it has a majority.
 
 /// The suspected nodes that the auditors must still be told of.
 struct AuditorReports: Sendable {
     private static let auditorCount = 3
-    /// 100 entries are 10 kB, as much as a heartbeat of Redis has in a cluster of a thousand nodes.
+    /// The maximum number of suspected nodes in one report. 100 entries are 10 kB, as much as the gossip in a heartbeat
+    /// of Redis in a cluster of a thousand nodes.
     private static let entryLimit = 100
 
     /// Suspected nodes that were not reported to the auditors yet.
@@ -39,7 +40,8 @@ struct AuditorReports: Sendable {
         let chosen = AuditorReports.chooseAuditors(from: nodes)
         let isStale = repeatedAt.map { now - $0 > nodeTimeout } ?? true
         if chosen != auditors || isStale {
-            // Reports expire after twice the node timeout, and a new auditor has none yet.
+            // Report all suspected nodes again: reports expire after twice the node timeout, and a new auditor has none
+            // yet.
             auditors = chosen
             repeatedAt = now
             unreported = nodes.indices.filter { nodes[$0].isSuspected }

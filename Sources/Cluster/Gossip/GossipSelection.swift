@@ -9,12 +9,12 @@
 ///
 /// `receiver` is always the node that gets the heartbeat, nil if it is not known.
 struct GossipSelection: Sendable {
-    /// The number of nodes that were suspected at the last tick. Classic gossip has room for that many more entries.
+    /// The number of nodes that were suspected at the last tick. Classic gossip adds up to this many entries for them.
     var suspectedCount = 0
 
     private var heartbeatCount: UInt64 = 0
-    /// The number of the last heartbeat that mentioned a node, by `NodeIndex.rawValue`. No heartbeat mentions a node
-    /// twice.
+    /// For each node, by `NodeIndex.rawValue`, the number of the last heartbeat that mentioned it. This prevents
+    /// duplicate entries in one heartbeat.
     private var lastMentions: [UInt64] = []
     /// The position of the last node that `addOthers` looked at.
     private var position = 0
@@ -26,7 +26,8 @@ struct GossipSelection: Sendable {
     ///
     /// - Parameter nodeCount: the size of the cluster.
     mutating func addNew(_ index: NodeIndex, nodeCount: Int) {
-        // Twice the number of doublings after which all members know it.
+        // The number of members that know the node doubles in each round, so about log2(nodeCount) rounds reach all
+        // members. The node is mentioned twice as often.
         let doublings = Int.bitWidth - nodeCount.leadingZeroBitCount
         newNodes.append((index, 2 * doublings))
     }
@@ -97,10 +98,11 @@ struct GossipSelection: Sendable {
         at now: Instant
     ) -> [NodeIndex] {
         heartbeatCount += 1
-        // A new member must learn of all nodes.
+        // A new member gets more entries, because it must learn of all nodes.
         let isNew = receiver.map { now - nodes[$0].createdAt < nodeTimeout } ?? true
         var room = min(max(3, nodes.count / (isNew ? 10 : 25)), max(0, nodes.count - 2))
-        // Other entries are not reduced: one can make a PING unnecessary, which is as long as twenty entries.
+        // The bandwidth limit reduces only the entries about suspected nodes. An entry about a live node can save a
+        // PING, which is as long as twenty entries.
         let suspectRoom = isLimited ? 10 : max(10, nodes.count / 25)
         var chosen: [NodeIndex] = []
         chosen.reserveCapacity(room + min(suspectRoom, suspectedCount))
@@ -111,7 +113,7 @@ struct GossipSelection: Sendable {
         return chosen
     }
 
-    /// Adds suspected nodes in turn. The auditors have the reports already, so gossip only repeats them.
+    /// Adds suspected nodes, round-robin. Few are needed, because `AuditorReports` sends the failure reports directly.
     private mutating func addSuspects(
         atMost limit: Int,
         for receiver: NodeIndex?,
@@ -143,7 +145,8 @@ struct GossipSelection: Sendable {
         newNodes.removeAll { $0.mentions <= 0 }
     }
 
-    /// Adds the other nodes in turn, if they were heard from recently enough to make a PING unnecessary.
+    /// Adds nodes that are not suspected, round-robin. In a cluster of 30 or more nodes, only dead nodes and nodes that
+    /// were heard from after `fresh` are added.
     private mutating func addOthers(
         upTo limit: Int,
         for receiver: NodeIndex?,
@@ -158,7 +161,7 @@ struct GossipSelection: Sendable {
             guard index != .myself, index != receiver, !nodes[index].isSuspected, !isMentioned(index) else { continue }
             let isUseful =
                 nodes[index].isFailed || candidates.count < 30 || nodes[index].lastHeard.map { $0 > fresh } ?? false
-            // The receiver knows what it has told this node itself.
+            // Skip a node whose last sign of life came from the receiver's own gossip.
             guard isUseful, receiver == nil || nodes[index].heardThrough != receiver else { continue }
             add(index, from: nodes, to: &chosen)
         }

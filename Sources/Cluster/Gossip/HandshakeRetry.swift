@@ -1,6 +1,6 @@
-// Decides when to repeat the handshake with a member that answers but opens no link to this node.
+// Decides when to send another MEET to a known node that answers, but opens no link to this node.
 
-/// The state for one member. A first handshake needs none: it is an entry of the node table with the flag `handshake`.
+/// The retry state for one member of the cluster. The first handshake does not use it.
 struct HandshakeRetry: Sendable {
     /// When the member was added, or when its last link to this node was closed.
     private var withoutInboundSince: Instant
@@ -12,8 +12,8 @@ struct HandshakeRetry: Sendable {
 
     mutating func noteMeetSent(at now: Instant) { meetSent = now }
 
-    /// Whether more than `timeout` has passed without a link and without a MEET. The member must have no link to this
-    /// node.
+    /// Whether more than `timeout` has passed both since the last inbound link and since the last MEET. Call this only
+    /// while the member has no inbound link.
     func isDue(after timeout: Duration, at now: Instant) -> Bool {
         now - withoutInboundSince > timeout && meetSent.map { now - $0 > timeout } ?? true
     }

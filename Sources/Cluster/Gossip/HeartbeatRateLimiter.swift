@@ -1,10 +1,9 @@
 // Limits the bytes of heartbeats that this node sends (`cluster-heartbeat-bandwidth`).
 //
-// Answers and overdue PINGs are always sent, because failure detection needs them. While the limit is reached, other
-// PINGs wait, and heartbeats mention fewer suspected nodes. So only answers and overdue PINGs can exceed the limit.
+// While the limit is reached, periodic PINGs wait until they are overdue, and heartbeats mention fewer suspected nodes.
+// Heartbeats that cannot wait, such as answers, overdue PINGs and broadcasts, are still sent and can exceed the limit.
 
-/// A token bucket. Its contents grow with time, and each heartbeat takes its length from them, even if they become
-/// negative.
+/// A token bucket that counts bytes. Each heartbeat subtracts its length, even if the balance becomes negative.
 struct HeartbeatRateLimiter: Sendable {
     /// Bytes per second, 0: no limit.
     private var rate: Int64 = 0
@@ -15,18 +14,18 @@ struct HeartbeatRateLimiter: Sendable {
         self.rate = Int64(rate)
         let elapsed = filledAt.map { max(0, min(1000, (now - $0).wholeMilliseconds)) } ?? 100
         filledAt = now
-        // At most the bytes of half a second are saved, so that a burst exceeds the limit by half at most.
+        // The bucket holds the bytes of half a second at most, so a burst exceeds the limit per second by 50 % at most.
         available = min(available + self.rate * elapsed / 1000, self.rate / 2)
     }
 
     mutating func take(_ byteCount: Int) {
         guard rate > 0 else { return }
-        // After a broadcast, heartbeats wait for a second at most.
+        // The debt is limited to the bytes of one second, so that a broadcast delays heartbeats for a second at most.
         available = max(available - Int64(byteCount), -rate)
     }
 
     var isLimited: Bool { rate > 0 }
 
-    /// Whether the limit is reached. Heartbeats that can wait must then wait.
+    /// Whether the bucket is empty, so that heartbeats that are not urgent must wait.
     var isExhausted: Bool { rate > 0 && available <= 0 }
 }

@@ -11,7 +11,7 @@ struct Removal: Sendable {
     let id: NodeID
     /// When the removal began, or when a member last showed that it still knows the node.
     fileprivate(set) var since: Instant
-    /// Members that have not answered a PING since that time (`since`), in ascending order.
+    /// Members that have not yet answered a PING that listed the node, in ascending order.
     fileprivate(set) var unconfirmed: [NodeIndex]
     /// Members whose version does not understand the extension. They were reported in the log.
     fileprivate(set) var incapable: [NodeIndex] = []
@@ -20,7 +20,7 @@ struct Removal: Sendable {
 }
 
 struct RemovedNodes: Sendable {
-    /// The maximum number of removed nodes in a heartbeat. The others follow when these have expired.
+    /// The maximum number of removed nodes in a heartbeat. Further nodes are listed when earlier entries have expired.
     private static let announcementLimit = 512
 
     /// The blacklist, in the order in which the nodes were removed.
@@ -49,7 +49,7 @@ struct RemovedNodes: Sendable {
     mutating func announcements(at now: Instant) -> [(id: NodeID, secondsLeft: UInt64)] {
         blocked.removeAll { $0.until <= now }
         let unconfirmed = Set(removals.map(\.id))
-        // Removals that members have not confirmed yet come first, because there may not be room for all.
+        // Removals that need confirmations come first, because `announcementLimit` may cut off the list.
         let ordered = blocked.filter { unconfirmed.contains($0.id) } + blocked.filter { !unconfirmed.contains($0.id) }
         return ordered.prefix(RemovedNodes.announcementLimit).compactMap { entry in
             // Rounded down: if each node rounded up, the nodes would prolong each other's entries forever. A node
@@ -107,7 +107,7 @@ struct RemovedNodes: Sendable {
         }
     }
 
-    /// Ends the removals that were confirmed for longer than `delay`.
+    /// Ends the removals that all members confirmed more than `delay` ago.
     ///
     /// - Returns: the nodes whose removal all members have confirmed since the last call.
     mutating func endConfirmed(after delay: Duration, at now: Instant) -> [NodeID] {

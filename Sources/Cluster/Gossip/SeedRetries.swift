@@ -10,12 +10,13 @@ struct SeedRetries: Sendable {
     private var nextTry: Instant?
     private var delay = firstDelay
 
-    /// Whether no seed was met yet since this node lost contact with all others.
+    /// Whether no attempt was made yet since this node lost contact with all other nodes.
     var isFirst: Bool { nextTry == nil }
 
     /// Whether the seeds must be met now. Called while no other node is reached.
     ///
-    /// - Parameter answerTime: how long the known nodes have to answer first, nil if there are none.
+    /// - Parameter answerTime: how long to wait for known nodes before the first attempt; nil if no other node is
+    ///   known.
     mutating func areDue(after answerTime: Duration?, at now: Instant) -> Bool {
         let start = aloneSince ?? now
         aloneSince = start
@@ -25,7 +26,7 @@ struct SeedRetries: Sendable {
 
     /// Schedules the next attempt. Called when the seeds were met.
     mutating func scheduleNext(at now: Instant, using random: inout SeededGenerator) {
-        // Up to a quarter more, so that nodes that start together do not always act at the same moment.
+        // Add up to 25 % of jitter, so that nodes that start together do not retry at the same moment.
         let jitter = Int64.random(in: 0...(delay.wholeMilliseconds / 4), using: &random)
         nextTry = now + delay + .milliseconds(jitter)
         delay = min(delay * 2, SeedRetries.longestDelay)

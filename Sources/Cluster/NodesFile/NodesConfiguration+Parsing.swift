@@ -35,7 +35,7 @@ extension NodesConfiguration {
         guard hasMyself else { throw NodesConfigurationError(line: lines.count, reason: .noMyself) }
     }
 
-    /// Ignores unknown names, because a newer server may have written them.
+    /// Parses the `vars` line. Ignores unknown names, because a newer server may have written them.
     private mutating func readVariables(_ fields: [Substring]) throws(Failure) {
         var position = 1
         while position + 1 < fields.count {
@@ -71,7 +71,7 @@ extension NodesConfiguration.Entry {
             guard let flag = NodeFlags(word: word) else { throw Failure(.unknownFlag(String(word))) }
             flags.insert(flag)
         }
-        // Another node may have no role: that of a new member can be unknown.
+        // No node may have both roles, and this node must have one. The role of another node can still be unknown.
         let roles = flags.intersection([.primary, .replica])
         guard roles != [.primary, .replica], !roles.isEmpty || !flags.contains(.myself) else {
             throw Failure(.invalidRole(String(fields[2])))
@@ -93,7 +93,7 @@ extension NodesConfiguration.Entry {
         guard slots.isEmpty || !flags.contains(.replica) else { throw Failure(.replicaWithSlots) }
     }
 
-    /// `ip:port@busport`, a host name that may be empty, and `key=value` pairs, with commas between them.
+    /// Parses `ip:port@busport`, a host name that may be empty, and `key=value` pairs, separated by commas.
     private mutating func readAddress(_ text: Substring, busUsesTLS: Bool) throws(Failure) {
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
         guard let place = parts.first, let at = place.lastIndex(of: "@"), let colon = place[..<at].lastIndex(of: ":"),
@@ -133,7 +133,7 @@ extension NodesConfiguration.Entry {
         return String(value)
     }
 
-    /// `a`, `a-b`, `[slot->-target]` or `[slot-<-source]`.
+    /// Parses `slot`, `first-last`, `[slot->-target]` or `[slot-<-source]`.
     private mutating func readSlots(_ text: Substring) throws(Failure) {
         if text.hasPrefix("["), text.hasSuffix("]") { return try readOpenSlot(text) }
         let bounds = text.split(separator: "-", omittingEmptySubsequences: false).map { Int($0) }

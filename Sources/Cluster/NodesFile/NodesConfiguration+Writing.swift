@@ -24,7 +24,7 @@ struct NodeTimes {
 }
 
 extension NodesConfiguration.Entry {
-    /// The line without its end.
+    /// The node's line without the newline.
     func line(address: String) -> String {
         let times = NodeTimes(
             pingSent: pingSent,
@@ -35,10 +35,10 @@ extension NodesConfiguration.Entry {
         return head(address: address) + times.text + tail
     }
 
-    /// The part before the times, including the space between them.
+    /// The fields before `NodeTimes`, with a trailing space.
     func head(address: String) -> String { "\(id) \(address) \(flags.text) \(primary?.description ?? "-") " }
 
-    /// The part after the state of the link, including the space between them: the slots.
+    /// The fields after `NodeTimes`: the owned, migrating and importing slots, each with a leading space.
     var tail: String {
         var tail = ""
         for range in slots.ranges { tail += " " + SlotSet.text(of: range) }
@@ -60,7 +60,7 @@ extension NodesConfiguration.Entry {
         add("client-tcp-port", announcement.clientPort)
         add("client-ipv6", announcement.clientIPv6)
         add("client-ipv4", announcement.clientIPv4)
-        // The other port is written even if it is 0.
+        // The client port that is not in `ip:port` is always written, even if it is 0.
         text += busUsesTLS ? ",tcp-port=\(port)" : ",tls-port=\(tlsPort)"
         add("nodename", announcement.nodename)
         if let shard { add("shard-id", shard.description) }

@@ -16,11 +16,11 @@ public struct NodesConfiguration: Equatable, Sendable {
         /// Milliseconds since 1970, 0 for never.
         public var pingSent: Int64
         public var pongReceived: Int64
-        /// The epoch of its primary if the node is a replica.
+        /// The config epoch of the node, or of its primary if the node is a replica.
         public var configEpoch: UInt64
         public var isConnected: Bool
         public var slots: SlotSet
-        /// Only in the entry `myself`, ascending by slot.
+        /// The slots that are being moved, in ascending order. Only the entry with the flag `myself` has any.
         public var migrating: [OpenSlot]
         public var importing: [OpenSlot]
     }
@@ -57,7 +57,7 @@ public struct NodesConfigurationError: Error, Equatable, Sendable {
         case noMyself
     }
 
-    /// Counted from 1. If the error concerns the whole file, its last line.
+    /// The line number, counted from 1. An error about the whole file has the number of the last line.
     public let line: Int
     public let reason: Reason
 

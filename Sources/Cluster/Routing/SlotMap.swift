@@ -1,11 +1,11 @@
-// The part of the cluster state that threads need to serve clients. It is immutable, and each change publishes a new
-// one.
+// The part of the cluster state that threads need to serve clients. A map is immutable, so each change publishes a new
+// map.
 
 import Protocol
 
 /// The owners of all slots and the cluster state at one moment.
 ///
-/// For every command, `servesHere` reads one byte. Only if it is false, `route` decides.
+/// For each command, `servesHere` reads one byte. The slower `route` is called only if `servesHere` is false.
 public final class SlotMap: Sendable {
     /// Whether a command on a slot can run here without further checks.
     @usableFromInline
@@ -21,7 +21,7 @@ public final class SlotMap: Sendable {
     private let migrating: [Int: UInt16]
     private let importing: [Int: UInt16]
 
-    /// By `NodeIndex.rawValue`, nil for an index that is not in use.
+    /// The addresses of the nodes, indexed by `NodeIndex.rawValue`; nil for an index that is not in use.
     private let endpoints: [NodeEndpoint?]
     /// Whether this node is a primary.
     public let isPrimary: Bool
@@ -31,7 +31,7 @@ public final class SlotMap: Sendable {
     public let allowsReadsWhenDown: Bool
     public let allowsShardPubSubWhenDown: Bool
     public let preferredEndpoint: EndpointType
-    /// Equal on all nodes that agree about the owners of all slots and their addresses.
+    /// A hash that is equal on all nodes that agree about slot owners, their replicas and their addresses.
     public let topologyHash: UInt64
 
     init(_ state: ClusterState) {
@@ -86,7 +86,8 @@ public final class SlotMap: Sendable {
         }
     }
 
-    /// The map to use after the end of the lease, when another node may own the slots.
+    /// This map with the cluster state `fail`. It is used when the `Lease` has ended, because another node may then own
+    /// the slots.
     public var withoutLease: SlotMap { health == .fail ? self : SlotMap(withoutLease: self) }
 
     /// Whether every command on the slot runs here without further checks, which is the common case.

@@ -41,7 +41,7 @@ extension SlotMap {
 
     /// The ranges of slots that have a new owner or a new address since `previous`, with the new owner.
     public func changes(since previous: SlotMap) -> [(slots: Range<Int>, owner: NodeEndpoint?)] {
-        // Another node may have the same index now.
+        // Comparing indices is not enough: a node's address can change, and an index can be reused for another node.
         let hasMoved = (0..<indexCount).map { place in
             let index = NodeIndex(rawValue: UInt16(place))
             return endpoint(of: index) != previous.endpoint(of: index)

@@ -19,8 +19,8 @@ public enum ClusterEvent: Sendable {
     case resolved(SeedNode, [String])
     /// The offset up to which this node has written or received the replication stream.
     case replicationOffset(UInt64)
-    /// When this node last had all data of its primary. Nil: it is about to remove its data, to load those of the
-    /// primary, and cannot be elected meanwhile.
+    /// When this replica last had all data of its primary. Nil means that the replica is about to discard its data for
+    /// a full synchronization, and cannot be elected meanwhile.
     case upToDate(Instant?)
     /// The result of `pauseWrites`: nothing is written beyond this offset.
     case writesPaused(at: UInt64)
@@ -32,10 +32,11 @@ public enum LogLevel: Sendable {
 
 /// Something that the caller must do, in the order in which `settle` returns it.
 public enum ClusterEffect: Equatable, Sendable {
-    /// Write `nodesConfiguration` before anything else is done, so that it outlives the process. `durably`: with fsync,
-    /// so that it also survives a power failure.
+    /// Write `nodesConfiguration` to nodes.conf before any later effect. With `durably`, also call fsync, so that the
+    /// file survives a power failure.
     case saveNodesConfiguration(durably: Bool)
-    /// Sync what was written without fsync, on another thread: no later effect waits for it.
+    /// Sync nodes.conf after a save that was not durable. This runs on another thread, and no later effect waits for
+    /// it.
     case syncNodesConfiguration
     /// Give the new `slotMap` to the threads that serve clients.
     case publishSlotMap
@@ -57,8 +58,8 @@ public enum ClusterEffect: Equatable, Sendable {
     /// Pause all clients that write, then report `writesPaused`. The pause ends at `until` if nothing else ends it.
     case pauseWrites(until: Instant)
     case resumeWrites
-    /// Refuse clients from `until` on, even if no further effect comes. The time is that of the events' clock. Nil: no
-    /// limit.
+    /// Refuse clients from `until` on, unless a later `renewLease` changes the time. `until` is on the clock that is
+    /// passed to `handle`. Nil means no limit.
     case renewLease(until: Instant?)
     case log(LogLevel, String)
 }

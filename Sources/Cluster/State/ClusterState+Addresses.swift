@@ -1,7 +1,8 @@
 // How this node learns its own address and those of the members, and what it does when one has changed.
 
 extension ClusterState {
-    /// Removes the address of `index`, because another node answers there. The node has moved, or is gone.
+    /// Removes the address of the node `index` and declares the node dead, because another node answers at that
+    /// address.
     mutating func loseAddress(of index: NodeIndex, answeredBy other: NodeID) {
         let node = nodes[index]
         log(

@@ -1,12 +1,12 @@
-// A contact is proof that another primary has heard from this one. Contacts with a majority extend the lease, which
-// lets this node serve clients.
+// Collects contacts. A contact is proof that another primary has heard from this node. Contacts with a majority extend
+// the `Lease`, which lets this node serve clients.
 //
 // The answer to a PING is a contact. But a PING is 2.3 kB long and its answer is longer, so nodes of Apus send each
-// other a query of 37 bytes in a light MODULE message. Valkey ignores messages of unknown modules. A node that has
-// answered a query gets only queries from then on, other nodes get PINGs.
+// other a `ContactQuery` of 37 bytes in a MODULE message. Valkey ignores messages of unknown modules. So queries
+// replace these PINGs only for nodes that are known to answer queries.
 
 extension ClusterState {
-    /// Asks for the contacts that heartbeats have not provided, half a node timeout before they are needed.
+    /// Sends queries or PINGs if fewer than `needed` voters have a contact from the last half node timeout.
     ///
     /// Heartbeats alone are not enough, because a node is not pinged while gossip says that it is alive. The nodes that
     /// answered last are asked first.
@@ -49,9 +49,9 @@ extension ClusterState {
         instant.map { now - $0 < limit } ?? false
     }
 
-    /// Sends `voter` a query if it is known to answer them.
+    /// Sends `voter` a query if it is known to answer queries, or once per link to find that out.
     ///
-    /// The first query on a link is a trial. The node also gets a PING then, and the result is false.
+    /// - Returns: whether an answer is expected. If not, the caller sends a PING.
     private mutating func queryContact(_ voter: NodeIndex, on link: LinkID) -> Bool {
         guard nodes[voter].flags.contains(.understandsLightModule), links[link].hasAnswered else { return false }
         if let asked = nodes[voter].contactAsked, now - asked >= configuration.nodeTimeout / 8 {
@@ -66,14 +66,14 @@ extension ClusterState {
         return isKnownToAnswer
     }
 
-    /// Answers a query. An answer is a contact at the time when its query was sent.
+    /// Answers a query, or records an answer as a contact at the time when the query was sent.
     mutating func receive(_ message: ModuleMessage, from sender: NodeIndex, on link: LinkID) {
         guard let query = ContactQuery(message) else { return }  // This server has no modules.
         switch query.kind {
         case .question: send(ContactQuery(.answer, askedAt: query.askedAt), on: link)
         case .answer:
             let asked = Instant(milliseconds: query.askedAt)
-            // The time is wrong if it is in the future, or before the connection was made.
+            // Ignore an answer on the wrong link, or with a time that is in the future or older than the link.
             guard link == nodes[sender].outbound, asked <= now, asked >= links[link].createdAt else { return }
             nodes[sender].answersContactQueries = true
             nodes[sender].contactAsked = nil

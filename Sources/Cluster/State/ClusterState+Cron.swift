@@ -1,4 +1,5 @@
-// The work that is done every 100 ms: open links, send PINGs, end handshakes that take too long, suspect silent nodes.
+// The periodic work of the cluster, every 100 ms: opens links, sends PINGs, ends handshakes that take too long,
+// suspects silent nodes, and advances timed tasks such as the lease and elections.
 
 extension ClusterState {
     mutating func tick() {
@@ -40,7 +41,7 @@ extension ClusterState {
                 if nodes[index].inbound == nil { meetAgainIfOneSided(index) }
                 continue
             }
-            // If the node has no link to this node either, it is probably dead. Such attempts are limited per tick.
+            // A node without a link in either direction is probably dead, so quick reconnections are limited per tick.
             if nodes[index].inbound == nil, let last = nodes[index].connectedAt, last > recent {
                 guard reconnections > 0 else { continue }
                 reconnections -= 1
@@ -49,7 +50,7 @@ extension ClusterState {
         }
     }
 
-    /// Sends a MEET to a member that answers but opens no link, because it does not know this node any more.
+    /// Sends a MEET to a member that answers but opens no link. Such a member has probably forgotten this node.
     private mutating func meetAgainIfOneSided(_ index: NodeIndex) {
         let node = nodes[index]
         guard let link = node.outbound, links[link].isConnected, !node.isInHandshake,
@@ -61,7 +62,7 @@ extension ClusterState {
         sendHeartbeat(.meet, on: link)
     }
 
-    /// Once a second, sends a PING to the node of five random ones that has been silent for longest.
+    /// Picks five random nodes, and sends a PING to the one that has been silent longest. Called once a second.
     private mutating func pingLongestSilent() {
         let candidates = nodes.indices
         var choice: NodeIndex?
@@ -91,7 +92,8 @@ extension ClusterState {
         let due = now - (configuration.pingInterval ?? interval)
         let overdue = due - timeout / 4
         let candidates = nodes.indices
-        // While heartbeats are limited, some nodes must wait. The start changes, so that these are not always the same.
+        // With a bandwidth limit, nodes late in the loop may get no PING. Vary the start, so that no node is always
+        // late.
         let first = heartbeatLimiter.isLimited ? Int(tickCount &* 7919) % candidates.count : 0
         for step in candidates.indices {
             let index = candidates[(first + step) % candidates.count]

@@ -1,8 +1,8 @@
 // A replica whose primary is dead asks for votes, and replaces the primary when a majority has voted for it.
 //
 // A node that refuses its vote does not answer. A candidate without a majority gives up after two node timeouts and
-// tries again after four. It waits before it asks, so that the replica with the most data asks first. Safety does not
-// need this delay.
+// tries again after four. A candidate waits before it asks, so that the replica with the most data asks first. No epoch
+// has two winners even without this delay.
 
 extension ClusterState {
     /// Takes the next step of an election, if this node needs one. Called at every tick and after changes.
@@ -11,7 +11,7 @@ extension ClusterState {
         guard let primary = myself.replicaOf, mayReplace(primary) else { return }
         if election.isOver(at: now, configuration) { scheduleElection(against: primary) }
         if election.epoch == nil, !election.isForced {
-            // The other replicas may have sent new offsets.
+            // Compute the rank again, because the other replicas may have sent new offsets.
             let rank = rank(against: primary)
             if election.adjust(to: rank, configuration) {
                 log(.notice, "This node has rank \(rank.amongReplicas) in the election now")
@@ -61,7 +61,7 @@ extension ClusterState {
             .notice,
             "This node asks for votes in \(delay) ms (rank \(rank.amongReplicas), offset \(replicationOffset))"
         )
-        // The other replicas compute their ranks from this node's offset.
+        // Send this node's offset to the other replicas, which need it to compute their ranks.
         for replica in nodes.replicas(of: primary) where replica != .myself {
             if let link = nodes[replica].outbound { sendHeartbeat(.pong, on: link) }
         }
@@ -78,7 +78,7 @@ extension ClusterState {
         guard currentEpoch < .max else { return }
         currentEpoch += 1
         election.noteRequest(in: currentEpoch, at: now)
-        // After a crash this node must not ask for votes in the same epoch again: its voters have no second vote in it.
+        // Sync the epoch, so that this node does not reuse it after a crash: voters vote only once per epoch.
         deferred.durableSave = true
         log(
             .notice,
@@ -97,7 +97,8 @@ extension ClusterState {
         deferred.election = true
     }
 
-    /// Ends this node's election, because another primary has its epoch or a greater one. The next election may begin.
+    /// Ends this node's election if `epoch`, the new config epoch of another primary, is at least the epoch of the
+    /// election. The next election may begin at once.
     mutating func abandonElection(overtakenBy epoch: UInt64) {
         guard let own = election.epoch, own <= epoch else { return }
         log(.notice, "The election in epoch \(own) was overtaken by epoch \(epoch)")

@@ -41,8 +41,8 @@ extension ClusterState {
         return true
     }
 
-    /// Gives this node an epoch that is greater by two than the greatest known one. Another node may have taken the
-    /// epoch between them without telling anyone.
+    /// Gives this node the greatest known epoch plus two. One epoch is skipped, because another node may have taken it
+    /// without telling anyone.
     mutating func outrunUnknownEpoch() {
         currentEpoch = nodes.indices.reduce(currentEpoch) { max($0, nodes[$1].configEpoch) }
         if currentEpoch < .max { currentEpoch += 1 }
@@ -50,7 +50,7 @@ extension ClusterState {
     }
 
     private mutating func takeNewEpoch() {
-        // Only a peer with wrong packets can bring the epoch to its greatest value. Then it stays there.
+        // The epoch saturates instead of overflowing. Only a faulty or hostile peer can raise it that far.
         if currentEpoch < .max { currentEpoch += 1 }
         nodes[.myself].configEpoch = currentEpoch
         deferred.durableSave = true

@@ -49,8 +49,8 @@ extension ClusterState {
         for (id, time) in forgotten { forget(id, for: time) }
     }
 
-    /// The primary decides the id of its shard. The id that a replica announces only counts while its primary is not
-    /// known.
+    /// Applies the shard id that a node announces. The id of a primary also applies to its replicas. The id that a
+    /// replica announces counts only while its primary is not known.
     private mutating func adopt(_ shard: ShardID?, of index: NodeIndex) {
         if let primary = nodes[index].replicaOf { return setShard(nodes[primary].shard, of: index) }
         guard let shard, nodes[index].shard != shard else { return }

@@ -19,8 +19,8 @@ extension ClusterState {
         }
     }
 
-    /// Declares a node alive that answers again. A primary with slots stays dead for twice the node timeout, because a
-    /// replica may be replacing it.
+    /// Clears FAIL for a node that answers again. A primary with slots keeps the flag for twice the node timeout,
+    /// because a replica may be replacing it.
     private mutating func clearFailure(of index: NodeIndex) {
         let node = nodes[index]
         let isSettled = node.failedAt.map { now - $0 > configuration.nodeTimeout * 2 } ?? true
@@ -31,8 +31,8 @@ extension ClusterState {
         deferred.healthCheck = true
     }
 
-    /// Since when an answer of the node is missing; nil if none is. Any packet proves that the node is alive, because a long
-    /// message can delay the PONG.
+    /// The time since which the node has been silent although it owes a PONG; nil if it owes none. Any packet ends the
+    /// silence, because a long message can delay the PONG.
     func silentSince(_ index: NodeIndex) -> Instant? {
         nodes[index].pingSent.map { max($0, nodes[index].bytesReceived ?? $0) }
     }
@@ -51,11 +51,11 @@ extension ClusterState {
         auditorReports.add(index)
         deferred.healthCheck = true
         deferred.view = true
-        // A majority may have reported it already while it still answered this node.
+        // The reports of a majority may have arrived before this node suspected the node itself.
         if myself.isVotingPrimary { failIfQuorum(index) }
     }
 
-    /// Reports suspected nodes to the auditors. Called at every tick.
+    /// Reports suspected nodes to the primaries that collect such reports (see `AuditorReports`). Called at every tick.
     mutating func reportToAuditors() {
         guard configuration.gossipRules == .frugal, gossip.suspectedCount > 0 || !auditorReports.isEmpty,
             myself.isVotingPrimary, takesPart
@@ -79,7 +79,7 @@ extension ClusterState {
         if nodes[index].failureReports.add(by: reporter, at: now) {
             log(.verbose, "Node \(nodes[reporter].id) reports node \(nodes[index].id) as not reachable")
         }
-        // Otherwise, this node would notice only at its next tick that it has waited as long.
+        // Check this node's own timeout now, so that the decision does not wait for the next tick.
         suspectIfSilent(index)
         failIfQuorum(index)
     }

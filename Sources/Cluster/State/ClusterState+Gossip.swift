@@ -3,12 +3,12 @@
 extension ClusterState {
     /// Sends a PING, PONG or MEET with gossip for the node at the other end.
     ///
-    /// - Parameter withGossip: without gossip, a heartbeat has a fifth of its length in a cluster of 2000 nodes.
+    /// - Parameter withGossip: false omits the gossip, which is four fifths of a heartbeat in a cluster of 2000 nodes.
     mutating func sendHeartbeat(_ type: BusMessageType, on id: LinkID, withGossip: Bool = true) {
         guard takesPart else { return }
         let receiver = links[id].node
         if let receiver {
-            // This is recorded even while the link is being opened, because that time counts as time without an answer.
+            // The time is recorded even if the link is still connecting, so that connecting counts towards the timeout.
             if type == .ping { nodes[receiver].pingSent = now }
             if type == .meet { nodes[receiver].handshakeRetry.noteMeetSent(at: now) }
         }
@@ -72,8 +72,8 @@ extension ClusterState {
 
     /// When the node was last known to be alive.
     ///
-    /// Any packet from it proves that, so after one PING neither side has to ask the other for a while. But a dead node
-    /// must answer a PING of this node before it counts as alive again. With the classic rules, only PONGs count.
+    /// Any packet from the node counts, so after one PING neither side has to ping the other for a while. Only PONGs
+    /// count for a node that is marked as dead, and with the classic gossip rules.
     func lastSign(of index: NodeIndex) -> Instant? {
         let isAnswerNeeded = configuration.gossipRules == .classic || nodes[index].isFailed
         return isAnswerNeeded ? nodes[index].pongReceived : nodes[index].lastHeard
@@ -105,7 +105,8 @@ extension ClusterState {
         var node = ClusterNode(
             id: entry.id,
             shard: .random(using: &random),
-            // `suspected` is the sender's view. This node has not tried to reach the new one yet.
+            // `suspected` is dropped, because it is only the sender's view. This node has not tried to reach the new
+            // node.
             flags: entry.flags.subtracting([.myself, .handshake, .suspected]),
             ip: entry.ip,
             busPort: entry.busPort,

@@ -9,7 +9,8 @@ extension ClusterState {
     /// connection.
     private static let handshakeLimit = 1024
 
-    /// Begins a handshake with the node at this address, unless there is one already.
+    /// Begins a handshake with the node at this address, and returns its new entry. Returns nil if such a handshake is
+    /// running already, or if there are too many handshakes or nodes.
     mutating func startHandshake(
         ip: String,
         port: UInt16,
@@ -55,7 +56,7 @@ extension ClusterState {
 
     /// Ends a handshake after the other node has answered this node's first packet.
     ///
-    /// - Returns: false if the node was known already and the handshake has added none.
+    /// - Returns: false if the node was known already. The temporary entry `index` is removed in that case.
     mutating func completeHandshake(of index: NodeIndex, with header: BusHeader, on id: LinkID) -> Bool {
         if let known = nodes.index(of: header.sender) {
             if known == .myself {

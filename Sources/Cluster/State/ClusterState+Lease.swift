@@ -12,14 +12,14 @@ extension ClusterState {
         if lease.update(terms, at: now), let terms {
             let voters = nodes.indices.filter { $0 != .myself && nodes[$0].isVotingPrimary }
             lease.count(voters.compactMap { nodes[$0].contactedAt }, terms, at: now)
-            // One more than the lease needs, so that it does not end when one or two other nodes get their first slots.
+            // Ask for one spare contact, so that the lease survives when one or two new voters enlarge the majority.
             requestContacts(among: voters, needed: min(terms.contactsNeeded + 1, voters.count))
         }
         if lease.end != former.end { add(.renewLease(until: lease.end)) }
         if holdsLease != former.isHeld(at: now) || !holdsLease { deferred.healthCheck = true }
     }
 
-    /// Nil if this node would need no lease even with slots.
+    /// The conditions for this node's lease; nil if this node would need no lease even if it owned slots.
     private var leaseTerms: Lease.Terms? {
         let ownsSlots = myself.isVotingPrimary
         let needed = (nodes.voterCount + (ownsSlots ? 0 : 1)) / 2

@@ -1,4 +1,5 @@
-// Links: this node opens one to every known node, and accepts those that others open.
+// Opens and closes the links (connections) of the cluster bus, and sends packets on them. This node opens one link to
+// every known node, and accepts the links that other nodes open.
 
 extension ClusterState {
     /// Adds a connection that another node opened. Later events must contain the returned id.
@@ -45,7 +46,8 @@ extension ClusterState {
 
     /// Closes the links between this node and another one, for tests.
     ///
-    /// - Parameter directions: those that this node has opened (`outbound`), those that the other has opened, or both.
+    /// - Parameter directions: which links to close: the one that this node opened (`outbound`), the one that the other
+    ///   node opened (`inbound`), or both.
     public mutating func closeLinks(
         of id: NodeID,
         _ directions: [ClusterLink.Direction],
@@ -62,8 +64,8 @@ extension ClusterState {
         detach(id)
     }
 
-    /// Closes the links that other nodes have opened, after a time in which this node has ignored their packets. They
-    /// would never stop waiting for the answers to their last PINGs. Now they open new links, and send PINGs again.
+    /// Closes all inbound links. Called after a period in which this node sent no packets, because its peers would wait
+    /// forever for the answers to their last PINGs. Closing makes the peers reconnect and send new PINGs.
     mutating func closeInboundLinks() {
         for link in links.links where link.direction == .inbound { closeLink(link.id) }
     }
@@ -79,7 +81,7 @@ extension ClusterState {
         if let link = nodes[index].outbound { closeLink(link) }
     }
 
-    /// Binds an inbound link to its node. Closes an older link of this node, because the new one replaces it.
+    /// Records that an inbound link comes from the node `index`. Closes an older inbound link from the same node.
     mutating func bind(_ id: LinkID, to index: NodeIndex) {
         guard links[id].node != index else { return }
         unbind(id)
@@ -100,7 +102,7 @@ extension ClusterState {
 
     /// Sends a packet if the link is connected and this node may send.
     mutating func send(_ packet: [UInt8], of type: BusMessageType, on id: LinkID) {
-        // Any packet would prove that this node is alive, so it sends none while its workers hang.
+        // A node that wants to be replaced (see `takesPart`) sends nothing, because any packet proves that it is alive.
         guard takesPart, links[id].isConnected else { return }
         statistics.noteSent(type, byteCount: packet.count)
         add(.send(packet, on: id))

@@ -27,10 +27,10 @@ extension ClusterState {
         }
     }
 
-    /// Whether an election needs neither a dead primary nor a delay.
+    /// Whether CLUSTER FAILOVER has started the election. Such an election needs neither a dead primary nor a delay.
     var isElectionManual: Bool { manualFailover?.step == .requestingVotes }
 
-    /// The offset at which this primary has paused its writers.
+    /// The replication offset at which this primary has paused client writes; nil if they are not paused.
     var pausedOffset: UInt64? { manualFailover?.pausedOffset }
 
     private mutating func beginManualFailover(_ step: ManualFailover.Step) {
@@ -39,7 +39,7 @@ extension ClusterState {
 
     // MARK: On the primary
 
-    /// Pauses the writers for a replica of this node that has sent MFSTART.
+    /// Pauses client writes, because a replica of this node has requested a failover (MFSTART).
     mutating func receiveManualFailoverStart(from replica: NodeIndex) {
         guard myself.isPrimary, nodes[replica].replicaOf == .myself else { return }
         log(.notice, "Replica \(nodes[replica].id) asks for a failover: pausing the writers")
@@ -48,8 +48,8 @@ extension ClusterState {
         add(.pauseWrites(until: now + configuration.manualFailoverTimeout * 2))
     }
 
-    /// Records that the writers are paused, and tells the replica. From now on, headers have the flag `paused` and this
-    /// offset, which includes the last writes.
+    /// Records that client writes are paused, and tells the replica. From now on, packet headers have the flag `paused`
+    /// and this offset, which includes the last writes.
     mutating func writesPaused(at offset: UInt64) {
         guard manualFailover?.notePause(at: offset) == true else { return }
         replicationOffset = offset
@@ -65,7 +65,7 @@ extension ClusterState {
 
     // MARK: On the replica
 
-    /// Records the offset in the header of a primary that has paused its writers.
+    /// Records the replication offset that the paused primary has sent in `header`.
     mutating func primaryPaused(_ header: BusHeader) {
         guard manualFailover?.noteOffset(header.replicationOffset) == true else { return }
         log(.notice, "The primary has paused its writers at offset \(header.replicationOffset)")
@@ -81,7 +81,8 @@ extension ClusterState {
 
     // MARK: On both
 
-    /// Called at every tick.
+    /// Ends a manual failover that has timed out or lost its replica. Otherwise, a paused primary sends its offset
+    /// again. Called at every tick.
     mutating func advanceManualFailover() {
         guard let failover = manualFailover else { return }
         if let replica = failover.replica, !nodes.contains(replica) || nodes[replica].replicaOf != .myself {
@@ -94,12 +95,12 @@ extension ClusterState {
         pingWaitingReplica()
     }
 
-    /// Ends a manual failover, whether it succeeded or not. A primary's writers continue.
+    /// Ends a manual failover, whether it succeeded or not. A primary resumes client writes.
     mutating func endManualFailover() {
         guard let failover = manualFailover else { return }
         manualFailover = nil
         if failover.replica != nil { add(.resumeWrites) }
-        // Without the failover, this node must not ask for votes.
+        // Also cancel the election that the manual failover has started.
         if failover.step == .requestingVotes { election = Election() }
     }
 }

@@ -11,7 +11,7 @@ public enum PacketFilter: Equatable, Sendable {
 
 extension ClusterState {
     mutating func receive(_ bytes: [UInt8], on id: LinkID) {
-        guard links.contains(id) else { return }  // This node has closed it in the meantime.
+        guard links.contains(id) else { return }  // This node has closed the link in the meantime.
         statistics.bytesReceived += UInt64(bytes.count)
         links[id].inbox.append(bytes)
         // A packet can cause this node to close the link. Then the remaining packets are ignored.
@@ -28,12 +28,12 @@ extension ClusterState {
 
     /// The greatest length of the next packet on a link.
     ///
-    /// Anyone can open a link, and the bytes of a packet are kept until all have arrived. Until a member has identified
-    /// itself on a link, only heartbeats are needed there: MEET, or the first PING of a member.
+    /// Anyone can open a link, and a packet is buffered until it is complete. So packets are limited to the length of a
+    /// heartbeat until a member of the cluster has identified itself on the link.
     private func longestPacket(on id: LinkID) -> Int {
         if let node = links[id].node, !nodes[node].isInHandshake { return .max }
-        // Gossip is about a tenth of the cluster and all suspected nodes. The cluster may be larger than this node
-        // knows.
+        // Gossip mentions a tenth of the nodes and all suspected ones. The limit is generous, because the cluster may
+        // be larger than this node knows.
         return BusMessage.longestHeartbeat(max(1000, 2 * nodes.count))
     }
 
@@ -51,7 +51,8 @@ extension ClusterState {
         }
     }
 
-    /// Applies a light message. It does not identify its sender, so its link must be bound to a member.
+    /// Applies a message with the light header. This header does not name the sender, so the link is closed unless it
+    /// is known to belong to a member.
     private mutating func receiveLight(_ body: BusBody, on id: LinkID) {
         guard let index = links[id].node, !nodes[index].isInHandshake else {
             log(.warning, "Closing the link \(describe(id)): a light \(body.type.name) came before a full message")
@@ -85,7 +86,7 @@ extension ClusterState {
         case .authAck: if let sender { receiveVote(from: sender, header) }
         case .manualFailoverStart: if let sender { receiveManualFailoverStart(from: sender) }
         case .module:
-            break  // There are no modules that could use it.
+            break  // This server has no modules.
         }
     }
 
@@ -133,7 +134,7 @@ extension ClusterState {
         if type != .pong {
             learnOwnAddress(from: id, type: type)
             if type == .meet { receiveMeet(from: header, member: member, on: id) }
-            guard links.contains(id) else { return }  // `receiveMeet` may have closed it.
+            guard links.contains(id) else { return }  // `receiveMeet` may have closed the link.
             // Unknown nodes get an answer too, because they need this node's id.
             sendHeartbeat(.pong, on: id)
         }

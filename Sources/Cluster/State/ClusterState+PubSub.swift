@@ -2,13 +2,13 @@
 // Messages from other nodes become effects, because the caller knows the subscribers.
 
 extension ClusterState {
-    /// Sends a message to other nodes for their subscribers. The caller serves those of this node.
+    /// Sends a message to other nodes for their subscribers. The caller delivers it to the subscribers of this node.
     ///
     /// - Parameter sharded: true for SPUBLISH: only members of this node's shard can have subscribers of the channel.
     public mutating func publish(_ publication: Publication, sharded: Bool, at now: Instant) {
         self.now = now
         let body: BusBody = sharded ? .publishShard(publication) : .publish(publication)
-        // Each form is encoded at most once.
+        // The packet is encoded at most once with the light (short) header, and once with the full header.
         var light: [UInt8]?
         var full: [UInt8]?
         for index in nodes.indices where index != .myself && !nodes[index].isInHandshake {
@@ -25,15 +25,16 @@ extension ClusterState {
         }
     }
 
-    /// Whether the node can receive light messages on this link. They save 2240 bytes.
+    /// Whether the node accepts messages with the light header on this link. That header is 2240 bytes shorter.
     ///
-    /// A node closes the link if it does not understand them, or does not know yet which node opened the link. So its
-    /// last header must have the flag for them, and it must have answered on this link.
+    /// A node closes the link if it does not understand light messages, or does not know yet who opened the link. So
+    /// the node must have announced `understandsLightPublish`, and must have answered on this link.
     private func takesLightPublish(_ index: NodeIndex, on link: LinkID) -> Bool {
         nodes[index].flags.contains(.understandsLightPublish) && links[link].hasAnswered
     }
 
-    /// Redis 7.0 has no shard ids, so nodes that replicate the same primary also belong to one shard.
+    /// Whether the node belongs to this node's shard. Replication relations count too, because Redis 7.0 has no shard
+    /// ids.
     private func isOfMyShard(_ index: NodeIndex) -> Bool {
         let (node, myself) = (nodes[index], self.myself)
         if node.shard == myself.shard || node.replicaOf == .myself || myself.replicaOf == index { return true }

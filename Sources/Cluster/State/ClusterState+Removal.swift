@@ -1,5 +1,5 @@
-// Removes nodes from the tables of this node, and with CLUSTER FORGET <id> EVERYWHERE from all members. `RemovedNodes`
-// remembers them.
+// Removes nodes from the tables of this node. For CLUSTER FORGET <id> EVERYWHERE, also repeats the removal until all
+// members have confirmed it. `RemovedNodes` stores the state.
 
 extension ClusterState {
     /// Removes a node and everything that refers to it.
@@ -31,8 +31,8 @@ extension ClusterState {
         removedNodes.removeEverywhere(id, members: members, at: now)
     }
 
-    /// Renews the entries in the blacklist, and sends a PING to members that have not answered yet. Called at every
-    /// tick.
+    /// For each running FORGET EVERYWHERE, renews the blacklist entry and pings the members that have not confirmed the
+    /// removal. Called at every tick.
     mutating func repeatRemovals() {
         for removal in removedNodes.removals {
             removedNodes.block(removal.id, until: now + configuration.blacklistTime)
@@ -40,7 +40,8 @@ extension ClusterState {
                 let node = nodes[index]
                 guard let link = node.outbound, links[link].isConnected else { continue }
                 if !node.flags.contains(.understandsExtensions), node.pongReceived != nil {
-                    // Redis 7.0 ignores the extension. Only a CLUSTER FORGET that is sent to it removes the node there.
+                    // Redis 7.0 ignores the heartbeat extension that lists removed nodes, so it needs its own CLUSTER
+                    // FORGET.
                     removedNodes.noteIncapable(index, of: removal.id)
                     log(
                         .warning,

@@ -1,4 +1,4 @@
-// Tells the caller from which primary to replicate, and when to stop.
+// Creates the effects that tell the server which primary to replicate, and when to stop replicating.
 
 extension ClusterState {
     /// The effect that replication needs after a change of this node's role or of its primary's address, and at the

@@ -1,4 +1,4 @@
-// The roles of all nodes: primary or replica.
+// Changes the roles (primary or replica) of this node and of the nodes that it knows.
 
 extension ClusterState {
     /// Applies the role in a member's header.
@@ -30,7 +30,8 @@ extension ClusterState {
         return true
     }
 
-    /// Takes all slots from a primary that is a replica of `claimed` now. They belong to `claimed`, or to no node.
+    /// Removes all slots from `sender`, a former primary that now says it replicates `claimed`. If this reveals a
+    /// failover within the shard, `claimed` gets the slots. Otherwise they become unassigned.
     ///
     /// - Returns: false if the packet is older than a failover that this node knows of.
     private mutating func demote(_ sender: NodeIndex, under claimed: NodeIndex?, from header: BusHeader) -> Bool {
@@ -40,7 +41,7 @@ extension ClusterState {
         }
         // The packet was sent before a failover that this node knows of already.
         guard nodes[claimed].configEpoch <= header.configEpoch else { return false }
-        // If this node is a replica, the packet was sent while it still was a primary.
+        // If the packet names this node as primary although this node is a replica, the packet is outdated.
         guard claimed != .myself || myself.isPrimary else { return false }
         guard nodes[claimed].isReplica else {
             for slot in nodes[sender].slots { setOwner(of: slot, to: nil) }
@@ -73,7 +74,7 @@ extension ClusterState {
 
     // MARK: This node
 
-    /// Makes this node a replica of `primary`. It must not own slots.
+    /// Makes this node a replica of `primary`. This node must not own slots.
     mutating func follow(_ primary: NodeIndex) {
         precondition(primary != .myself && myself.slots.isEmpty, "a replica cannot own slots")
         guard myself.replicaOf != primary else { return }
@@ -88,7 +89,7 @@ extension ClusterState {
         slots.migrating = [:]
         slots.importing = [:]
         if nodes[primary].shard != myself.shard {
-            // The data here belongs to another shard. This node cannot be elected before it has that of the new one.
+            // This node's data belongs to its old shard, so it cannot be elected until it has copied the new primary.
             replication.upToDateAt = nil
             setShard(nodes[primary].shard, of: .myself)
         }
@@ -145,8 +146,8 @@ extension ClusterState {
         add(.dropAllKeys)
     }
 
-    /// Must be called when `gone` stops being a replica of `primary`. If this was the last one, no spare replica of another
-    /// primary moves there.
+    /// Must be called when `gone` stops being a replica of `primary`. If `gone` was the last replica, `primary` no
+    /// longer attracts spare replicas of other primaries.
     mutating func replicaLeft(_ primary: NodeIndex, except gone: NodeIndex) {
         guard !nodes.replicas(of: primary).contains(where: { $0 != gone }) else { return }
         nodes[primary].flags.remove(.attractsReplicas)

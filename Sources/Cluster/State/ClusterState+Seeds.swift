@@ -1,7 +1,7 @@
 // `cluster-seeds`: a node that reaches no other node meets its seeds, and repeats that until one answers.
 //
-// So a new node joins without CLUSTER MEET. Members that have all started again with new addresses find each other too:
-// the handshake shows the id and the new address of the seed, and gossip tells those of the others.
+// So a new node joins without CLUSTER MEET. Members that have all restarted with new addresses find each other too: the
+// handshake reveals the id and the new address of the seed, and gossip spreads the addresses of the other members.
 
 extension ClusterState {
     /// Meets the seeds if it is time. Called at every tick.
@@ -22,7 +22,7 @@ extension ClusterState {
         seedRetries.scheduleNext(at: now, using: &random)
     }
 
-    /// The result of the effect `resolve`: the addresses of a seed's name, none if the lookup failed.
+    /// Meets a seed at the addresses that the effect `resolve` has found. `addresses` is empty if the lookup failed.
     mutating func resolved(_ seed: SeedNode, _ addresses: [String]) {
         guard configuration.seeds.contains(seed), !reachesAnyMember else { return }
         if addresses.isEmpty { log(.verbose, "No address was found for the seed \(seed.host)") }

@@ -76,10 +76,11 @@ extension ClusterState {
         send(.update(claim), on: link)
     }
 
-    /// Applies a claim. It nearly always equals the record, and then nothing else is done.
+    /// Gives `claimant` each claimed slot for which its claim wins. Returns early in the usual case, in which the claim
+    /// equals the slots that are recorded for `claimant`.
     ///
-    /// A primary that has lost its last slot becomes a replica of the new owner, and so do its replicas. Within a shard
-    /// the new owner has all its data. In another shard, a replica is more useful than a primary without slots.
+    /// A primary that has lost its last slot becomes a replica of the new owner, and so do its replicas. If the new
+    /// owner is in another shard, this happens only with `cluster-allow-replica-migration`.
     private mutating func apply(_ claim: SlotSet, claimedBy claimant: NodeIndex, epoch: UInt64) {
         let record = nodes[claimant].slots
         let primary = myself.replicaOf ?? .myself
@@ -113,7 +114,8 @@ extension ClusterState {
         if myself.slots.isEmpty { log(.notice, "This node owns no slot any more") }
     }
 
-    /// Follows a new primary in a shard without slots, where only a greater epoch shows which node is the primary.
+    /// Makes this node a replica of `sender` if both are primaries of the same shard without slots, and `sender` has
+    /// the greater epoch. Without slots, only the epoch reveals a failover.
     private mutating func followIfReplacedWithoutSlots(by sender: NodeIndex, from header: BusHeader) {
         guard header.slots.isEmpty, myself.isPrimary, myself.slots.isEmpty, nodes[sender].shard == myself.shard,
             myself.configEpoch < header.configEpoch
@@ -121,14 +123,15 @@ extension ClusterState {
         follow(sender)
     }
 
-    /// Closes an open slot that has a new owner, unless the new owner belongs to the same shard as the old one.
+    /// Updates the MIGRATING or IMPORTING state of a slot that has a new owner. The state is cleared unless the new
+    /// owner belongs to the source shard of the migration.
     private mutating func settleOpenSlot(_ slot: Int, takenBy claimant: NodeIndex) {
         if slots.migrating[slot] != nil, nodes[claimant].shard != myself.shard { slots.migrating[slot] = nil }
         guard let source = slots.importing[slot], source != claimant else { return }
         slots.importing[slot] = nodes[claimant].shard == nodes[source].shard ? claimant : nil
     }
 
-    /// Changes the peer of open slots after a failover in another shard.
+    /// After a failover, replaces `loser` by `winner` as the target or source of slots that are being moved.
     mutating func repointOpenSlots(from loser: NodeIndex, to winner: NodeIndex) {
         slots.migrating = slots.migrating.mapValues { $0 == loser ? winner : $0 }
         slots.importing = slots.importing.mapValues { $0 == loser ? winner : $0 }

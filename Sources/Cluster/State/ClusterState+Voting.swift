@@ -11,7 +11,8 @@
 // a restarted voter remembers the epoch of its last vote, but not the replica.
 
 extension ClusterState {
-    /// Answers AUTH_REQUEST, with which a replica asks for a vote to replace its primary. A refusal has no answer.
+    /// Answers AUTH_REQUEST, with which a replica asks for a vote to replace its primary. A refused candidate gets no
+    /// answer, except an UPDATE if its view of the slots is outdated.
     ///
     /// `currentEpoch` is already at least that of the request, because the header was applied first.
     mutating func receiveVoteRequest(from candidate: NodeIndex, _ header: BusHeader) {
@@ -37,8 +38,8 @@ extension ClusterState {
         log(.notice, "Voting for node \(nodes[candidate].id) in epoch \(currentEpoch)")
     }
 
-    /// Whether this node votes at all. One that has just started may have been replaced in the meantime, and one whose
-    /// workers hang will soon be replaced, so neither votes.
+    /// Whether this node votes at all. A node that has just started may have been replaced in the meantime, and a node
+    /// that sends no packets (see `takesPart`) will soon be replaced, so neither votes.
     private var mayVote: Bool { myself.isVotingPrimary && takesPart && healthCheck.hasListenedSinceStart(at: now) }
 
     private func refusal(of candidate: NodeIndex, _ request: BusHeader) -> String? {

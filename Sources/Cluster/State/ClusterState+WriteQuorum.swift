@@ -1,7 +1,7 @@
-// `replica-write-quorum` in elections: no change that a client knows of is lost when a primary dies.
+// Applies `replica-write-quorum` to elections and restarts, so that no acknowledged write is lost when a primary dies.
 //
-// Clients learn of a change when N replicas have it, and a replica has all changes up to its offset. So a candidate has
-// every such change if fewer than N other replicas have a greater offset.
+// With a quorum of N, a write is acknowledged when N replicas have it, and a replica has all writes up to its offset.
+// So a candidate has every acknowledged write if fewer than N other replicas have a greater offset.
 
 extension ClusterState {
     /// Whether this replica has all changes that its dead primary has confirmed to clients. Asks the other replicas for
@@ -9,8 +9,8 @@ extension ClusterState {
     mutating func hasAllConfirmedChanges(of primary: NodeIndex) -> Bool {
         guard configuration.replicaWriteQuorum > 0 else { return true }
         let others = nodes.replicas(of: primary).filter { $0 != .myself }
-        // An offset counts if the replica already knew that the primary was dead. From then on the primary, whose lease has
-        // ended, confirms nothing to clients.
+        // A replica's offset counts only if the replica sent it after it knew that the primary was dead. By that time,
+        // the primary's lease has ended, so the primary acknowledges no more writes.
         let failedAt = nodes[primary].failedAt ?? now
         let silent = others.filter { nodes[$0].primaryFailureReportedAt.map { $0 < failedAt } ?? true }
         let ahead = others.count { !silent.contains($0) && nodes[$0].replicationOffset > replicationOffset }
@@ -25,7 +25,7 @@ extension ClusterState {
 // MARK: After the restart of a primary
 
 extension ClusterState {
-    /// Whether this node waits for a replica that replaces it, and must not give its data to others.
+    /// Whether this node waits to be replaced by a replica. Meanwhile, replicas must not synchronize from this node.
     public var isYielding: Bool { yieldsUntil != nil }
 
     /// Lets a replica replace this primary after a restart that may have lost changes that clients know of.
@@ -42,7 +42,7 @@ extension ClusterState {
         )
     }
 
-    /// Lets this node take part again when it was replaced, or when it has waited long enough for that.
+    /// Lets this node send packets again when it was replaced, or when the wait for a replacement has timed out.
     mutating func endYielding() {
         guard let end = yieldsUntil, !myself.isVotingPrimary || now >= end else { return }
         yieldsUntil = nil

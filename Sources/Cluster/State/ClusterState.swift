@@ -4,9 +4,9 @@
 // order. Only `settle` returns effects, and a save is always the first of them. So nodes.conf is saved before a packet
 // is sent that relies on it, and several changes in one wakeup cost one save and one broadcast.
 //
-// The state consists of the tables of nodes, links and slots, and of one value for each task with its own state, such
-// as `Election`, `Lease` or `GossipSelection`. These values do not use each other, and each can be tested alone. The
-// extensions of `ClusterState` connect them: they apply packets and ticks to the tables, ask the values, and add
+// The state consists of the tables of nodes, links and slots, and of components such as `Election`, `Lease` or
+// `GossipSelection`. The components do not use each other, and each can be tested alone. The extensions of
+// `ClusterState` connect them: the extensions apply packets and ticks to the tables, call the components, and add
 // effects.
 
 public struct ClusterState: Sendable {
@@ -46,7 +46,7 @@ public struct ClusterState: Sendable {
     var tickCount: UInt64 = 0
 
     var now: Instant
-    /// Count changes, see `ViewVersion`.
+    /// The change counters for `ViewVersion`.
     var structureCount: UInt64 = 0
     var offsetCount: UInt64 = 0
     var deferred = Deferred()
@@ -66,7 +66,7 @@ public struct ClusterState: Sendable {
         var election = false
         var pongBroadcast = false
         var slotMap = false
-        /// Something has changed that only views show.
+        /// The reply to CLUSTER NODES, SLOTS or SHARDS has changed, although no save or new slot map is needed.
         var view = false
 
         /// Whether the replies to CLUSTER NODES, SLOTS and SHARDS may have changed since the last `settle`.

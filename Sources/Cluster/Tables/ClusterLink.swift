@@ -23,9 +23,9 @@ public struct ClusterLink: Sendable {
     public let peerIP: String
     /// The address of this node on the link, empty until it is connected.
     var localIP: String
-    /// Whether the peer has sent extensions on this link. It then understands them, too.
+    /// Whether the peer has announced on this link that it understands heartbeat extensions.
     var carriesExtensions = false
-    /// Whether the peer has sent a PONG on this link after the handshake. It then knows which node opened the link.
+    /// Whether the peer has sent a PONG on this link after the handshake, and so knows which node opened the link.
     var hasAnswered = false
     /// Whether a `ContactQuery` was sent on this link to find out if the peer answers them.
     var hasTriedContactQuery = false

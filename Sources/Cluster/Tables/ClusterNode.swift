@@ -1,4 +1,4 @@
-// The data that this node has about one node of the cluster.
+// The record that the local node (“this node”) keeps about one node of the cluster (“the node”).
 
 /// The position of a node in `NodeTable`. It stays the same as long as the node is known.
 public struct NodeIndex: Hashable, Comparable, Sendable {
@@ -35,13 +35,13 @@ public struct ClusterNode: Sendable {
     public internal(set) var replicationOffset: UInt64 = 0
 
     let createdAt: Instant
-    /// When the oldest PING without a PONG was sent.
+    /// Since when this node has waited for a PONG; nil if no PING is unanswered.
     var pingSent: Instant?
     var pongReceived: Instant?
-    /// When the last packet came from the node. A long message can delay a PONG for longer than the node timeout.
+    /// When the last packet came from the node. Any packet counts as a sign of life, because a long message can delay a
+    /// PONG for longer than the node timeout.
     var bytesReceived: Instant?
-    /// When this node sent the last message that the other one has answered. The other node received it at that time or
-    /// later.
+    /// When this node sent the last message that the node has answered. `Lease` is computed from these times.
     var contactedAt: Instant?
     /// Whether the node answers a `ContactQuery`, and when an unanswered query was sent.
     var answersContactQueries = false
@@ -49,7 +49,7 @@ public struct ClusterNode: Sendable {
     /// The node whose gossip has reported the last PONG, nil if this node received the PONG itself.
     var heardThrough: NodeIndex?
     var failedAt: Instant?
-    /// When this replica last reported that its primary is dead.
+    /// When the node, a replica, last reported that its primary is dead.
     var primaryFailureReportedAt: Instant?
     /// The last vote that this node gave to a replica of the node.
     var vote: Vote?

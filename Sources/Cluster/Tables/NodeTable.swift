@@ -4,10 +4,10 @@
 ///
 /// Invariant: index 0 is this node, ids are unique, and `order` contains the indices in use, oldest first.
 public struct NodeTable: Sendable {
-    /// The greatest number of nodes. A packet must have room for gossip about all of them.
+    /// The maximum number of nodes. Gossip about all of them must fit into one packet.
     static let capacity = 32_000
 
-    /// An index that is not in use has a removed node here.
+    /// The nodes by index. An unused index still contains the record of a removed node.
     private var storage: [ClusterNode]
     private var isUsed: [Bool]
     private var freeIndices: [NodeIndex] = []
@@ -27,7 +27,7 @@ public struct NodeTable: Sendable {
     /// The indices in use, oldest first. It is a copy, so nodes can be added and removed during a loop over it.
     public var indices: [NodeIndex] { order }
 
-    /// Gives access without a copy, because a node is large, and every packet and tick reads many.
+    /// Accesses a node in place. A copy would be slow, because records are large, and each packet and tick reads many.
     public subscript(index: NodeIndex) -> ClusterNode {
         _read {
             precondition(isUsed[Int(index.rawValue)], "no node has that index")
@@ -44,7 +44,7 @@ public struct NodeTable: Sendable {
         Int(index.rawValue) < storage.count && isUsed[Int(index.rawValue)]
     }
 
-    /// The index of the new node, nil if its id exists already or the table is full.
+    /// Adds a node and returns its index; nil if its id exists already or the table is full.
     mutating func insert(_ node: ClusterNode) -> NodeIndex? {
         guard indicesByID[node.id] == nil, order.count < NodeTable.capacity else { return nil }
         let index = freeIndices.popLast() ?? NodeIndex(rawValue: UInt16(storage.count))

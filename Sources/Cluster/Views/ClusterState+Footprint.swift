@@ -1,9 +1,9 @@
 // Counts what a node keeps in memory. The simulator compares the counts with limits.
 
-/// Counts of everything that can grow.
+/// The sizes of a node's main tables and buffers.
 public struct ClusterFootprint: Equatable, Sendable {
     public var nodes = 0
-    /// Nodes in handshake. Anyone can cause them with a MEET.
+    /// The number of nodes in handshake. Any peer can add one by sending a MEET.
     public var handshakes = 0
     public var links = 0
     public var failureReports = 0

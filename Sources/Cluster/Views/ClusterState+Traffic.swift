@@ -1,10 +1,10 @@
 // The fields of CLUSTER INFO that Valkey does not have: bytes by message type, and the age of the last signs of life.
 
 extension ClusterState {
-    /// The time since the last sign of life of each node that is not dead, in ascending order. Gossip can have reported
-    /// the sign.
+    /// The time since the last sign of life of each other member that is not dead, in ascending order. A sign of life
+    /// is a packet from the member, or a report in gossip.
     ///
-    /// If gossip works well, none is much older than half the node timeout.
+    /// If gossip works well, no age is much greater than half the node timeout.
     var newsAges: [(node: NodeIndex, age: Duration)] {
         nodes.indices.filter {
             $0 != .myself && nodes[$0].flags.isDisjoint(with: [.failed, .handshake, .withoutAddress])

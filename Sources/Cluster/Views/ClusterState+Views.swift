@@ -25,7 +25,7 @@ public struct NodeView: Equatable, Sendable {
     public let health: Health
 }
 
-/// One link of CLUSTER LINKS. The owner of the socket knows how many bytes wait to be sent.
+/// One link of CLUSTER LINKS. The size of the send buffer is missing, because only the owner of the socket knows it.
 public struct LinkView: Equatable, Sendable {
     public let id: LinkID
     public let direction: ClusterLink.Direction

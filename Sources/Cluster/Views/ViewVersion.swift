@@ -1,4 +1,4 @@
-// Versions of the data in replies such as CLUSTER SLOTS, so that an unchanged reply can be reused.
+// Supports caching the replies to CLUSTER SLOTS, SHARDS and NODES, which are called views here.
 
 /// The version of what a view shows. On one node, equal versions mean equal views.
 public struct ViewVersion: Equatable, Sendable {
@@ -24,7 +24,7 @@ extension ClusterState {
     }
 }
 
-/// The lines of CLUSTER NODES. Only their times and epochs are written again for each reply.
+/// Caches the lines of CLUSTER NODES. Only the times, epochs and link states are formatted again for each reply.
 ///
 /// With a thousand nodes, heartbeats change a time every few milliseconds, but rarely slots, addresses or flags.
 public struct NodesTextCache: Sendable {
