@@ -34,8 +34,8 @@ extension Configuration {
     /// Returns the directives whose names match one of `patterns`, with their values. Each name occurs once, in the
     /// order of `Directive.all`.
     ///
-    /// Case is ignored. A pattern without `*`, `?` and `[` is a name. It also finds hidden directives, and is returned
-    /// as the client has spelled it.
+    /// Case is ignored. A pattern without `*`, `?` and `[` is an exact name. An exact name also finds a hidden
+    /// directive, and is returned as the client has spelled it.
     public func values(matching patterns: [[UInt8]]) -> [(name: [UInt8], value: [UInt8])] {
         var spelling: [String: [UInt8]] = [:]
         var globs: [[UInt8]] = []

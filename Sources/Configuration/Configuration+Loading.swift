@@ -63,7 +63,7 @@ public struct LoadingEnvironment {
 }
 
 extension Configuration {
-    /// Loads the configuration in `text`. Also returns warnings for the log, one per line.
+    /// Parses the configuration in `text`. Also returns warnings for the log.
     public static func load(
         _ text: [UInt8],
         in environment: LoadingEnvironment
@@ -85,7 +85,7 @@ private struct Loader {
     private var seen: Set<String> = []
     private var includeDepth = 0
 
-    /// Deeper nesting means that files include each other.
+    /// The limit for nested includes. It stops files that include each other in a cycle.
     private static let maximumIncludeDepth = 16
 
     init(environment: LoadingEnvironment) { self.environment = environment }
@@ -163,7 +163,8 @@ private struct Loader {
             arguments = splitArguments(arguments[0]) ?? arguments
         }
         if seen.insert(directive.name).inserted {
-            // The first line in a file replaces the default. Later lines add to the value.
+            // For a cumulative directive such as `save`, the first line replaces the default, and later lines add to
+            // it.
             if directive.addsUp { try directive.set([[]], &configuration) }
             if !directive.isEffective { withoutEffect.append(directive.name) }
         }

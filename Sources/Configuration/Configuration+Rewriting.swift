@@ -34,7 +34,8 @@ private struct Rewriter {
 
     private var lines: [[UInt8]] = []
     private var hasSignature = false
-    /// The lines that set a directive, by its full name. Those that are not replaced yet are in reverse order.
+    /// For each directive, by its canonical name, the indices in `lines` that are not replaced yet, in descending
+    /// order.
     private var positions: [String: [Int]] = [:]
 
     init(_ file: [UInt8]) {

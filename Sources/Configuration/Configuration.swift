@@ -5,10 +5,9 @@ public import Cluster
 /// The current values. Since this is a value type, a change is prepared on a copy and takes effect completely or not at
 /// all.
 ///
-/// The initial value of a field is the directive's default. It is that of Redis 7.0 if Redis has the directive. Only
-/// lazy freeing and the size of the backlog have the defaults of Valkey 9.1. `Directives.swift` and its extensions
-/// declare which directive sets a field and which values are valid. Field names contain the units. 0 means “no limit”
-/// or “never” for some directives.
+/// The initial value of a field is the directive's default. Defaults follow Redis 7.0, except that lazy freeing and the
+/// size of the backlog follow Valkey 9.1. The declarations in `Directive.all` say which directive sets a field and
+/// which values are valid. For some directives, 0 means “no limit” or “never”.
 public struct Configuration: Sendable {
     // Network
     public var binds = ["*", "-::*"]
@@ -42,9 +41,10 @@ public struct Configuration: Sendable {
     public var reportsCrashes = true
     public var supervision = Supervision.no
     public var oomScoreMode = OOMScoreMode.no
-    /// For a primary, a replica, and a child process. Apus has no child processes.
+    /// The adjustments of the kernel's OOM score for a primary, a replica, and a child process. Apus has no child
+    /// processes.
     public var oomScores = [0, 200, 800]
-    /// Lists of processors, such as `0-7:2,9`.
+    /// The CPUs to which threads are pinned, such as `0-7:2,9`.
     public var serverProcessors = ""
     public var diskProcessors = ""
     public var rewriteProcessors = ""
@@ -88,10 +88,11 @@ public struct Configuration: Sendable {
     public var freesFlushedLazily = true
     public var isActiveDefragmentationOn = false
     public var defragmentationIgnoreBytes = 100 << 20
-    /// A percentage of the used bytes.
+    /// The fragmentation at which defragmentation starts (lower) and reaches its full effort (upper), in percent of the
+    /// used bytes.
     public var defragmentationThresholdLower = 10
     public var defragmentationThresholdUpper = 100
-    /// A percentage of a worker's time.
+    /// The least and the greatest effort of defragmentation, in percent of a worker's time.
     public var defragmentationCycleMin = 1
     public var defragmentationCycleMax = 25
     public var defragmentationCycleMicroseconds = 500
@@ -166,10 +167,10 @@ public struct Configuration: Sendable {
     public var clusterAnnounceClientTLSPort = 0
     public var availabilityZone = ""
     public var clusterAllowsShardPubSubWhenDown = true
-    /// 0 means half the node timeout.
+    /// How long a node may be silent before it is sent a PING; 0 means 3/8 of the node timeout.
     public var clusterPingIntervalMilliseconds = 0
     public var clusterReplicaNoFailover = false
-    /// A multiple of the node timeout. 0 means that a replica may become a candidate however old its data is.
+    /// How old a replica's data may be for an election, in node timeouts; 0 means any age.
     public var clusterReplicaValidityFactor = 10
     public var clusterManualFailoverTimeoutMilliseconds = 5000
     public var clusterAllowsReplicaMigration = true
@@ -202,17 +203,17 @@ public struct Configuration: Sendable {
     /// Whether the base of the append-only file is an RDB file, and not commands.
     public var hasRDBBase = true
     public var loadsTruncatedLog = true
-    /// The growth since the last rewrite that causes the next one. 0 means never.
+    /// The growth of the append-only file since its last rewrite that triggers the next rewrite; 0 means never.
     public var rewriteGrowthPercent = 100
     public var rewriteMinimumSize = 64 << 20
     /// Whether old parts of the append-only file are kept.
     public var keepsLogHistory = false
-    /// Whether the append-only file is not synced while it is rewritten.
+    /// Whether syncs of the append-only file are skipped while a rewrite or another snapshot runs.
     public var skipsSyncDuringRewrite = false
     public var dumpVersionCheck = DumpVersionCheck.strict
-    /// The maximum memory of copies that wait to be written to a file, in bytes.
+    /// The maximum memory, in bytes, of the entries that a snapshot has copied but not yet written.
     public var snapshotMemoryLimit = 1 << 30
-    /// After this time, a script can be killed, and clients that it hinders get the error BUSY. 0: never.
+    /// When a script has run this long, it can be killed, and clients that it blocks get the error BUSY; 0 means never.
     public var busyReplyThresholdMilliseconds = 5000
     /// The maximum memory of each Lua environment, in bytes.
     public var scriptMemoryLimit = 512 << 20
@@ -235,12 +236,12 @@ public struct Configuration: Sendable {
     public var isReplicaReadOnly = true
     public var replicaServesStaleData = true
     public var replicaIgnoresMaxMemory = true
-    /// Sentinel promotes the replica with the lowest priority, and none with 0.
     public var replicaIgnoresDiskErrors = false
     public var replicaFlushesLazily = true
     public var replicatesMultipath = false
     public var delaysReplicationPackets = false
     public var propagationErrorBehavior = PropagationErrorBehavior.ignore
+    /// Sentinel promotes the replica with the lowest priority, and never one with priority 0.
     public var replicaPriority = 100
     public var isReplicaAnnounced = true
     public var replicationTimeoutSeconds = 60
@@ -253,9 +254,9 @@ public struct Configuration: Sendable {
     public var disklessReplicaLimit = 0
     public var backlogByteCount = 10 << 20
     public var backlogLifetimeSeconds = 3600
-    /// Whether a client learns of a change only when it is on the disk.
+    /// Whether a write is acknowledged only after it is synced to the disk.
     public var savesEachChange: Bool { isAppendOnly && appendSync == .always }
-    /// The number of replicas that must have a change before a client learns of it; 0: replies do not wait.
+    /// The number of replicas that must have a write before it is acknowledged; 0 means that replies do not wait.
     public var replicaWriteQuorum = 0
     public var replicaWriteQuorumMilliseconds = 5000
     public var minReplicasToWrite = 0

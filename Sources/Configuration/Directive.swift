@@ -15,13 +15,13 @@ public struct Directive: Sendable {
 
         /// The directive can be set only in a configuration file or on the command line.
         public static let immutable = Traits(rawValue: 1)
-        /// The value names a file. CONFIG SET reads it again, even if the name is the same.
+        /// The value is a path. CONFIG SET reloads the file or directory even if the path has not changed.
         public static let reloads = Traits(rawValue: 1024)
         /// CONFIG SET requires `enable-protected-configs`.
         public static let protected = Traits(rawValue: 2)
         /// The value is secret, so the log, the slow log and MONITOR must not show it.
         public static let sensitive = Traits(rawValue: 4)
-        /// CONFIG GET shows the directive only for its full name.
+        /// CONFIG GET shows the directive only when asked for its exact name, not for a glob pattern.
         public static let hidden = Traits(rawValue: 8)
         /// The value has a field of its own, but nothing reads this field yet.
         public static let inert = Traits(rawValue: 16)

@@ -1,9 +1,9 @@
-// Declares the directives that only the tests of other servers set. Nearly all of them have no effect.
+// Declares hidden directives that mainly the test suites of Redis and Valkey set. Only `key-load-delay` and
+// `rdb-key-save-delay` have an effect.
 
 private let int32 = 0...Int(Int32.max)
 
 extension Directive {
-    /// Directives that only the test suites of other servers set.
     static let internals: [Directive] = [
         .ignored("enable-debug-assert", .boolean, false, [.immutable, .hidden]),
         .ignored("debug-context", .text(), "", .hidden),

@@ -1,4 +1,4 @@
-// Declares the directives that keep data safe: those of replication and persistence.
+// Declares the directives of replication and persistence.
 
 private let int32 = 0...Int(Int32.max)
 private let ports = 0...65535

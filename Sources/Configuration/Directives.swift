@@ -1,5 +1,5 @@
-// Declares the directives of redis.conf, by subject. Those declared with `ignored` have no effect. Ranges are those of
-// Redis 7.0 if it has the directive.
+// Declares most directives of redis.conf, by subject; `Directive.all` lists all groups. Directives declared with
+// `ignored` have no effect. Ranges are those of Redis 7.0 if it has the directive.
 
 private let int32 = 0...Int(Int32.max)
 private let uint32 = 0...Int(UInt32.max)
@@ -88,7 +88,7 @@ extension Directive {
             .integer(0...Int.max),
             aliases: ["lua-time-limit"]
         ),
-        // LuaJIT's strings and tables cannot reach 2 GB.
+        // The maximum is 1 GiB, because LuaJIT's strings and tables must stay below 2 GB.
         Directive("script-memory-limit", \.scriptMemoryLimit, .memory(1 << 20...1 << 30)),
     ]
 

@@ -49,8 +49,8 @@ public enum Invocation: Equatable, Sendable {
         return sources
     }
 
-    /// Converts arguments to lines. Each `--name` begins a line, and the quoted arguments after it follow in the same
-    /// line.
+    /// Converts arguments to configuration lines. Each `--name` begins a line, and the following arguments are appended
+    /// to that line in quotes.
     ///
     /// The argument directly after a bare `--name` is always a value, even if it begins with dashes, as a password may.
     /// Only `--save` can stand alone, and then means `save ""`.

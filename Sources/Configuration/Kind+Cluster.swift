@@ -3,7 +3,7 @@
 internal import Cluster
 
 extension Kind where Value == [SeedNode] {
-    /// Any number of `host:port[@bus-port]`. An empty argument removes all of them.
+    /// Any number of `host:port[@bus-port]`. A single empty argument means no seeds.
     static var seeds: Kind {
         Kind(
             several: { (arguments, _) throws(Refusal) in
@@ -27,7 +27,7 @@ extension Kind where Value == [SeedNode] {
 }
 
 extension Kind where Value == String {
-    /// An IP address of one family, or an empty text.
+    /// An IPv6 address if `ipv6` is true, else an IPv4 address. The empty string is also valid.
     static func address(ipv6: Bool) -> Kind {
         text { text in
             let isLiteral = IPAddress.canonical(text) != nil && IPAddress.isIPv6(text) == ipv6

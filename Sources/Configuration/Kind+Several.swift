@@ -1,4 +1,4 @@
-// The kinds of values with several arguments and a syntax of their own.
+// Parses and formats configuration values that have a syntax of their own. Most of them have several arguments.
 
 extension Kind where Value == [String] {
     /// The addresses to listen on. Without an address, the server does not use TCP.
@@ -59,7 +59,7 @@ extension Kind where Value == KeyspaceEvents {
 }
 
 extension Kind where Value == [SavePoint] {
-    /// Pairs of seconds and changes. An empty argument removes all of them.
+    /// Pairs of seconds and changes, which are appended to the current save points. An empty argument clears the list.
     static var savePoints: Kind {
         Kind(
             several: { (arguments, current) throws(Refusal) in

@@ -74,7 +74,7 @@ extension Kind where Value: Choice {
 }
 
 extension Kind where Value == String {
-    /// One of several words. This is for directives without an effect. They need no type of their own.
+    /// One of several words, stored as a string. Directives without an effect use this instead of an enum.
     static func word(_ words: String...) -> Kind {
         Kind(
             { text throws(Refusal) in
@@ -185,7 +185,7 @@ extension Kind where Value == MemoryOrPercent {
 extension Kind where Value == String {
     /// Any text.
     ///
-    /// - Parameter whenEmpty: whether an empty text is a value that is written, or means that there is no value.
+    /// - Parameter whenEmpty: whether CONFIG REWRITE writes an empty text (`value`), or omits the line (`unset`).
     /// - Parameter objection: returns the reason why a text is invalid; nil if it is valid.
     static func text(
         whenEmpty: EmptyText = .unset,
@@ -223,7 +223,7 @@ extension Kind where Value == String {
         }
     }
 
-    /// The title of the process. Braces may enclose only names of its variables.
+    /// The template for the process title. Braces may enclose only the names in `variables`.
     static var processTitle: Kind {
         let variables = ["title", "config-file", "port", "tls-port", "unixsocket", "listen-addr", "server-mode"]
         return text(whenEmpty: .value) { text in

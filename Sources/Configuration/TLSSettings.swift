@@ -1,7 +1,7 @@
 // The directives of TLS, and their values.
 
 public struct TLSSettings: Equatable, Sendable {
-    /// Whether a peer must show a certificate. A certificate that is optional must still be valid.
+    /// Whether a peer must present a certificate. With `optional`, a certificate that is presented must still be valid.
     public enum Authentication: String, Choice { case no, yes, optional }
 
     /// The field of a client's certificate that names its user.
@@ -27,7 +27,7 @@ public struct TLSSettings: Equatable, Sendable {
     public var authorityFolder = ""
     public var authorityFile = ""
     public var server = Identity()
-    /// The identity for outgoing connections. Without one, they use `server`.
+    /// The identity for outgoing connections. If it is not set, outgoing connections use `server`.
     public var client = Identity()
     public var diffieHellmanFile = ""
     public var protocols = ""

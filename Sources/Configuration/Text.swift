@@ -2,7 +2,7 @@
 
 internal import Protocol
 
-/// Splits a line into arguments; nil if a quote is not closed.
+/// Splits a line into arguments; nil if a quote is not closed, or text directly follows a closing quote.
 ///
 /// White space separates arguments. In `"…"`, the escape sequences `\n \r \t \b \a \xHH` mean single bytes, and a
 /// backslash before any other byte means that byte. In `'…'`, only `\'` is an escape sequence. White space or the end
@@ -54,7 +54,7 @@ public func memorySize(_ text: [UInt8]) -> UInt64? {
     return overflows ? nil : size
 }
 
-/// Returns the shortest text that `memorySize` converts back to `size`, such as `1gb` for 1073741824.
+/// Formats `size` with the largest of the units gb, mb and kb that divides it, such as `1gb` for 1073741824.
 func spelledMemorySize(_ size: Int) -> String {
     for (unit, bytes) in [("gb", 1 << 30), ("mb", 1 << 20), ("kb", 1 << 10)] where size != 0 && size % bytes == 0 {
         return "\(size / bytes)\(unit)"

@@ -11,7 +11,7 @@ public enum LogTimeFormat: String, Choice {
 public enum SyslogFacility: String, Choice {
     case user, local0, local1, local2, local3, local4, local5, local6, local7
 
-    /// - Source: RFC 5424, table 1.
+    /// The facility's number, from RFC 5424, table 1.
     public var code: Int32 { Int32(rawValue.suffix(1)).map { 16 + $0 } ?? 1 }
 }
 

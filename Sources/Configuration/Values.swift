@@ -2,8 +2,8 @@
 
 /// The largest times and sizes that are stored. A file or CONFIG SET may give any 64-bit number, as in Redis.
 ///
-/// A century is practically unlimited, and no machine has 2⁴⁸ bytes of memory. With these maximum values, the server
-/// can add a clock time or a position, or convert the unit to nanoseconds, without an overflow.
+/// A century is practically unlimited, and no machine has 2⁴⁸ bytes of memory. With these limits, the server can add a
+/// timestamp or an offset to a value, or convert a time to nanoseconds, without an overflow.
 enum Longest {
     private static let century = 3_155_760_000
 
@@ -40,7 +40,7 @@ public enum PropagationErrorBehavior: String, Choice {
     case panicOnReplicas = "panic-on-replicas"
 }
 
-/// The clients that may use protected commands and directives (DEBUG, MODULE).
+/// Which clients may run DEBUG, or set protected directives.
 public enum Permission: String, Choice {
     case no, yes, local
 
@@ -77,7 +77,7 @@ public enum AppendSync: String, Choice {
 /// Whether RDB files and DUMP payloads of versions that are newer than this server are refused.
 public enum DumpVersionCheck: String, Choice {
     case strict
-    /// They are read as far as their items are known.
+    /// Newer versions are read, as long as they contain only items that this server knows.
     case relaxed
 }
 
@@ -96,7 +96,7 @@ public enum PreferredEndpointType: String, Choice {
     case unknownEndpoint = "unknown-endpoint"
 }
 
-/// The steps that a signal causes before the server exits. An empty set is `default`.
+/// How the server shuts down after a signal. The empty set is written as `default`.
 public struct ShutdownOptions: OptionSet, Sendable {
     public let rawValue: Int
     public init(rawValue: Int) { self.rawValue = rawValue }
@@ -176,7 +176,7 @@ public enum MemoryOrPercent: Equatable, Sendable {
     case bytes(Int)
     case percent(Int)
 
-    /// Returns the number of bytes. Percentages refer to `maxMemory`. If that is 0, there is no limit.
+    /// Returns the limit in bytes. A percentage refers to `maxMemory`. The result 0 means no limit.
     public func bytes(of maxMemory: Int) -> Int {
         switch self {
         case .bytes(let bytes): bytes
@@ -252,7 +252,7 @@ public struct OutputBufferLimits: Equatable, Sendable {
     }
 }
 
-/// A condition for saving: at least `changes` keys have changed and `seconds` have passed.
+/// A condition for an automatic save: at least `changes` changes, and more than `seconds`, since the last save.
 public struct SavePoint: Equatable, Sendable {
     public var seconds: Int
     public var changes: Int
@@ -263,7 +263,7 @@ public struct SavePoint: Equatable, Sendable {
     }
 }
 
-/// The primary whose replica this server is at start.
+/// The address of the primary that this server replicates (`replicaof`).
 public struct PrimaryAddress: Equatable, Sendable {
     public var host: String
     public var port: Int
