@@ -1,14 +1,14 @@
-// Sends random CLUSTER commands to the nodes while faults happen: MEET, FORGET, RESET, REPLICATE, FAILOVER and SETSLOT.
+// Sends random CLUSTER commands to the nodes while faults happen, and repairs the cluster afterwards.
 
 import Cluster
 import Protocol
 
-/// Works like redis-cli: if a node is gone, the rest of a procedure is left out.
+/// A simulated administrator. Like redis-cli, it abandons a procedure if a node that it needs is down.
 ///
 /// A slot is moved only while both nodes agree on their epochs, as `redis-cli --cluster check` demands. Two nodes that
 /// cannot reach each other could take the same epoch without a vote, and Redis does not prevent that either.
 struct Administrator {
-    /// The steps that move a slot. Time passes between them, and anything can fail in the meantime.
+    /// A slot migration in progress. Time passes between its four steps, and anything can fail in the meantime.
     private struct Move {
         let slot: Int
         let source: Int
@@ -31,7 +31,7 @@ struct Administrator {
         case 0: try? cluster.meet(one, Int.random(in: 0..<cluster.nodeCount, using: &random))
         case 1: forget(one, on: other, in: &cluster)
         case 2:
-            // A slot is opened by mistake and closed again.
+            // Mark a slot as MIGRATING, and undo that at once.
             if let slot = cluster[one].myself.slots.map(\.self).randomElement(using: &random) {
                 setSlot(slot, .migrating(to: cluster[other].myself.id.description), on: one, of: &cluster)
                 // The power may have failed during the first command.
@@ -116,7 +116,7 @@ struct Administrator {
         }
     }
 
-    /// Closes all open slots, as `redis-cli --cluster fix` does.
+    /// Clears the MIGRATING and IMPORTING states of all slots.
     mutating func finish(on cluster: inout Simulation) {
         move = nil
         for number in cluster.running {
@@ -124,8 +124,8 @@ struct Administrator {
         }
     }
 
-    /// Repairs what a cluster cannot repair itself: nodes that do not know each other are met, ids without a node are
-    /// removed, and slots without an owner get one.
+    /// Repairs what a cluster cannot repair itself: introduces nodes that do not know each other, removes ids that no
+    /// running node has, and assigns slots that have no owner.
     func repair(_ cluster: inout Simulation) {
         guard let first = cluster.running.first(where: { !cluster[$0].myself.slots.isEmpty }) else { return }
         let names = cluster.running.map { cluster[$0].myself.id }

@@ -1,4 +1,4 @@
-// Damaged nodes.conf files: a node must refuse such a file, or start from it and run.
+// A fuzzer for nodes.conf. A node must either refuse a damaged file, or start from it and run without a crash.
 
 import Cluster
 import Protocol
@@ -108,7 +108,7 @@ public struct DamagedFiles {
 }
 
 extension ClusterConfiguration {
-    /// A configuration with the smallest and greatest numbers that CONFIG SET accepts.
+    /// A configuration in which each number is randomly 0, 1, a usual value, or the maximum that CONFIG SET accepts.
     static func extreme(using random: inout SeededGenerator) -> ClusterConfiguration {
         var configuration = ClusterConfiguration(port: 7000)
         func number(_ usual: Int, upTo greatest: Int = .max) -> Int {

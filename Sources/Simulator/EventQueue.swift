@@ -23,7 +23,7 @@ struct EventQueue<Event> {
         }
     }
 
-    /// The next event, if it is due by `end`.
+    /// Removes and returns the earliest event; nil if no event is due by `end`.
     mutating func removeFirst(notAfter end: Moment) -> (due: Moment, event: Event)? {
         guard let first = items.first, first.due <= end else { return nil }
         let last = items.removeLast()

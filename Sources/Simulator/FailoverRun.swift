@@ -18,7 +18,7 @@ public struct FailoverRun {
     /// The replication offset given to connected replicas. It grows by one with each call of `replicate`.
     private var offset: UInt64 = 1
 
-    /// How often the served slots are compared.
+    /// The interval between the checks that no slot is served by two nodes.
     private static let step = Duration.milliseconds(20)
     private static let faultCount = 6
 
@@ -77,8 +77,8 @@ public struct FailoverRun {
         cluster.partition([number])
     }
 
-    /// Kills two primaries. Both shards then elect at the same time, and late packets let two candidates ask for votes
-    /// in the same epoch.
+    /// Kills two primaries and delays the packets of all replicas. Both shards then hold elections at the same time,
+    /// and two candidates may ask for votes in the same epoch.
     private mutating func killTwoPrimaries() {
         let milliseconds = nodeTimeout / .milliseconds(1)
         for number in 0..<cluster.nodeCount where !primaries.contains(number) {

@@ -23,13 +23,13 @@ public struct FaultRun {
     private let duration: Duration
     private let nodeTimeout: Duration
 
-    /// Small clusters are more frequent than large ones.
+    /// The size of the cluster for a seed. Small clusters are more frequent than large ones.
     public static func nodeCount(ofSeed seed: UInt64) -> Int {
         [3, 4, 5, 6, 7, 8, 10, 12, 16, 24][Int(seed % 10)]
     }
 
     /// - Parameters:
-    ///   - duration: of the whole run. In its last part there are no faults.
+    ///   - duration: the virtual time of the whole run. Its last part is reserved for recovery.
     public init(
         seed: UInt64,
         nodeCount: Int? = nil,
@@ -117,7 +117,7 @@ public struct FaultRun {
         case 10: cluster.resume(number)
         case 11: if isRunning { cluster.resetConnection(of: number) }
         case 12:
-            // 0.2 % is twenty times the error of a bad clock, 5 % is a broken one.
+            // A drift of 0.2 % is twenty times that of a bad clock. A drift of 5 % simulates a broken clock.
             let limit: Int64 = Bool.random(using: &random) ? 2000 : 50_000
             cluster.driftClock(of: number, perMillion: Int64.random(in: -limit...limit, using: &random))
         case 13:
@@ -127,7 +127,8 @@ public struct FaultRun {
         }
     }
 
-    /// Ends all faults and open procedures. Then all nodes must agree again.
+    /// Ends all faults and slot migrations. Returns a failure if the nodes break a safety rule, or do not agree again
+    /// within `limit`.
     private mutating func heal(within limit: Duration) -> Failure? {
         cluster.heal()
         for number in 0..<cluster.nodeCount {

@@ -3,7 +3,7 @@
 import Cluster
 import Protocol
 
-/// Primaries with equal shares of the slots and an epoch each.
+/// A cluster of primaries with equal shares of the slots and distinct config epochs.
 struct FormedCluster {
     private var lines: [(head: String, tail: String)] = []
 

@@ -1,4 +1,5 @@
-// Sends a node mutated packets of real servers, from unknown nodes and in the name of members.
+// A fuzzer for the cluster bus. It mutates packets captured from Redis and Valkey, and sends them to a node with the id
+// of an unknown node or of a member.
 
 public import Cluster
 
@@ -17,12 +18,12 @@ public struct HostileTraffic {
     private let originals = CapturedPacket.all.map(\.bytes)
     private var random: SeededGenerator
     private var now: Instant
-    /// Links that others opened, and those that the victim opened.
+    /// The victim's inbound links. `outbound` has the links that the victim opened.
     private var links: [LinkID] = []
     private var outbound: [LinkID] = []
     private var effects: [ClusterEffect] = []
 
-    /// - Parameter victim: a node with members, at the time `now`.
+    /// - Parameter victim: the state of a node that knows other nodes, at the time `now`.
     public init(seed: UInt64, victim: ClusterState, at now: Instant) {
         (self.victim, self.now) = (victim, now)
         random = SeededGenerator(seed: seed)
@@ -64,7 +65,7 @@ public struct HostileTraffic {
         }
     }
 
-    /// The process ends, and starts again from what it has written.
+    /// Restarts the victim from its own nodes.conf.
     private mutating func restart(_ number: Int) throws(Finding) {
         let text = victim.nodesConfiguration
         guard let saved = try? NodesConfiguration(parsing: Array(text.utf8), busUsesTLS: false) else {
@@ -98,7 +99,7 @@ public struct HostileTraffic {
         )
     }
 
-    /// A captured packet with changed, missing or additional bytes. Its length field is right or wrong.
+    /// A captured packet with up to four mutations. Its length field is then corrected in three of four cases.
     private mutating func mutated() -> [UInt8] {
         var bytes = originals.randomElement(using: &random) ?? []
         for _ in 0..<Int.random(in: 0...4, using: &random) {
@@ -113,14 +114,14 @@ public struct HostileTraffic {
                 let offset = Int.random(in: 0..<max(1, bytes.count - 4), using: &random)
                 for index in offset..<min(offset + 4, bytes.count) { bytes[index] = 0xff }
             case 3:
-                // The three numbers of a header: epochs and offset.
+                // Set one of the header's two epochs, or its replication offset, to an extreme value.
                 let offset = [16, 24, 32].randomElement(using: &random) ?? 16
                 guard bytes.count >= 40 else { break }
                 let number = [0, 1, .max - 1, .max, 1 << 63].randomElement(using: &random) ?? UInt64.max
                 for index in 0..<8 { bytes[offset + index] = UInt8(truncatingIfNeeded: number >> (56 - 8 * index)) }
             default:
                 guard !bytes.isEmpty else { break }
-                // Any bits are valid in the bitmap of slots, so other bytes are changed.
+                // Change a byte outside the slot bitmap (80..<2128), because every bitmap is valid.
                 let isAfter = bytes.count > 2128 && Bool.random(using: &random)
                 let range = isAfter ? 2128..<bytes.count : 0..<min(bytes.count, 80)
                 bytes[Int.random(in: range, using: &random)] = UInt8.random(in: 0...255, using: &random)
@@ -153,7 +154,7 @@ public struct HostileTraffic {
         return link
     }
 
-    /// Carries out the effects that concern links, and checks how much is sent.
+    /// Carries out the victim's effects on links and write pauses, and checks its invariants and how much it sends.
     private mutating func settle(_ number: Int) throws(Finding) {
         effects.removeAll(keepingCapacity: true)
         victim.settle(at: now, into: &effects)

@@ -1,4 +1,4 @@
-// Measures the traffic of a large cluster, and how fast it spreads new and dead nodes.
+// Measures the traffic of a large cluster, and how fast its nodes learn of new and dead nodes.
 
 public import Cluster
 
@@ -8,7 +8,7 @@ public struct Measurement {
     public struct Traffic: Sendable {
         public var packets = 0.0
         public var bytes = 0.0
-        /// The greatest number of bytes that one node sent.
+        /// The bytes per second of the node that sent the most.
         public var greatestBytes = 0.0
         public var heartbeatBytes = 0.0
         public var greatestHeartbeatBytes = 0.0
@@ -17,8 +17,8 @@ public struct Measurement {
     public private(set) var cluster: Simulation
     private let nodeCount: Int
 
-    /// `nodeCount` primaries with equal shares of the slots that know each other, and one more node that knows none of
-    /// them.
+    /// Creates a cluster of `nodeCount` primaries with equal shares of the slots, and one more node that has not
+    /// joined.
     public init(
         nodeCount: Int,
         seed: UInt64,
@@ -42,7 +42,7 @@ public struct Measurement {
 
     public mutating func run(for duration: Duration) { cluster.run(for: duration) }
 
-    /// The traffic of all running nodes over the next seconds.
+    /// Runs the simulation for `seconds`, and returns the traffic of the running primaries.
     public mutating func traffic(over seconds: Int64) -> Traffic {
         let living = cluster.running.filter { $0 < nodeCount }
         let before = living.map { cluster[$0].statistics }
@@ -62,7 +62,8 @@ public struct Measurement {
         return traffic
     }
 
-    /// The time from the MEET of a new node until every node knows it, and until it knows every node.
+    /// Adds the extra node with MEET. Returns the times until every node knows the new node, and until the new node
+    /// knows every node. A time is nil if `limit` passes first.
     public mutating func timeToJoin(limit: Duration = .seconds(120)) -> (known: Duration?, knowing: Duration?) {
         let start = cluster.now
         let name = cluster[nodeCount].myself.id
@@ -78,7 +79,8 @@ public struct Measurement {
         return (known, knowing)
     }
 
-    /// The time from the crash of these nodes until all others have declared all of them dead.
+    /// Crashes `victims`, and returns the time until all other primaries have marked them as dead; nil if `limit`
+    /// passes first.
     public mutating func timeToFail(_ victims: [Int], silently: Bool, limit: Duration = .seconds(120)) -> Duration? {
         let names = victims.map { cluster[$0].myself.id }
         for victim in victims { cluster.crash(victim, silently: silently) }

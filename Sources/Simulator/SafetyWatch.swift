@@ -1,8 +1,9 @@
-// The safety rules, which must hold at every moment of a run. After each step, the node that took it is checked.
+// The safety rules, which must hold at every moment of a simulation. A node is checked after each event that it
+// handles.
 
 import Cluster
 
-/// Remembers what each node has promised, and reports the first broken rule.
+/// Remembers the epochs, slot claims and votes of each node, and reports the first broken rule.
 public struct SafetyWatch {
     public enum Rule: String, Sendable {
         case oneOwner = "two nodes that can reach each other do not claim a slot with the same epoch for long"
@@ -44,7 +45,7 @@ public struct SafetyWatch {
         let one: Int
         let other: Int
         let slots: SlotSet
-        /// The number of ticks of the first node in which they could reach each other.
+        /// The number of consecutive ticks of the node `one` during which the two nodes could reach each other.
         var ticks = 0
     }
 
@@ -58,8 +59,8 @@ public struct SafetyWatch {
 
     init(nodeCount: Int) { records = Array(repeating: Record(), count: nodeCount) }
 
-    /// After a power failure, a node may have lost what was not synced. Epochs may then be smaller, except those that
-    /// the node has sent in a claim or a vote: these must have been synced before.
+    /// Lowers the recorded epochs of a node after a power failure, in which it may have lost unsynced changes. Epochs
+    /// that the node has sent in a claim or a vote are kept, because the node must have synced them before.
     mutating func forgetUnsynced(_ number: Int) {
         records[number].claimedEpoch = records[number].promisedEpoch
         records[number].lastVoteEpoch = records[number].id.flatMap { votes[$0] } ?? 0
@@ -96,8 +97,9 @@ public struct SafetyWatch {
         records[number].claimedEpoch = max(record.claimedEpoch, configEpoch)
     }
 
-    /// Two nodes that cannot reach each other can take the same epoch without a vote (after a collision, by BUMPEPOCH
-    /// or an import). The rules of Redis Cluster allow that until they reach each other.
+    /// Updates `contests` if the node's slots or epoch have changed. A contest is not yet a violation: Redis Cluster
+    /// lets two nodes take the same epoch without a vote (after a collision, by BUMPEPOCH or by an import) while they
+    /// cannot reach each other.
     private mutating func checkClaim(of state: ClusterState, _ number: Int, at now: Moment) {
         let myself = state.nodes[.myself]
         let claim = myself.isVotingPrimary ? Claim(epoch: myself.configEpoch, slots: myself.slots) : nil
@@ -126,7 +128,7 @@ public struct SafetyWatch {
         }
     }
 
-    /// Only nodes in handshake may have temporary ids.
+    /// Checks that the node knows only ids that some node has had. The temporary ids of handshakes are exempt.
     private mutating func checkNames(of state: ClusterState, _ number: Int, at now: Moment) {
         guard records[number].tableRevision != state.nodes.membershipCount else { return }
         records[number].tableRevision = state.nodes.membershipCount
@@ -137,7 +139,8 @@ public struct SafetyWatch {
         }
     }
 
-    /// Checks a packet that a node sends. Votes and claims count as promises from then on.
+    /// Records the epoch of a claim or vote that a node sends, and checks that the node does not vote twice in an
+    /// epoch.
     mutating func checkDeparture(_ packet: [UInt8], of number: Int, claimingSlots: Bool, at now: Moment) {
         if claimingSlots, let epoch = BusMessage.claimedEpoch(in: packet) {
             records[number].promisedEpoch = max(records[number].promisedEpoch, epoch)
@@ -158,7 +161,7 @@ public struct SafetyWatch {
     mutating func checkFootprint(of state: ClusterState, _ number: Int, at now: Moment) {
         let footprint = state.footprint
         let known = names.count
-        // A node keeps members and nodes in handshake, and for each of them two links and others that are being closed.
+        // The limit allows four links per peer: one in each direction, and two that are being closed.
         let handshakes = footprint.handshakes
         let limits: [(String, Int, Int)] = [
             ("nodes in handshake", handshakes, records.count),

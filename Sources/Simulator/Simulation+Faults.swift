@@ -5,7 +5,8 @@ import Cluster
 extension Simulation {
     // MARK: Processes
 
-    /// Ends a node's process. The others see its connections close, unless the whole machine has crashed (`silently`).
+    /// Ends a node's process. Its peers see the connections close at once. With `silently`, the whole machine crashes,
+    /// and the peers notice that only after two node timeouts.
     ///
     /// nodes.conf stays as it was written.
     public mutating func crash(_ number: Int, silently: Bool = false) {
@@ -73,7 +74,7 @@ extension Simulation {
         releaseHeld()
     }
 
-    /// Breaks the connection in one direction: packets from `number` do not reach `other`.
+    /// Breaks the network in one direction: packets from `number` do not reach `other`.
     public mutating func cut(from number: Int, to other: Int) {
         network.cuts.insert(Path(from: number, to: other))
         note("nothing gets from node \(number) to node \(other)")

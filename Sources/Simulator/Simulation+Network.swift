@@ -1,5 +1,5 @@
-// The network between the nodes. Connections behave like TCP: bytes arrive in order or not at all. While the network is
-// broken they wait, as retransmissions would, until it works again or the connection is closed.
+// The simulated network. Connections behave like TCP: bytes arrive in order or not at all. While the network is broken,
+// bytes are held back and arrive later, as if they were retransmitted.
 
 import Cluster
 
@@ -30,7 +30,8 @@ extension Simulation {
 
     struct Connection {
         var client: End
-        /// The node at the other end. `server` is nil until the process there has accepted the connection.
+        /// The node that the client connects to; nil if no node has the address. `server` is nil until that node has
+        /// accepted the connection.
         var target: Int?
         var server: End?
         /// Whether the connection was reset. Packets on it are lost.
@@ -134,7 +135,7 @@ extension Simulation {
 
     // MARK: Arriving
 
-    /// Delivers an event to its node, unless the network is broken there or the node is paused.
+    /// Delivers an event to its node. Holds the event back if its network path is broken or the node is paused.
     mutating func deliver(_ event: Event) {
         if let path = path(of: event) {
             guard isOpen(path) else { return network.held.append(event) }
@@ -214,7 +215,7 @@ extension Simulation {
         handle(.received(bytes, on: link), on: number)
     }
 
-    /// The node and its link at an end that still exists.
+    /// The node and link of `end`; nil if the link was closed or its process has ended.
     private func openEnd(_ end: End?) -> (node: Int, link: LinkID)? {
         guard let end, nodes[end.node].incarnation == end.incarnation, nodes[end.node].connections[end.link] != nil,
             nodes[end.node].state != nil

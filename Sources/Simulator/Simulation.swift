@@ -1,8 +1,9 @@
 // A cluster of nodes in one process. Each has a real ClusterState, and they exchange real packets over a simulated
 // network.
 //
-// Time jumps from event to event, and all random numbers come from one seed, so the seed repeats a run exactly. The
-// network is in +Network, the faults are in +Faults, and +Invariants has what must hold when they have ended.
+// Time jumps from event to event, and all random numbers come from one seed, so the seed repeats a run exactly.
+// `Simulation+Network` has the network, `Simulation+Faults` the faults, and `Simulation+Invariants` the checks after
+// recovery.
 
 public import Cluster
 internal import Protocol
@@ -16,7 +17,7 @@ public struct Simulation {
         var incarnation = 0
         var disk = Disk()
         var clock = NodeClock()
-        /// Whether the process was stopped by SIGSTOP. The kernel keeps what arrives.
+        /// Whether the process was stopped by SIGSTOP. Events that arrive meanwhile are queued in `waiting`.
         var isPaused = false
         var waiting: [Event] = []
         /// The node's side of a network partition. Only nodes on the same side reach each other.
@@ -30,8 +31,8 @@ public struct Simulation {
         var connections: [LinkID: Int] = [:]
     }
 
-    /// nodes.conf. After a crash of the process it has what was written, after a power failure perhaps only what was
-    /// synced.
+    /// The contents of nodes.conf. `written` survives a crash of the process, but only `synced` is sure to survive a
+    /// power failure.
     struct Disk {
         var written: String?
         var synced: String?
@@ -57,7 +58,8 @@ public struct Simulation {
     var trace = Trace()
     var watch: SafetyWatch
     private var settled: [ClusterEffect] = []
-    /// False for measurements of large clusters: then there are no disks, effects, trace, fingerprint and safety rules.
+    /// Whether nodes.conf, effects and the trace are recorded, and the safety rules are checked. Measurements of large
+    /// clusters turn this off.
     public var keepsHistory = true
     /// The number of events that were carried out.
     public private(set) var eventCount: UInt64 = 0
@@ -168,7 +170,7 @@ public struct Simulation {
         settle(number)
     }
 
-    /// Starts a node from its nodes.conf.
+    /// Starts a node from its nodes.conf, or as a new node if it has none.
     public mutating func start(_ number: Int) {
         precondition(nodes[number].state == nil, "node \(number) runs already")
         let seed = SeededGenerator(seed: random.next())
@@ -234,7 +236,8 @@ public struct Simulation {
         watch.checkFootprint(of: state, number, at: now)
         guard !watch.contests.isEmpty else { return }
         var watch = watch
-        // Half a timeout can pass before the next PING, and as long again before a broken link is replaced.
+        // Two nodes need time to resolve conflicting slot claims: half a node timeout can pass before the next PING,
+        // and as long again before a broken link is replaced. The limit adds a margin.
         let tickLimit = Int((configurations[number].nodeTimeout * 2 + .seconds(5)) / .milliseconds(100))
         watch.checkContests(of: number, tickLimit: tickLimit, at: now) { canReachEachOther($0, $1) }
         self.watch = watch

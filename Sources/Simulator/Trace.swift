@@ -27,7 +27,7 @@ struct Trace {
     }
 
     mutating func mix(_ word: UInt64) {
-        // The multiplier is that of PCG. A hash may wrap around.
+        // The constants are those of the PCG random number generator. Overflow is intended.
         fingerprint = (fingerprint ^ word) &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
         fingerprint ^= fingerprint >> 29
     }

@@ -1,4 +1,4 @@
-// Random calls of all commands to nodes in this process: a hundred times as many per second as over sockets.
+// The subcommand `commands`: fuzzes nodes in this process with random calls, which is much faster than over sockets.
 
 import ArgumentParser
 import Engine
@@ -53,7 +53,7 @@ struct CommandsTool: ParsableCommand {
         print("\(summary.calls) calls to \(seed - first) nodes, \(Int(speed)) per second, no failure")
     }
 
-    /// The options that a repetition of the run needs.
+    /// The command-line options that are needed to replay the run.
     private var options: String {
         (workers.map { " --workers \($0)" } ?? "") + (cluster.map { " --cluster \($0)" } ?? "")
             + (payloads.map { " --payloads \($0)" } ?? "")
@@ -64,7 +64,7 @@ struct CommandsTool: ParsableCommand {
         try node.run(calls: calls) { call, requests in
             CrashReport.note(seed: seed, call: call, requests)
             if show > 0, call > calls - show {
-                // Two runs are equal until their fingerprints differ.
+                // The fingerprint, a hash of the replies so far, shows at which call two runs begin to differ.
                 print("\(call) \(String(node.fingerprint, radix: 16)): \(Self.shown(requests))")
             }
             let now = ContinuousClock.now

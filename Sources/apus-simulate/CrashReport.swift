@@ -1,28 +1,28 @@
-// Prints which call has crashed the process, or takes too long.
+// Prints the seed and the last requests when the command fuzzer crashes or hangs.
 
 import Glibc
 import Protocol
 import Synchronization
 
-/// The latest call, for a signal handler. The handler allocates nothing and takes no lock, because the signal may come at
-/// any instruction.
+/// Stores the fuzzer's latest call for a signal handler. The handler allocates nothing and takes no lock, because the
+/// signal may come at any instruction.
 ///
-/// Thread: main.
+/// Use it only on the main thread.
 enum CrashReport {
     private static let seed = Atomic<UInt64>(0)
     private static let call = Atomic<Int>(0)
-    /// The latest requests, which are lent until the next call.
+    /// The latest requests. The memory is borrowed until the next call of `note`.
     private nonisolated(unsafe) static var requests = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
     /// The options with which the run can be repeated. Never freed.
     private nonisolated(unsafe) static var options = unsafe UnsafeMutableBufferPointer<UInt8>(start: nil, count: 0)
-    /// Room for the text of a number.
+    /// A buffer for formatting a number.
     private nonisolated(unsafe) static let digits = UnsafeMutableRawPointer.allocate(byteCount: 32, alignment: 1)
 
-    /// A call that takes more seconds ends the process.
+    /// The process aborts if 1000 calls take longer than this.
     private static let timeoutSeconds: UInt32 = 60
     private static let stackByteCount = 64 << 10
 
-    /// Must be called before `note`.
+    /// Installs the signal handlers. Must be called before `note`.
     static func install(options text: String) {
         unsafe options = .allocate(capacity: text.utf8.count)
         _ = unsafe options.initialize(from: text.utf8)
@@ -40,7 +40,8 @@ enum CrashReport {
         note(seed: 0, call: 0, [].withBytes { $0 })
     }
 
-    /// - Parameter requests: must stay valid until the next call.
+    /// Records the current call, and restarts the timeout every 1000 calls. `requests` must stay valid until the next
+    /// `note`.
     static func note(seed: UInt64, call: Int, _ requests: Bytes) {
         if call / 1000 != Self.call.load(ordering: .relaxed) / 1000 { alarm(timeoutSeconds) }
         Self.seed.store(seed, ordering: .relaxed)
@@ -48,7 +49,8 @@ enum CrashReport {
         unsafe Self.requests = UnsafeRawBufferPointer(start: requests.base, count: requests.count)
     }
 
-    /// The action for a signal. When it returns, the same instruction fails again, which ends the process.
+    /// The signal handler. It runs only once (`SA_RESETHAND`), so a faulting instruction ends the process when it is
+    /// retried.
     private static func print(_ signal: Int32) {
         let (seed, call) = (seed.load(ordering: .relaxed), call.load(ordering: .relaxed))
         write(signal == SIGALRM ? "\na call takes too long: seed " : "\ncrashed: seed ")

@@ -1,4 +1,5 @@
-// Runs millions of hostile packets and damaged files, on all cores. Tests/ClusterTests runs only a few thousand.
+// The subcommand `fuzz`: feeds nodes mutated bus packets and damaged nodes.conf files, in parallel jobs. It runs far
+// more cases than Tests/ClusterTests.
 
 import ArgumentParser
 import Cluster
@@ -54,7 +55,7 @@ struct FuzzTool: AsyncParsableCommand {
             guard cluster.run(within: .seconds(60), until: { $0.allKnow(5) && $0.allNodesAgree }) else {
                 return "the cluster did not form"
             }
-            // Every other victim is a replica.
+            // Node 4 becomes a replica, and is the victim for odd seeds.
             let primary = cluster[0].myself.id.description
             try cluster.administer(4) { (state, now) throws(ClusterError) in
                 try state.replicate(primary, hasKeys: false, at: now)

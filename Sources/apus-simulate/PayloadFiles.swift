@@ -1,15 +1,17 @@
-// Finds payloads of DUMP in files, among them the tests of Persistence, which have values in all formats of RDB.
+// Extracts DUMP payloads from text files, as input for the fuzzer. For example, the sources of the Persistence tests
+// contain values in all RDB formats.
 
 import Glibc
 import Protocol
 
 enum PayloadFiles {
-    /// Returns all texts of hexadecimal digits in the files of `folder` that are between quotes and are valid payloads.
+    /// Returns the decoded bytes of each quoted hexadecimal string in the files of `folder` that has a valid DUMP
+    /// checksum.
     static func payloads(inFolder folder: String) -> [[UInt8]] {
         names(in: folder).flatMap { payloads(in: "\(folder)/\($0)") }
     }
 
-    /// The names are sorted, so that a seed has the same effect on all machines.
+    /// The file names in `folder`. They are sorted, so that a seed has the same effect on all machines.
     private static func names(in folder: String) -> [String] {
         guard let directory = unsafe opendir(folder) else { return [] }
         defer { unsafe closedir(directory) }

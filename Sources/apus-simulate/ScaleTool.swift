@@ -79,7 +79,7 @@ struct ScaleTool: AsyncParsableCommand {
         let failed = copy.timeToFail(Array(victims), silently: true)
         note("\(mass) at once: \(text(failed))")
         for victim in victims { measurement.kill(victim) }
-        // The traffic while the failure is detected and the new owners spread. `cluster-heartbeat-bandwidth` limits it.
+        // Measure the traffic while the failures are detected and reported.
         measurement.run(for: .seconds(timeout))
         let traffic = measurement.traffic(over: 2 * timeout)
         note(

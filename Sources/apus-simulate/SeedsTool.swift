@@ -1,4 +1,5 @@
-// Runs many seeds in parallel. For each that fails it prints the last events and the command that repeats the run.
+// The subcommand `seeds`: runs the cluster simulations with many seeds in parallel. For each failed seed, it prints the
+// last events and the command that repeats the run.
 
 import ArgumentParser
 import NodeSimulator
@@ -38,7 +39,7 @@ struct SeedsTool: AsyncParsableCommand {
                     next += 1
                 }
                 events += outcome.eventCount
-                // The sum does not depend on the order in which the seeds end.
+                // Fingerprints are added, so that the result does not depend on the order in which the runs finish.
                 fingerprint &+= outcome.fingerprint
                 guard let failure = outcome.failure else { continue }
                 failures += 1

@@ -5,14 +5,14 @@ public import Engine
 internal import Keyspace
 internal import Protocol
 
-/// A second node that gets all changes of a first one. Its clock is ahead, and its tables have another order. So the
-/// data differ if an effect depends on the time or on random numbers.
+/// A second node that applies all changes of the original node, as a replica would. Its clock is ahead, and its hash
+/// seed differs. So the data differ if a reported change depends on the time or on random numbers.
 ///
-/// Thread: the one that uses the node.
+/// Use a copy only on the thread that uses the original node.
 public final class Copy: ChangeRecorder, @unchecked Sendable {
     public let node = TestNode(seed: 42)
     private let client: TestClient
-    /// The names of the commands in each group.
+    /// The names of the reported commands, with one array for each call of `record`.
     public private(set) var groups: [[String]] = []
     /// Changes that the copy has refused, with its reply.
     public private(set) var refusals: [String] = []
@@ -87,7 +87,8 @@ extension TestClient {
         return ([type] + words("PEXPIRETIME", key) + value).joined(separator: " ")
     }
 
-    /// Returns the description of a stream without the times and numbers of requests, which a copy cannot know.
+    /// Returns XINFO STREAM FULL without the fields that may differ in a copy: consumer times, the count of duplicate
+    /// requests, and the size of the radix tree.
     private func streamDescription(of key: String) -> [String] {
         let words = words("XINFO", "STREAM", key, "FULL", "COUNT", "0")
         let ignored: Set = ["seen-time", "active-time", "iids-duplicates", "radix-tree-nodes", "radix-tree-keys"]

@@ -28,7 +28,7 @@ public final class TestClient {
         return replies
     }
 
-    /// Sends one request. If its command continues on another thread, waits for it. Returns the reply.
+    /// Sends one request and returns the reply. If the command is suspended, runs the node's pending threads first.
     func sendAndWait(_ request: Bytes) -> [UInt8] {
         let reply = send(request)
         guard session.suspension != nil else { return reply }
@@ -36,7 +36,8 @@ public final class TestClient {
         return node.takeLateReply(of: session) ?? []
     }
 
-    /// Runs one command, and repeats it until its partitions are free. Returns the reply as `say` does. Thread: any.
+    /// Runs one command, and retries while its partitions are locked. Returns the reply as `say` does. May be called on
+    /// any thread.
     @discardableResult
     public func sayUntilDone(_ line: String) -> String {
         let executor = node.executors[session.worker]
@@ -49,10 +50,10 @@ public final class TestClient {
         return Self.shown(executor.reply.unsent.array)
     }
 
-    /// The reply to a suspended command.
+    /// Takes the reply to a suspended command, such as BLPOP; nil if none has arrived.
     public var lateReply: String? { node.takeLateReply(of: session).map(Self.shown) }
 
-    /// The messages of channels since the last call.
+    /// Takes the push messages, such as those of Pub/Sub, that have arrived since the last access.
     public var pushes: String? { node.takePushes(of: session).map(Self.shown) }
 
     /// Disconnects the client.

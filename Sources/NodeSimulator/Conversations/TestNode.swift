@@ -1,5 +1,5 @@
-// A whole node without threads and sockets. Its user moves the clock, delivers the workers' messages, and runs the
-// threads that the workers have started.
+// A whole node without real threads and sockets. The test advances the clock, delivers the workers' messages, and runs
+// the background work for which a real node would start threads.
 
 internal import Cluster
 public import Commands
@@ -8,7 +8,7 @@ public import Engine
 public import Keyspace
 internal import Protocol
 
-/// A node whose workers and clock are controlled by its user. Equal calls in equal order have equal results.
+/// A deterministic node: the same calls in the same order have the same results.
 public final class TestNode {
     public let core: Core
     public let executors: [Executor]
@@ -27,7 +27,7 @@ public final class TestNode {
         func resume(_ session: Session, with reply: ReplyBuffer) {
             lateReplies[session.id, default: []].append(reply.unsent)
         }
-        /// Messages of channels, by session.
+        /// Push messages, such as those of Pub/Sub, by session id.
         var pushed: [Int64: [UInt8]] = [:]
 
         func push(_ frame: PushedFrame, to session: Session) {
@@ -133,7 +133,7 @@ public final class TestNode {
         deliver()
     }
 
-    /// Sets a function that runs again and again while a script stalls a worker.
+    /// Sets a function that is called repeatedly while a slow script blocks a worker.
     public func whileStalled(_ body: @escaping () -> Void) { for host in hosts { host.whileStalled = body } }
 
     // MARK: Clients
@@ -152,7 +152,7 @@ public final class TestNode {
         hosts[session.worker].lateReplies.removeValue(forKey: session.id)
     }
 
-    /// Returns the messages of channels that `session` has got since the last call.
+    /// Returns the push messages that `session` has received since the last call.
     public func takePushes(of session: Session) -> [UInt8]? {
         hosts[session.worker].pushed.removeValue(forKey: session.id)
     }
@@ -174,6 +174,6 @@ public final class TestNode {
 }
 
 extension Partitions {
-    /// Returns a key with the hash and the slot of `text`. Its bytes are invalid.
+    /// Returns a key with the hash and the slot of `text`. Do not read its bytes, because they point to freed memory.
     public func key(of text: String) -> Key { Array(text.utf8).withBytes { key($0) } }
 }

@@ -1,4 +1,4 @@
-// The syntax of a command in a form from which random calls are made quickly.
+// The syntax of a command, preprocessed so that the fuzzer can generate random calls quickly.
 
 internal import Commands
 
@@ -20,7 +20,7 @@ struct ArgumentPattern {
     let isOptional: Bool
     let isMultiple: Bool
     let repeatsKeyword: Bool
-    /// Whether the value is the number of the next argument's repetitions.
+    /// Whether the value says how often the next argument is repeated, like `numkeys`.
     let isCount: Bool
     /// Whether there is one value for each of the keys before the argument, like the IDs of XREAD.
     let followsKeys: Bool
@@ -61,7 +61,7 @@ struct CallPattern {
     /// One word, or two for a subcommand.
     let name: [[UInt8]]
     let arguments: [ArgumentPattern]
-    /// Whether random calls rarely choose the command, because it deletes or lists many keys, or uses none.
+    /// Whether the command is called rarely, because it concerns a whole database or only prints help.
     let isRare: Bool
     let isRestore: Bool
 

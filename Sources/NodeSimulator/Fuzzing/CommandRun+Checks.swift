@@ -1,4 +1,4 @@
-// Checks the data of a node during random calls, and at their end that nothing is left of its clients and keys.
+// Checks a node's data during a fuzzer run, and checks for leaks at the end of the run.
 
 internal import Commands
 internal import Configuration
@@ -39,7 +39,8 @@ extension CommandRun {
         return sum
     }
 
-    /// Disconnects all clients and deletes all keys. Nothing may be left of them.
+    /// Disconnects all clients and deletes all keys. Fails if memory is still in use, or keys are still watched or
+    /// awaited.
     func end() throws(Failure) {
         setPause(nil)
         for client in clients { node.executors[client.session.worker].abandon(client.session) }
@@ -68,7 +69,8 @@ extension CommandRun {
 
     /// Checks all data. Stops the process if an invariant is violated.
     func check() throws(Failure) {
-        // A command that needed all partitions may have paused long commands for a second. The checks need KEYS and others.
+        // A command that needed all partitions may have paused long-running commands for a second. Let that pause end,
+        // because the checks run commands such as KEYS.
         advance(milliseconds: 1000)
         node.runThreads()
         try takeLateReplies()
@@ -79,13 +81,13 @@ extension CommandRun {
                 for database in 0..<keyspace.databaseCount { learnPayload(of: keyspace, database) }
             }
         }
-        // During a pause, expired keys are hidden but stay.
+        // Do not compare during CLIENT PAUSE, because expired keys are then hidden but not removed.
         if let copy, node.core.conditions.current.pauses.isEmpty { try compare(with: copy) }
     }
 
     private func compare(with copy: Copy) throws(Failure) {
         node.expireEverything()
-        // The limits for clients must not cut off the contents.
+        // Use the default settings, so that a small output buffer limit does not truncate the replies.
         let settings = node.executors[0].settings
         node.executors[0].settings = ExecutionSettings(Configuration(), node.core.ticks)
         defer { node.executors[0].settings = settings }

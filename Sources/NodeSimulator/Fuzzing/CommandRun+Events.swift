@@ -97,14 +97,15 @@ extension CommandRun {
             configuration.latencyMonitorThresholdMilliseconds = choice(0, 1)
             configuration.maxMemoryPolicy = choice(.noEviction, .allKeysLRU, .volatileLFU, .allKeysLRM, .volatileTTL)
             configuration.maxMemory = choice(0, 0, 1 << 20, 8 << 20)
-            // Without a limit for its time, eviction does not depend on the processor's counter.
+            // Tenacity 100 removes the time limit of eviction, which would make runs nondeterministic.
             configuration.maxMemoryEvictionTenacity = 100
         }
         var configuration = Configuration()
         set(&configuration)
         node.configure { $0 = configuration }
         calls.random = random
-        // Some formats are visible to clients: in a listpack, the score −0 becomes 0. The copy must take all changes.
+        // The copy gets the same encoding thresholds, because clients can see some encodings: in a listpack, the score
+        // −0 becomes 0. Its size limits are lifted, so that it accepts all changes.
         configuration.maxMemory = 0
         configuration.protoMaxBulkLength = 1 << 30
         configuration.clientOutputBufferLimits = OutputBufferLimits()

@@ -9,7 +9,7 @@ internal import Engine
 internal import Keyspace
 public import Protocol
 
-/// One node with its clients. It lives for some ten thousand calls.
+/// One fuzzer run: a node and its clients, typically for tens of thousands of calls.
 public final class CommandRun {
     /// A violated expectation. A violated invariant of the data structures stops the process instead.
     public struct Failure: Error, CustomStringConvertible { public let description: String }
@@ -28,12 +28,12 @@ public final class CommandRun {
     let isCluster: Bool
     var calls: RandomCalls
     var clients: [Client] = []
-    /// Maps for the states of the slot that contains most keys. Empty if the node is not in a cluster.
+    /// A slot map for each state of the slot that contains most keys. Empty if the node is not in a cluster.
     let slotMaps: [SlotState: SlotMap]
     private let request = ReplyBuffer()
     /// The number of calls that were sent.
     public private(set) var callCount = 0
-    /// Differs if a reply differs between two runs.
+    /// A hash of the replies, used to check that two runs are equal. It covers the first 1000 bytes of each batch.
     public private(set) var fingerprint: UInt64 = 0
     /// The memory of the keyspaces before they had keys.
     private(set) var emptyByteCount = 0
@@ -56,9 +56,9 @@ public final class CommandRun {
         self.isCluster = isCluster ?? randomMode
         node = TestNode(workers: workers ?? randomWorkers, cluster: self.isCluster, seed: random.next())
         slotMaps = self.isCluster ? SlotState.maps : [:]
-        // A copy doubles the work.
+        // Only some runs have a copy, because it doubles the work.
         copy = !self.isCluster && Int.random(in: 0..<4, using: &random) == 0 ? Copy(of: node) : nil
-        // Operations on large values take long.
+        // Only some runs use large values, because operations on them are slow.
         let usesLargeValues = Int.random(in: 0..<8, using: &random) == 0
         calls = RandomCalls(
             node.core.table,
@@ -75,8 +75,8 @@ public final class CommandRun {
 
     /// Sends `limit` calls or a few more, and disconnects all clients.
     ///
-    /// - Parameter willRun: called before each event with the number of calls so far, and the requests that are about to
-    ///   run. They are lent until the next call.
+    /// - Parameter willRun: called before each event with the number of calls so far, and the latest requests. The
+    ///   bytes of the requests are borrowed and must not be used after the next call of `willRun`.
     public func run(calls limit: Int, willRun: (Int, Bytes) -> Void) throws(Failure) {
         while callCount < limit {
             if calls.happens(oneIn: 8) {

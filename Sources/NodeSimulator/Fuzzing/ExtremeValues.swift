@@ -2,7 +2,7 @@
 
 internal import Commands
 
-/// Words as a server receives them. `Tests/fuzz/values.py` has the same for calls over a socket.
+/// Arguments of commands as bytes. `Tests/fuzz/values.py` is the counterpart for the fuzzer that uses sockets.
 enum Words {
     private static func list(_ text: String) -> [[UInt8]] { text.split(separator: " ").map { Array($0.utf8) } }
 
@@ -52,7 +52,8 @@ enum Words {
     private static let scoreBounds = list("-inf +inf 0 1 (1 -1 5 100 (inf")
     private static let memberBounds = list("- + [a (b [c (m5 [")
 
-    /// Values for an argument by its name in the command's syntax. Other values depend on the argument's type.
+    /// Values for arguments, by the argument's name in the command's syntax. Unlisted arguments get values by their
+    /// type.
     private static let byName: [String: [[UInt8]]] = [
         "id": streamIDs, "last-id": streamIDs, "lastid": streamIDs, "stream-id": streamIDs,
         "max-deleted-id": streamIDs, "threshold": numbers + streamIDs, "min-idle-time": numbers,
@@ -74,7 +75,7 @@ enum Words {
             return bounds(of: command)
         }
         if let known = byName[argument.name] { return known }
-        // SETBIT accepts only these.
+        // The value of SETBIT must be 0 or 1.
         if argument.name == "value", argument.kind == .integer { return list("0 1") }
         switch argument.kind {
         case .integer, .double: return numbers
@@ -84,7 +85,7 @@ enum Words {
         }
     }
 
-    /// The ends of the ranges that `command` reads.
+    /// The typical range bounds for `command`: stream IDs, members, scores or indices.
     private static func bounds(of command: Command) -> [[UInt8]] {
         if command.group == .stream { return streamIDs }
         if command.name.contains("lex") { return memberBounds }
@@ -119,7 +120,7 @@ enum Words {
         (0..<count).map(words).joined(separator: " ")
     }
 
-    /// Calls that create values with more elements than a command may visit on its worker.
+    /// Calls that create values so large that commands on them run on a separate thread (see `Call.longVisit`).
     static let largeFillings: [[[UInt8]]] = [
         "RPUSH longlist " + numbered(Call.longVisit) { "\($0)" },
         "SADD largeset " + numbered(Call.longVisit) { "m\($0)" },
@@ -139,7 +140,7 @@ enum Words {
             "HSET largehash " + numbered(1500) { "m\($0) \($0)" }, "HSETEX expiring PX 300 FIELDS 2 a 1 b 2",
             "XADD stream 1-1 a 1 b 2", "SET weight_1 5",
         ]
-        // Most commands about groups need entries that were read and not acknowledged.
+        // Most commands about consumer groups need pending entries, which were read but not acknowledged.
         let groups = [
             "XGROUP CREATE stream g 0 MKSTREAM", "XGROUP CREATE longstream g 0 MKSTREAM",
             "XREADGROUP GROUP g c COUNT 3 STREAMS stream >", "XREADGROUP GROUP g c COUNT 50 STREAMS longstream >",

@@ -1,5 +1,5 @@
-// Makes random calls of all commands from their declared syntax. Most are nearly valid, so that they pass the first
-// checks.
+// Generates random calls of commands from their declared syntax. Most calls are valid or nearly valid, so that they get
+// past the first argument checks.
 
 internal import Cluster
 internal import Commands
@@ -28,30 +28,31 @@ struct RandomCalls {
         var random = random
         self.payloads = RandomPayloads(payloads)
         var commands = table.all.filter(Self.mayCall)
-        // Half of the runs use only a quarter of the commands. Fewer of these remove or replace values, so values live longer.
+        // Half of the runs use only a random quarter of the commands. Values live longer in such a run, because fewer
+        // commands remove or replace them.
         if Bool.random(using: &random) {
             commands.removeAll { !["get", "keys"].contains($0.name) && Int.random(in: 0..<4, using: &random) > 0 }
         }
         self.random = random
         let patterns = commands.map { CallPattern($0, prefix: prefix) }
-        // RESTORE alone reads all formats of values, so it is called more often.
+        // RESTORE is called four times as often, because it is the only command that decodes all serialization formats.
         let restore = patterns.filter(\.isRestore)
         usual = patterns.filter { !$0.isRare } + restore + restore + restore
         rare = patterns.filter(\.isRare)
-        // Keys without the prefix may lie in other slots.
+        // Two keys lack the prefix, so that some calls use other hash slots.
         let names = Words.allKeys.map { prefix + $0 } + (prefix.isEmpty ? [] : ["text", "list"])
         keys = names.map { Array($0.utf8) }
         fillings = (Words.fillings + (usesLargeValues ? Words.largeFillings : [])).map { words in
             var words = words
-            // The key is the second word, or the third of a subcommand or after a keyword.
+            // Find the key by its name, because it is not always the second word.
             let key = words.firstIndex { word in Words.allKeys.contains { Array($0.utf8) == word } } ?? 1
             words[key] = Array(prefix.utf8) + words[key]
             return words
         }
     }
 
-    /// Whether there are calls of `command`. PFSELFTEST takes long and depends on nothing. SUBSCRIBE and its variants have
-    /// several replies.
+    /// Whether the fuzzer calls `command`. It skips containers of subcommands; PFSELFTEST, which is slow and has no
+    /// input; and SUBSCRIBE and its variants, which have several replies.
     static func mayCall(_ command: Command) -> Bool {
         command.subcommands.isEmpty && command.name != "pfselftest"
             && !command.flags.isSuperset(of: [.pubsub, .noscript])
@@ -74,7 +75,7 @@ struct RandomCalls {
 
     // MARK: Calls
 
-    /// Makes the next call.
+    /// Generates the next call in `words`.
     mutating func makeNext() {
         words.removeAll(keepingCapacity: true)
         if happens(oneIn: 40) {
@@ -88,7 +89,7 @@ struct RandomCalls {
         if happens(percent: 8) { mutate(from: pattern.name.count) }
     }
 
-    /// Makes the call `name`, which has no arguments.
+    /// Sets `words` to the command `name` without arguments.
     mutating func make(_ name: StaticString) { words = [Array("\(name)".utf8)] }
 
     /// Removes, repeats, replaces or adds a word after the first `first` ones.
@@ -105,7 +106,7 @@ struct RandomCalls {
     // MARK: Arguments
 
     private mutating func add(_ arguments: [ArgumentPattern]) {
-        /// The position of the word that must be the number of the next argument's repetitions.
+        /// The index in `words` of a count such as `numkeys`, which is filled in when the next argument is generated.
         var countIndex: Int?
         var keyCount = 0
         for argument in arguments {

@@ -4,7 +4,8 @@ internal import Cluster
 internal import Protocol
 
 struct RandomPayloads {
-    /// Longer contents are left out, because most changes would be in their elements and not in their structure.
+    /// `learn` ignores payloads with more bytes, because most mutations would hit their elements and not their
+    /// structure.
     private static let longest = 1500
     /// The version and the checksum at the end of a payload.
     private static let footerByteCount = 10
@@ -13,9 +14,9 @@ struct RandomPayloads {
         0, 1, 0x3F, 0x40, 0x7F, 0x80, 0x81, 0xBF, 0xC0, 0xC3, 0xF0, 0xF4, 0xFD, 0xFE, 0xFF,
     ]
 
-    /// Types with their values, without version and checksum. The first is an empty string.
+    /// The payloads to mutate, without version and checksum. The first one encodes an empty string.
     private var contents: [[UInt8]] = [[0, 0]]
-    /// The number of contents that are always kept.
+    /// The number of initial entries of `contents`, which `learn` never replaces.
     private let givenCount: Int
     private var learntCount = 0
     private static let mostLearnt = 200

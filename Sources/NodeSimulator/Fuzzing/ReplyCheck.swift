@@ -87,7 +87,7 @@ struct ReplyCheck {
         return elements
     }
 
-    /// RESP3 has a type of its own for null.
+    /// Whether the line is the length −1, which means null in RESP2. RESP3 has a separate type for null.
     private func isNull(_ line: Bytes) -> Bool { version == 2 && line.isWord("-1") }
 
     private func count(_ line: Bytes) -> Int? {

@@ -1,13 +1,14 @@
-// The states that the slot of most keys can have in a cluster, as slot maps for the node.
+// Slot maps for the command fuzzer. Most of its keys are in one hash slot, and each map puts that slot into another
+// state.
 
 internal import Cluster
 internal import Protocol
 
-/// The state of one slot. The node serves all others, except the last one, which another node owns.
+/// The state of the slot of `prefix`. The node serves all other slots except 16383, which a second node owns.
 enum SlotState: CaseIterable {
     case served, migrating, importing, lost
 
-    /// The beginning of all keys that lie in the slot.
+    /// The hash tag that puts a key into the slot.
     static let prefix = "{k}"
 
     /// A map for each state.

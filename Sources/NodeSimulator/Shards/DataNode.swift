@@ -7,11 +7,12 @@ internal import Engine
 internal import Keyspace
 internal import Protocol
 
-/// Obeys the effects of the cluster's state machine as `ClusterThread` does. Thread: one at a time.
+/// An engine that carries out the effects of the cluster's state machine, as `ClusterThread` does. Not thread-safe.
 final class DataNode: ChangeRecorder, @unchecked Sendable {
     struct Change {
         let command: [UInt8]
-        /// The hash of the log up to this change. If two logs have the same hash here, they are equal up to here.
+        /// The hash of the log up to and including this change. Equal hashes mean that two logs are equal up to this
+        /// change.
         let hash: UInt64
     }
 
@@ -42,7 +43,7 @@ final class DataNode: ChangeRecorder, @unchecked Sendable {
         return reply
     }
 
-    /// Disconnects the client if its command has not run yet. Returns whether this was so.
+    /// Replaces the client if its command has not run yet. Returns whether a command was dropped.
     @discardableResult private func dropWaitingCommand() -> Bool {
         guard !client.session.input.isEmpty else { return false }
         client.leave()
@@ -50,7 +51,7 @@ final class DataNode: ChangeRecorder, @unchecked Sendable {
         return true
     }
 
-    /// Returns a list, whatever the role of this node.
+    /// Returns the reply to LRANGE for the whole list. Also works on a replica.
     func list(_ key: String) -> String {
         let reader = engine.client()
         reader.session.isReadOnly = true
@@ -81,7 +82,7 @@ final class DataNode: ChangeRecorder, @unchecked Sendable {
         return true
     }
 
-    /// Whether a replica with the log `other` lacks only the end of this log.
+    /// Whether `other` is a prefix of this node's log.
     func continues(_ other: [Change]) -> Bool {
         guard let last = other.last else { return true }
         return log.count >= other.count && log[other.count - 1].hash == last.hash

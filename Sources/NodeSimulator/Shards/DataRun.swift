@@ -1,4 +1,4 @@
-// A seeded simulation: primaries with data die or are cut off, and no write that a client knows of may be lost.
+// A seeded simulation in which primaries with data die or are cut off. It checks for lost acknowledged writes.
 
 internal import Cluster
 internal import Protocol
@@ -7,9 +7,9 @@ public import Simulator
 /// Three shards of three nodes. Each node has the real state machine of the cluster and a real engine. Replication is
 /// simulated: each replica gets random parts of the changes that it lacks.
 ///
-/// Clients append numbers to lists. With `replica-write-quorum 1`, they learn of a write when one replica has it, and no
-/// such write may be lost, as only one node of a shard fails at a time. Without a quorum, only the last writes before a
-/// failure may be lost. After each failure, all nodes of a shard must get the same data.
+/// Clients append numbers to lists. With `replica-write-quorum 1`, a write is acknowledged when one replica has it, and
+/// no acknowledged write may be lost. Without a quorum, only writes around a failure may be lost. After each failure,
+/// all nodes of a shard must converge to the same data.
 public struct DataRun {
     private struct Write {
         let key: String
@@ -32,7 +32,7 @@ public struct DataRun {
     private var confirmed: [Int]
     /// The writes of each node whose clients wait for replicas.
     private var pending: [[Write]]
-    /// The writes that clients know of.
+    /// The writes that were acknowledged to clients.
     private var known: [Write] = []
     private var writeCount = 0
 
@@ -40,7 +40,7 @@ public struct DataRun {
     private static let nodeCount = 9
     private static let keys = (0..<12).map { "key:\($0)" }
     private static let failureCount = 5
-    /// Without a quorum, a write may be lost if it came this long before a failure.
+    /// Without a quorum, a write may be lost if it came at most this long before a failure began, or later.
     private static let longestLag = Duration.seconds(1)
 
     public init(seed: UInt64) {
@@ -96,7 +96,7 @@ public struct DataRun {
 
     // MARK: Failures
 
-    /// Lets one node fail, usually a primary. Returns the node if its process has ended.
+    /// Pauses, isolates, fails over or crashes one node, usually a primary. Returns the node if it has crashed.
     private mutating func fail() -> Int? {
         let primaries = cluster.running.filter { cluster[$0].myself.isVotingPrimary }
         let candidates = Int.random(in: 0..<4, using: &random) == 0 ? cluster.running : primaries
@@ -105,7 +105,8 @@ public struct DataRun {
         case 0: cluster.pause(number)
         case 1: cluster.partition([number])
         case 2:
-            // A replica stays with it. Together they could go on, but the majority is on the other side.
+            // Isolate the node with one of its replicas. The two satisfy the write quorum, but cannot reach the
+            // majority.
             let companion = cluster.running.first { sources[$0] == number } ?? number
             cluster.partition([number, companion])
         case 3:
@@ -123,7 +124,8 @@ public struct DataRun {
         cluster.heal()
         for number in cluster.running { cluster.resume(number) }
         guard let victim else { return }
-        // The process finds what it had saved before its end. Without a quorum, it must have saved everything.
+        // The process restarts with a random prefix of its log. Without a quorum it keeps the whole log, because
+        // nothing else would prevent the loss of old writes.
         let savedCount = quorum == 0 ? data[victim].log.count : .random(in: 0...data[victim].log.count, using: &random)
         data[victim] = DataNode(log: Array(data[victim].log[..<savedCount]))
         cluster.start(victim)
@@ -174,7 +176,7 @@ public struct DataRun {
             confirmed[number] = 0
             data[number] = DataNode(log: data[source].log)
             data[number].advance(to: cluster.time(of: number))
-            // The new engine needs the present conditions.
+            // Replay the cluster's effects, so that the new engine gets the current slot map, role and lease.
             for effect in cluster.effects(of: number) { data[number].carryOut(effect, of: cluster[number]) }
         }
         if Bool.random(using: &random) { confirmed[number] = data[number].log.count }
@@ -207,7 +209,8 @@ public struct DataRun {
         }
     }
 
-    /// Tells clients of the writes that enough replicas have confirmed. A node that may have been replaced tells nothing.
+    /// Acknowledges the writes that enough replicas have confirmed. A node that may have been replaced drops its
+    /// pending writes without acknowledging them.
     private mutating func release(_ number: Int) {
         guard !pending[number].isEmpty else { return }
         guard cluster[number].myself.isVotingPrimary, quorum == 0 || !data[number].hasLeaseEnded else {
@@ -221,7 +224,8 @@ public struct DataRun {
 
     // MARK: Checks
 
-    /// - Parameter start: when the last failure began.
+    /// Returns a finding if a key is not served, a write is lost, or a replica differs from its primary. `start` is the
+    /// time when the last failure began.
     private mutating func checkData(since start: Moment) -> String? {
         for (replica, source) in sources.enumerated() {
             guard let source else { continue }
