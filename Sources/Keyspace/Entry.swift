@@ -200,6 +200,7 @@ extension Entry {
     /// Whether the entry has the key `key`, no expiry, and no long key.
     @inline(__always)
     func isPlain(withKey key: Bytes) -> Bool {
+        guard key.count < Header.longKeyMark else { return false }
         // One comparison checks both flags and the length of the key.
         guard header & Header.beforeKeyMask == UInt64(truncatingIfNeeded: key.count) << 40 else { return false }
         return unsafe Bytes(base: base + 8, count: key.count).isEqual(to: key)

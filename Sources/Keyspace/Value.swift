@@ -231,7 +231,10 @@ extension Entry {
         let header = header
         assert(header & (Header.hasExpiry | Header.hasLongKey) == 0)
         let encoding = text.count <= Encoding.longestEmbedded ? Encoding.embedded : .raw
-        guard header & Header.payloadMask == Payload.short(text, encoding).headerBits else { return false }
+        // `headerBits` keeps only the low 16 bits of the length.
+        guard text.count <= UInt16.max, header & Header.payloadMask == Payload.short(text, encoding).headerBits else {
+            return false
+        }
         unsafe text.copy(to: base + 8 + Header.shortKeyCount(header))
         return true
     }
