@@ -9,7 +9,7 @@ extension ClusterState {
         let receiver = links[id].node
         if let receiver {
             // The time is recorded even if the link is still connecting, so that connecting counts towards the timeout.
-            if type == .ping { nodes[receiver].pingSent = now }
+            if type == .ping, nodes[receiver].pingSent == nil { nodes[receiver].pingSent = now }
             if type == .meet { nodes[receiver].handshakeRetry.noteMeetSent(at: now) }
         }
         guard links[id].isConnected else { return }

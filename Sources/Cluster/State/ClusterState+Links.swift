@@ -20,10 +20,7 @@ extension ClusterState {
         guard links.contains(id), let index = links[id].node else { return }
         links[id].isConnected = true
         links[id].localIP = localIP
-        let pendingSince = nodes[index].pingSent
         sendHeartbeat(nodes[index].flags.contains(.meet) ? .meet : .ping, on: id)
-        // A PING that was sent before the link broke is still unanswered. A new connection must not hide that.
-        if let pendingSince { nodes[index].pingSent = pendingSince }
     }
 
     /// Handles a connection that could not be opened, or that the other side has closed.

@@ -7,6 +7,10 @@ extension ClusterState {
     /// - Parameter sharded: true for SPUBLISH: only members of this node's shard can have subscribers of the channel.
     public mutating func publish(_ publication: Publication, sharded: Bool, at now: Instant) {
         self.now = now
+        // Other nodes would close the link. 4096 bytes are enough for the packet's header.
+        guard publication.channel.count + publication.message.count + 4096 <= BusInbox.longestPublication else {
+            return log(.warning, "A published message is too large for the cluster bus. Other nodes do not get it")
+        }
         let body: BusBody = sharded ? .publishShard(publication) : .publish(publication)
         // The packet is encoded at most once with the light (short) header, and once with the full header.
         var light: [UInt8]?

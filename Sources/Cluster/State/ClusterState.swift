@@ -117,6 +117,8 @@ public struct ClusterState: Sendable {
         case .workersRespond(let workersRespond): setWorkersRespond(workersRespond)
         case .resolved(let seed, let addresses): resolved(seed, addresses)
         case .replicationOffset(let offset):
+            // CLUSTER SLOTS omits replicas whose offset is 0.
+            if (offset == 0) != (replicationOffset == 0) { deferred.view = true }
             replicationOffset = offset
             requestVotesIfCaughtUp()
         case .upToDate(let time): replication.upToDateAt = time
