@@ -125,6 +125,7 @@ public final class ReplyBuffer {
         put(bytes)
     }
 
+    @inlinable
     public func append(byte: UInt8) {
         reserve(1)
         unsafe base.storeBytes(of: byte, toByteOffset: filled, as: UInt8.self)
@@ -132,7 +133,7 @@ public final class ReplyBuffer {
     }
 
     /// This function is inlined, so that a text known at compile time takes only one or two stores.
-    @inline(__always)
+    @inlinable @inline(__always)
     public func append(_ text: StaticString) {
         reserve(text.utf8CodeUnitCount)
         unsafe (base + filled).copyMemory(from: text.utf8Start, byteCount: text.utf8CodeUnitCount)
@@ -324,12 +325,15 @@ public final class ReplyBuffer {
     public func moveForward(since mark: Int, to opening: Int) {
         guard !hasOverflowed else { return }
         precondition(opening >= sent && opening <= mark && mark <= filled, "the mark is not within the unsent bytes")
-        let count = filled - mark
+        let (count, distance) = (filled - mark, mark - opening)
         reserve(count)
+        guard !hasOverflowed else { return }
+        // `reserve` may have moved the bytes to the start of the block.
+        let target = unsafe base + (filled - count - distance)
         // The spare capacity after the bytes serves as temporary storage.
-        unsafe (base + filled).copyMemory(from: base + mark, byteCount: count)
-        unsafe (base + opening + count).copyMemory(from: base + opening, byteCount: mark - opening)
-        unsafe (base + opening).copyMemory(from: base + mark + count, byteCount: count)
+        unsafe (base + filled).copyMemory(from: target + distance, byteCount: count)
+        unsafe (target + count).copyMemory(from: target, byteCount: distance)
+        unsafe target.copyMemory(from: base + filled, byteCount: count)
     }
 
     // MARK: Replies that depend on the protocol version

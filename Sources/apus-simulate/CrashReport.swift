@@ -37,6 +37,7 @@ enum CrashReport {
         for signal in [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT, SIGALRM] {
             _ = unsafe sigaction(signal, &action, nil)
         }
+        alarm(timeoutSeconds)
         note(seed: 0, call: 0, [].withBytes { $0 })
     }
 

@@ -62,7 +62,7 @@ extension HashCommands {
             if withValues { call.reply.pair(field, value) } else { call.reply.bulk(field) }
         }
         if draw.mayRepeat, living > 0 {
-            hash.draw(count, reply)
+            draw.inPortions(to: call.reply) { hash.draw($0, reply) }
         } else {
             hash.forEachOfSample(count, reply)
         }

@@ -100,6 +100,9 @@ public enum KeyCommands {
         tips: ["request_policy:multi_shard", "response_policy:agg_sum"],
         syntax: "<key:key>..."
     ) { call throws(CommandError) in
+        // CLIENT NO-TOUCH does not apply to this command.
+        let notesAccess = exchange(&call.notesAccess, with: true)
+        defer { call.notesAccess = notesAccess }
         var count = 0
         for index in 1..<call.arguments.count where call.read(call.key(index)) != nil { count += 1 }
         call.reply.integer(count)

@@ -129,9 +129,11 @@ extension SortedSetCommands {
             }
         }
         if draw.mayRepeat {
-            for _ in 0..<count {
-                let rank = value.randomRank()
-                reply(rank..<rank + 1)
+            draw.inPortions(to: call.reply) { count in
+                for _ in 0..<count {
+                    let rank = value.randomRank()
+                    reply(rank..<rank + 1)
+                }
             }
         } else if count == value.count {
             reply(0..<count)

@@ -48,6 +48,9 @@ struct RandomDraw {
     /// The largest count if elements may repeat. The size of the collection does not limit such a reply, so a larger
     /// count could exhaust the server's memory.
     private static let mostRepeated = 1 << 26
+    /// The limit for the bytes of such a reply, because the elements may be large.
+    private static let largestReply = 1 << 30
+    private static let portion = 1024
 
     init(_ call: Call, at index: Int) throws(CommandError) {
         let number = try call.integer(index)
@@ -57,5 +60,16 @@ struct RandomDraw {
         mayRepeat = number < 0
         guard !mayRepeat || number >= -Int64(Self.mostRepeated) else { throw .valueOutOfRange }
         count = Int(number.magnitude)
+    }
+
+    /// Calls `write` with the sizes of small portions that add up to `count`. Stops if the reply exceeds the client's
+    /// output limit or `largestReply`. The client is disconnected then.
+    func inPortions(to reply: ReplyBuffer, _ write: (_ count: Int) -> Void) {
+        let limit = reply.limit
+        reply.limit = min(limit, Self.largestReply)
+        defer { reply.limit = limit }
+        for done in stride(from: 0, to: count, by: Self.portion) where !reply.hasOverflowed {
+            write(min(Self.portion, count - done))
+        }
     }
 }

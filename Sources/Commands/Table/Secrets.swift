@@ -7,7 +7,7 @@ public enum Secrets: Sendable {
     case none
     /// All arguments from this position on.
     case from(Int)
-    /// The `count` arguments after the first occurrence of the keyword.
+    /// The `count` arguments after each occurrence of the keyword.
     case after(StaticString, count: Int)
     /// The values of name-value pairs that begin at this position, if the function returns true for the name.
     case values(from: Int, ofNames: @Sendable (Bytes) -> Bool)
@@ -23,10 +23,7 @@ public enum Secrets: Sendable {
         case .none: return false
         case .from(let first): return index >= first
         case .after(let word, let count):
-            guard let place = (1..<max(1, arguments.count)).first(where: { arguments[$0].isWord(word) }) else {
-                return false
-            }
-            return index > place && index <= place + count
+            return (max(0, index - count)..<index).contains { arguments[$0].isWord(word) }
         case .values(let first, let isSecret):
             return index > first && (index - first) % 2 == 1 && isSecret(arguments[index - 1])
         case .chosen(let isSecret): return isSecret(index, arguments)

@@ -14,7 +14,7 @@ struct XXHash32 {
     private var lanes = (primes.0 &+ primes.1, primes.1, UInt32(0), 0 &- primes.0)
     /// The bytes that do not fill a stripe yet.
     private var rest: [UInt8] = []
-    private var byteCount: UInt32 = 0
+    private var byteCount = 0
 
     static func checksum(of bytes: Bytes) -> UInt32 {
         var hash = XXHash32()
@@ -23,7 +23,7 @@ struct XXHash32 {
     }
 
     mutating func update(with bytes: Bytes) {
-        byteCount &+= UInt32(truncatingIfNeeded: bytes.count)
+        byteCount += bytes.count
         var offset = 0
         if !rest.isEmpty {
             offset = min(Self.stripeByteCount - rest.count, bytes.count)
@@ -41,8 +41,8 @@ struct XXHash32 {
     }
 
     var value: UInt32 {
-        var hash = byteCount < UInt32(Self.stripeByteCount) ? Self.primes.4 : mergedLanes
-        hash = hash &+ byteCount
+        var hash = byteCount < Self.stripeByteCount ? Self.primes.4 : mergedLanes
+        hash = hash &+ UInt32(truncatingIfNeeded: byteCount)
         rest.withBytes { rest in
             var offset = 0
             while rest.count - offset >= 4 {

@@ -58,6 +58,7 @@ struct RDBItemDecoder {
         case RDBOpcode.fact: return fact(try decoder.readString().array, try decoder.readString().array)
         case RDBOpcode.library: return .library(try decoder.readString().array)
         case RDBOpcode.moduleValue:
+            (expiry, access) = (nil, nil)
             let key = try decoder.readString().array
             return .skippedModule(name: moduleName(try decoder.readLength()), key: key)
         case RDBOpcode.moduleData: return .skippedModule(name: moduleName(try decoder.readLength()), key: nil)
