@@ -33,7 +33,7 @@ public enum PauseReason: Hashable, Sendable {
     case shutdown
     /// The slot migration with this name hands its slots over.
     case migration(NodeID)
-    /// A replica is about to lose its place in the change log.
+    /// A replica lags so far that the change log is about to drop changes that it still needs.
     case slowReplica
 }
 
@@ -49,7 +49,7 @@ public struct Conditions: Sendable {
     public var keysInTransit = 0
     /// The number of decisions about the cluster that depend on the present keys. Until they are made, writes wait.
     public var decisionCount = 0
-    /// The error for all writes, because the data cannot be saved; nil if writes are allowed.
+    /// The error for all writes, for example because the data cannot be saved; nil if writes are allowed.
     public var writeRefusal: String?
     /// Whether this node copies the data of a primary.
     public var isReplica = false

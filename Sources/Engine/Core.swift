@@ -134,6 +134,6 @@ public enum Message: Sendable {
     case publish(ChannelRegistry.Delivery)
     /// Code to run between two commands.
     case perform(@Sendable (Executor) -> Void)
-    /// Code that needs no partition, so that it can also run beside a script.
+    /// Code that needs no partition, so that it can also run on a worker that a script has stalled.
     case performWithoutKeys(@Sendable (Executor) -> Void)
 }

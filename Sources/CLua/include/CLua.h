@@ -27,7 +27,7 @@ typedef struct {
     void (*_Nullable poll)(void *_Nonnull owner);
     size_t used_bytes;
     size_t byte_limit;
-    /// Whether allocations above the limit fail. It is false while Swift code runs.
+    /// Whether allocations above the limit fail. It is true only while Lua code runs or is compiled.
     bool is_limited;
     /// Whether the script must end. Each further instruction raises an error, so `pcall` cannot keep the script alive.
     bool is_aborted;

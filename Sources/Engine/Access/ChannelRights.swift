@@ -17,7 +17,8 @@ struct ChannelRights {
         if !globs.contains(glob) { globs.append(glob) }
     }
 
-    /// A pattern is only allowed if a rule has exactly the same pattern.
+    /// Whether a channel or pattern is allowed. Without `allowAll`, a pattern is only allowed if a rule has exactly the
+    /// same pattern.
     func allow(_ name: Bytes, isPattern: Bool) -> Bool {
         allowAll
             || globs.contains { glob in glob.withBytes { isPattern ? $0.order(name) == 0 : globMatches($0, name) } }

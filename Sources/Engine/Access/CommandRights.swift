@@ -4,7 +4,7 @@ internal import Commands
 internal import Protocol
 
 struct CommandRights {
-    /// By the number of the command.
+    /// Whether each command is allowed, indexed by `Command.index`.
     private var isAllowed: [Bool]
     /// The first arguments with which a forbidden command is allowed (`+select|0`), by the number of the command.
     private var firstArguments: [Int: Set<[UInt8]>] = [:]

@@ -29,6 +29,7 @@ struct DatabaseRights {
     }
 
     /// Returns the position of the first database that the call must not use, or 0 if no argument names this database.
+    /// Returns nil if the call is allowed.
     func firstForbidden(_ command: Command, _ arguments: Arguments, selected: Int) -> Int? {
         var named: [Int] = []
         switch command.name {
@@ -45,7 +46,8 @@ struct DatabaseRights {
         return hasKeys || !command.categories.isDisjoint(with: Self.categories) ? 0 : nil
     }
 
-    /// The command itself refuses a database that does not exist.
+    /// Whether `argument` names an existing database that is not allowed. The command itself refuses a database that
+    /// does not exist.
     private func forbid(_ argument: Bytes) -> Bool {
         guard let number = parseInteger(argument), number >= 0, number < databaseCount else { return false }
         return !allowed.contains(Int(number))

@@ -1,4 +1,4 @@
-// The recent denials and failed logins for ACL LOG, and their numbers for INFO.
+// The recent denials and failed logins for ACL LOG, and their counts for INFO.
 
 public struct DenialLog: Sendable {
     public struct Event: Equatable, Sendable {

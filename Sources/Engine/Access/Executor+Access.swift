@@ -8,7 +8,7 @@ public import Protocol
 internal import Synchronization
 
 extension Executor {
-    /// Returns the error, with its code, if the session must not make this call, and adds it to the ACL log.
+    /// Returns the error, with its code, if the session must not make this call, and adds the denial to the ACL log.
     ///
     /// The number of arguments must be valid for the command. The selected database is that of `call`.
     public func accessRefusal(
@@ -102,7 +102,8 @@ extension Executor {
         isRestricted(session) ? session.user?.denial(of: command, arguments, database: database) : nil
     }
 
-    /// The changes that another node sends for moving slots were checked on that node.
+    /// Whether the session's commands must be checked. Replayed commands, such as those of a slot import, were checked
+    /// when they first ran.
     private func isRestricted(_ session: Session) -> Bool { session.obstacles.contains(.restricted) && !isReplaying }
 }
 

@@ -25,7 +25,7 @@ struct KeyRights {
         return patterns.map { Rule(word: $0.use == .both ? "~" : $0.use == .read ? "%R~" : "%W~") + $0.glob }
     }
 
-    /// - Parameter rule: `~pattern`, or `%` with the letters R and W before it.
+    /// - Parameter rule: `~pattern`, `%R~pattern`, `%W~pattern` or `%RW~pattern`.
     mutating func apply(_ rule: Rule) throws(RuleError) {
         guard !allowAll else { throw .patternAfterAllKeys }
         let head = Rule(rule.prefix { $0 != UInt8(ascii: "~") })

@@ -46,7 +46,7 @@ struct PasswordHash: Equatable {
         return words
     }
 
-    /// The variables have the names that they have in the standard.
+    /// Mixes one block into `state`. The variables have the names that they have in the standard.
     private static func compress(_ schedule: [UInt32], into state: inout [UInt32]) {
         var (a, b, c, d) = (state[0], state[1], state[2], state[3])
         var (e, f, g, h) = (state[4], state[5], state[6], state[7])

@@ -1,4 +1,5 @@
-// A user: a name, passwords, and selectors. A call is allowed if one of the selectors allows all of it.
+// A user: a name, passwords, and selectors. A call is allowed if one of the selectors allows its command and all its
+// keys, channels and databases.
 
 public import Commands
 internal import Configuration
@@ -15,7 +16,7 @@ public struct User: Sendable {
     public static let defaultName = Array("default".utf8)
 
     public let name: [UInt8]
-    /// Differs from the number of each deleted user with the same name. It is 0 for the default user.
+    /// An ID that distinguishes this user from deleted users with the same name. It is 0 for the default user.
     var number = 0
     public private(set) var isEnabled = false
     public private(set) var acceptsAnyPassword = false
@@ -49,7 +50,8 @@ public struct User: Sendable {
         isEnabled && (acceptsAnyPassword || passwords.contains(PasswordHash(of: password)))
     }
 
-    /// Returns nil if the call is allowed, and otherwise the denial of the selector that allows most of it.
+    /// Returns nil if the call is allowed, and otherwise the denial of the selector in which the call passes the most
+    /// checks.
     ///
     /// The number of arguments must be valid for the command.
     public func denial(of command: Command, _ arguments: Arguments, database: Int) -> Denial? {
@@ -150,7 +152,7 @@ public struct User: Sendable {
     private mutating func addSelector(_ rules: [Rule], _ context: RuleContext) throws(RuleError) {
         var selector = Selector(context)
         for rule in rules { try selector.apply(rule, context) }
-        // In a file, such a rule would end the selector, and the next rules would apply outside of it.
+        // In a file, a rule that ends with `)` would end the selector, and the next rules would apply outside of it.
         guard !rules.contains(where: \.closesSelector) else { throw .syntax }
         selectors.append(selector)
     }

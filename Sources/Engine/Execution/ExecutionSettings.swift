@@ -95,7 +95,7 @@ public struct ExecutionSettings {
     }
 
     /// Returns the limit for the memory of all clients. It is at least 128 KiB, because a client needs some memory to
-    /// raise it again.
+    /// raise the limit again.
     private static func clientByteCount(_ configuration: Configuration) -> Int {
         let bytes = configuration.maxMemoryClients.bytes(of: configuration.maxMemory)
         return bytes == 0 ? .max : max(bytes, 128 << 10)

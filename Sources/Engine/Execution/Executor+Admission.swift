@@ -18,7 +18,8 @@ extension Executor {
         settle()
         let mark = reply.mark
         useSkip(session)
-        // The command table returns a container only if it has no subcommand with this name.
+        // The command table returns a container command, such as CONFIG, only if that command has no subcommand with
+        // this name.
         if arguments.count > 1, command.subcommands.contains(where: { !$0.isHidden }) {
             return refuse(session) { Call.refuseSubcommand(in: arguments, of: command, $0) }
         }
@@ -145,7 +146,8 @@ extension Executor {
         return nil
     }
 
-    /// Returns an error if this node cannot run the command at present: as a replica, or because of its disk.
+    /// Returns an error if this node cannot run the command at present: the node is a read-only or stale replica, or
+    /// `writeRefusal` is set.
     func refusalForState(of command: Command, _ session: Session) -> String? {
         guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
         if obstacles.contains(.refusesWrites) {

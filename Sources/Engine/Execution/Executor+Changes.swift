@@ -1,4 +1,5 @@
-// Reactions to changed keys: transactions that watch them fail, and commands that wait for them may run.
+// Reactions to changed keys: transactions that watch them fail, commands that wait for them may run, and tracking
+// clients get invalidations. Also removes the keys of a slot.
 
 public import Commands
 public import Keyspace
@@ -10,9 +11,8 @@ extension Executor: CallHost {
     public var followsRedis70: Bool { settings.followsRedis70 }
     public func report(_ text: String) { host.log(text, isWarning: true) }
 
-    /// Makes the call report changes if clients watch or wait for keys of the locked partitions, if key events are
-    /// published, or if all changes must
-    /// be reported.
+    /// Makes the call report changes if clients watch, track or wait for keys of the locked partitions, if key events
+    /// are published, or if all changes must be reported.
     func observersDidChange() {
         var isObserved = false
         if call.hold.isObserved || recorder != nil || snapshot != nil
@@ -26,7 +26,7 @@ extension Executor: CallHost {
         call.isObserved = isObserved || reportsAllChanges
     }
 
-    /// Updates the flags of a locked partition after a watch or a wait for its keys has begun or ended.
+    /// Updates the flags of a locked partition after `KeyObservers.areNeeded` may have changed.
     func observersDidChange(of partition: Int) {
         call.hold.setObserved(core.observers[partition].areNeeded, partition: partition)
         core.observers[partition].executor = self

@@ -1,11 +1,11 @@
-// MONITOR: sends every command that runs to the clients that asked for it.
+// MONITOR: shows the commands that run to monitoring clients. Also posts messages to workers and wakes them.
 
 internal import Commands
 public import Protocol
 
 extension Executor {
-    /// Sends a command with its original arguments to all monitoring clients. The messages are posted while the
-    /// partitions are still locked, so that they arrive in the order in which the commands ran.
+    /// Sends a command with its original arguments to all monitoring clients, unless its flags hide it. The messages
+    /// are posted while the partitions are still locked, so that they arrive in the order in which the commands ran.
     func feedMonitors(_ command: Command, _ arguments: Arguments, _ session: Session) {
         // Redis shows EXEC after the commands of its transaction. Here every command is shown when it ends, which gives
         // the same order.

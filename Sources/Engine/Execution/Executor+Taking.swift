@@ -1,4 +1,5 @@
-// Locks the partitions that a command needs, and checks whether this node serves their keys.
+// Locks the partitions that a command needs, and checks whether this node serves their keys. Also adopts changed
+// `Conditions`.
 
 internal import Cluster
 internal import Commands
@@ -85,7 +86,7 @@ extension Executor {
         return .refused
     }
 
-    /// Whether every key of the call lies in `slot`.
+    /// Whether every key of the call hashes to `slot`.
     private static func hasOnlyKeys(of slot: Int, _ command: Command, _ arguments: Arguments) -> Bool {
         var isSame = true
         command.forEachKey(in: arguments) { isSame = isSame && hashSlot(of: arguments[$0]) == slot }
@@ -158,7 +159,7 @@ extension Executor {
         case none
         /// As long as most commands take.
         case short
-        /// Until they are free, unless a script stalls its worker.
+        /// Until the partitions are free, unless a script stalls its worker.
         case endless
     }
 
@@ -299,8 +300,8 @@ extension Executor {
         if core.isClusterEnabled { confirmLease() }
     }
 
-    /// Makes writes wait for a decision about the cluster that depends on the present keys. The partitions of these keys
-    /// must be locked. The cluster's thread ends this when it has decided.
+    /// Makes writes wait for a decision about the cluster that depends on the present keys. The partitions of these
+    /// keys must be locked. The cluster's thread decrements `decisionCount` when it has decided.
     public func beginDecision() {
         core.conditions.change { $0.decisionCount += 1 }
         confirmConditions()

@@ -1,4 +1,4 @@
-// EXEC, and the watches that can make it fail.
+// EXEC, and the watches that can make it fail. Also unregisters watches and waits that have ended.
 
 internal import Cluster
 internal import Commands
@@ -183,8 +183,8 @@ enum Registration {
 }
 
 extension Executor {
-    /// Removes an ended wait or watch from the lists of its partitions. If they are not locked, `removeEndedRegistrations` does this
-    /// later.
+    /// Removes an ended wait or watch from the lists of its partitions. If these partitions are not locked,
+    /// `removeEndedRegistrations` does this later.
     func unlist(_ registration: Registration) {
         guard call.hold.set.isSuperset(of: registration.partitions) else { return unlisted.append(registration) }
         registration.partitions.forEach { partition in

@@ -31,7 +31,7 @@ public enum Interruption {
 }
 
 public enum Postponement {
-    /// A slow command has locked a partition that the command needs: try again soon.
+    /// A needed partition is locked, or another short delay applies: try again soon.
     case busy
     /// A pause, or keys in transit: try again when the conditions have changed.
     case conditions
@@ -118,7 +118,7 @@ public final class Executor {
     var trackers: [Int64: Session] = [:]
     /// Whether clients want to be told about changes of keys with certain prefixes.
     var isBroadcasting = false
-    /// The changes of the present run about which these clients must be told.
+    /// The changes of the present run that were not yet sent to the tracking clients with BCAST.
     var changedKeys: [ChangedKey] = []
     /// Receives all changes; nil while they are not recorded.
     var recorder: (any ChangeRecorder)?
@@ -139,7 +139,7 @@ public final class Executor {
     var redirectionToPrimary: String?
     /// The keys that clients have changed on this replica, and that may expire.
     var localKeys: Set<LocalKey> = []
-    /// The error for all writes, because the data cannot be saved.
+    /// The error for all writes; nil if writes are allowed.
     var writeRefusal: String?
     public var payloadRules = RDBReadingRules()
     /// Whether the running commands come from the append-only file, the primary or a slot import. They must run
@@ -152,8 +152,8 @@ public final class Executor {
     public var isFollowing = false {
         didSet { isReplaying = isFollowing }
     }
-    /// The slots that another node is moving here, while its commands are running; otherwise nil. They also see keys that
-    /// have expired, since only the owner of a slot decides when these are removed.
+    /// The slots that another node is moving here, while its commands are running; otherwise nil. These commands also
+    /// see keys that have expired, since only the owner of a slot decides when these are removed.
     public var importMap: SlotMap? {
         didSet { isReplaying = importMap != nil }
     }
@@ -180,7 +180,7 @@ public final class Executor {
     var slowScripts: [SlowScript] = []
     /// Whether the worker serves others while its present work waits (`Executor+Stalls`).
     public internal(set) var isStalled = false
-    /// The session of that work, and its replies so far.
+    /// The session whose command is waiting while `isStalled` is true, and its replies so far.
     public internal(set) var stalledSession: Session?
     let stalledReply = ReplyBuffer(capacity: 1024)
 
@@ -383,8 +383,8 @@ public final class Executor {
         return perform(command, arguments, firstKey, session)
     }
 
-    /// Runs a command that takes hardly longer than reading the counter. Consecutive calls of the same command are
-    /// timed together.
+    /// Runs a command that takes hardly longer than reading the processor's counter. Consecutive calls of the same
+    /// command are timed together.
     @inline(__always)
     private func performQuickly(
         _ command: Command,
@@ -466,7 +466,7 @@ public final class Executor {
         return session.obstacles.isDisjoint(with: [.closing, .killed]) ? nil : .closes
     }
 
-    /// Reads the counter after other work between two commands, so that no command's time includes it.
+    /// Reads the counter after other work between two commands, so that no command's duration includes that work.
     @inline(__always)
     func readCounter() { lastEnd = apus_ticks() }
 

@@ -6,7 +6,8 @@
 //     take them back, report the changes, reply     <-
 //
 // Meanwhile no partition is locked, and only commands that name the same keys must wait, as for keys in transit.
-// Commands of a transaction stay on their worker. So does SORT with patterns, because it may read any key.
+// Blocking commands, replayed commands and those of a transaction or script stay on their worker. So does SORT with
+// patterns, because it may read any key.
 
 internal import Cluster
 internal import Commands
@@ -25,8 +26,8 @@ extension Executor {
         }
     }
 
-    /// Continues the running command on a thread of its own. If too many long commands are running, it is tried again
-    /// when one of them has ended.
+    /// Continues the running command on a thread of its own. If too many long commands are running, or new ones are
+    /// paused, the command is postponed.
     ///
     /// - Parameter mark: the beginning of its reply.
     @inline(never)
@@ -57,7 +58,7 @@ extension Executor {
         return slotMap.isMine(key.slot)
     }
 
-    /// Completes a long command: returns its keys, reports its changes, and sends the reply.
+    /// Completes a long command: moves the borrowed values back, reports its changes, and sends the reply.
     private func finish(_ long: LongCommand, wasSlotMine: Bool) {
         // All partitions are locked, because blocked commands in any of them may have been deferred until these keys
         // are free.

@@ -20,7 +20,7 @@ public final class LongCommand: CallHost, @unchecked Sendable {
     /// The keys that existed at the beginning.
     private(set) var lentKeys: Set<[UInt8]> = []
     private(set) var changedKeys: [Key] = []
-    /// The events of keys, which are published when the keys return.
+    /// The events of keys, which are published after `giveBack`.
     private(set) var events: [(event: KeyEvent, key: Key)] = []
     /// The duration of `run`, in ticks of the processor's counter.
     private(set) var ticks: UInt64 = 0
@@ -55,7 +55,7 @@ public final class LongCommand: CallHost, @unchecked Sendable {
         (call.now, call.database, call.notesAccess) = (original.now, database, original.notesAccess)
         (call.reply.version, call.reply.limit) = (session.version, outputLimit)
         call.reply.writesAllDigits = original.reply.writesAllDigits
-        // All changes are noted here, and reported when the keys return.
+        // All changes are noted here, and reported after `giveBack`.
         (call.isObserved, call.effects) = (true, Effects())
         call.connect(to: self)
     }
@@ -87,7 +87,7 @@ public final class LongCommand: CallHost, @unchecked Sendable {
         ticks = apus_ticks() &- start
     }
 
-    /// Returns the values of the command's keys. Their partitions must be locked.
+    /// Moves the values of the command's keys back to their partitions, which must be locked.
     ///
     /// - Parameter isSlotLost: whether this node has lost the keys' slot meanwhile.
     func giveBack(to original: Call, isSlotLost: Bool) {
@@ -132,7 +132,7 @@ final class Workspaces: Sendable {
     /// - Parameter limit: the maximum number of long commands that run at the same time.
     init(limit: Int) { self.limit = limit }
 
-    /// Keeps new long commands from starting, because the caller needs all values in their place. The caller must
+    /// Keeps new long commands from starting, because the caller cannot work while values are borrowed. The caller must
     /// repeat this at each attempt. The pause ends by itself a second after the last call.
     func pause(at now: Int64) { pauseEnd.store(now + 1000, ordering: .relaxed) }
 

@@ -33,7 +33,7 @@ extension Executor {
         if call.hold.set.isEmpty, core.memory.room < 0 { allowance = -1 }
     }
 
-    /// Publishes the memory of the keys in the locked partitions.
+    /// Reports the memory of the keys in the locked partitions to the `MemoryBudget`.
     func publishMemory() {
         call.hold.set.forEach { partition in
             let keyspace = call.hold.keyspace(ofSlot: partition)
@@ -128,7 +128,7 @@ extension Executor {
             if partition == evictionPartition { evictionPartition = (partition + 1) % core.partitions.count }
             var hasFreed = false
             let isFree = tryWithPartitions(.only(partition)) {
-                // A single partition can be locked for several steps.
+                // If the node has only one partition, it stays locked for several steps.
                 repeat {
                     hasFreed = reclaimStep(in: call.hold.keyspace(ofSlot: partition))
                     publishMemory()

@@ -56,8 +56,8 @@ public final class SubscriberList: @unchecked Sendable {
 final class Subscription {
     let channel: Channel
     let session: Session
-    /// The number of the last message that was published before the subscription. The client does not get it, even if
-    /// its worker delivers it later.
+    /// The number of the last message that was published before the subscription. The client gets only messages with
+    /// higher numbers, even if earlier ones are still in its worker's mailbox.
     let start: Int
     /// The position in the list of the worker.
     fileprivate(set) var position = 0

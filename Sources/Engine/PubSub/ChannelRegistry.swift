@@ -81,7 +81,7 @@ public final class ChannelRegistry: Sendable {
         }
     }
 
-    /// The lists of a worker for all shard channels.
+    /// Returns the worker's list of subscribers for each shard channel.
     func shardLists(of worker: Int) -> [SubscriberList] {
         state.withLock { $0.shardChannels.values.map { $0.lists[worker] } }
     }

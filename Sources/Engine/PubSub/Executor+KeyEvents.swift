@@ -38,7 +38,7 @@ extension Executor {
 }
 
 extension KeyEvent.Kind {
-    /// The class in the directive.
+    /// The flag of `notify-keyspace-events` that enables this kind of event.
     fileprivate var `class`: KeyspaceEvents {
         switch self {
         case .generic: .generic

@@ -6,7 +6,8 @@
 //     post it to these workers            ->    push it to each subscriber
 //
 // A worker also posts messages to itself. So a subscriber gets the messages in the order in which they were published,
-// whatever workers the publishers belong to.
+// whatever workers the publishers belong to. Only messages that are published at the same time can reach two workers in
+// different orders.
 
 public import Cluster
 internal import Commands

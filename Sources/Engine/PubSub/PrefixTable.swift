@@ -12,7 +12,7 @@ struct PrefixTable<Group: Collection & Sendable>: Sendable {
     /// The number of prefixes.
     var count: Int { groups.count }
 
-    /// Changes the group of a prefix. It begins as `empty`, and is removed when it is empty again.
+    /// Changes the group of a prefix. A new group begins as `empty`. A group that `body` leaves empty is removed.
     mutating func change(_ prefix: HashableBytes, from empty: Group, _ body: (inout Group) -> Void) {
         let wasThere = groups[prefix] != nil
         body(&groups[prefix, default: empty])

@@ -13,7 +13,8 @@ public final class PushedFrame: Sendable {
     private let ofVersion2: [UInt8]
     /// Whether clients with both versions of RESP may get the message.
     private let isForAll: Bool
-    /// The bytes for RESP3, which differ only in their first byte. They are made when the first receiver needs them.
+    /// The bytes for RESP3, which differ from those for RESP2 only in the first byte. They are made when the first
+    /// receiver needs them.
     private let ofVersion3 = AtomicLazyReference<Text>()
 
     /// Encodes `words`: a push in RESP3, an array in RESP2.

@@ -10,7 +10,7 @@ final class CompiledPrograms {
     /// The code of each entry of a program.
     private var compiled: [ObjectIdentifier: (program: Program, code: [LuaReference])] = [:]
     private var sweptVersion = 0
-    /// With this number of programs, the next sweep does not wait for a tick.
+    /// At this number of compiled programs, `keep` frees the removed ones without waiting for the periodic sweep.
     private var sweepThreshold = 0
 
     init(_ environment: ScriptEnvironment, registry: ScriptRegistry) {
@@ -22,7 +22,7 @@ final class CompiledPrograms {
     /// Returns nil if this worker has not compiled the script yet.
     func code(of script: Script) -> LuaReference? { compiled[ObjectIdentifier(script.program)]?.code[script.index] }
 
-    /// Returns the code of each entry.
+    /// Compiles and caches a program. Returns the code of each of its `entries`.
     func compile(_ program: Program) throws(ScriptError) -> [LuaReference] {
         let code = try program.source.withBytes { source throws(ScriptError) in
             try program.kind == .scripts ? [environment.compile(source)] : environment.loadLibrary(source).map(\.code)

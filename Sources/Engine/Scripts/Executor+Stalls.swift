@@ -9,7 +9,7 @@ internal import Keyspace
 public import Protocol
 
 extension Executor {
-    /// Lets the worker serve other threads, and also clients if a script is slow.
+    /// Lets the worker handle messages from other threads, and also serve clients if a script is slow.
     ///
     /// - Parameter sleeps: whether to sleep for a moment if there is nothing to do.
     func serveOthers(sleeps: Bool) {
@@ -78,7 +78,7 @@ extension Executor {
         case postponed
     }
 
-    /// Returns nil if the command can run as usual.
+    /// Returns how slow scripts affect the command; nil if it can run as usual.
     func hindrance(for command: Command, _ arguments: Arguments, _ session: Session) -> Hindrance? {
         // This worker is still stalled, although the script has just ended.
         guard let first = slowScripts.first else { return .postponed }

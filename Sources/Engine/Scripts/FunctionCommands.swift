@@ -50,7 +50,7 @@ enum FunctionCommands {
         }
     )
 
-    /// Returns the name of the library.
+    /// Compiles and registers a library, and returns its name.
     private static func add(_ source: Bytes, replaces: Bool, _ call: Call) throws(ScriptError) -> String {
         let name = try ScriptHeader.libraryName(of: source)
         guard replaces || call.scripts.libraries[name] == nil else {

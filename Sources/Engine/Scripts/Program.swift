@@ -20,7 +20,8 @@ final class Program: Sendable {
     let name: String
     let source: [UInt8]
     let entries: [Entry]
-    /// Whether a run has needed other partitions than those of its declared keys. Later runs lock all of them.
+    /// Whether a run has needed other partitions than those of its declared keys. If so, later runs lock all
+    /// partitions.
     let needsAllPartitions = Atomic<Bool>(false)
 
     init(script source: Bytes) throws(ScriptError) {

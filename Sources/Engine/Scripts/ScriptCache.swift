@@ -20,7 +20,8 @@ struct ScriptCache {
     /// The size of all sources.
     private(set) var byteCount = 0
 
-    /// As in Valkey. Applications that generate a script for each call would otherwise fill the memory.
+    /// The maximum number of `evictable` scripts, as in Valkey. Applications that generate a script for each call would
+    /// otherwise fill the memory.
     private static let evictableLimit = 500
 
     var count: Int { byDigest.count }

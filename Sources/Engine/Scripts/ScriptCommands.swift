@@ -162,7 +162,8 @@ public enum ScriptCommands {
         since: "2.6.0"
     )
 
-    /// The command needs all partitions. So it waits until a running script has ended or has become slow.
+    /// Creates SCRIPT KILL or FUNCTION KILL. The command needs all partitions. So it waits until a running script has
+    /// ended or has become slow.
     static func killer(_ name: String, _ summary: String, _ kind: ScriptEnvironment.Kind, since: String) -> Command {
         Command(
             name,

@@ -1,7 +1,7 @@
 // The scripts and libraries of a node.
 //
 // Libraries are a part of the data. They change only while all partitions are locked or the data are being loaded. So a
-// snapshot has them as they were at its moment, and they do not change while a script runs.
+// snapshot has them as they were when it began, and they do not change while a script runs.
 
 internal import Commands
 internal import Protocol

@@ -43,7 +43,7 @@ extension ScriptRunner: ScriptHost {
 
     private func command(for arguments: Arguments) -> Command? {
         guard let command = executor.core.table.command(for: arguments) else { return nil }
-        // The table returns a container only if it has no subcommand with this name.
+        // The table returns a container command, such as CONFIG, only if that command has no subcommand with this name.
         return arguments.count > 1 && !command.subcommands.isEmpty && !command.shownSubcommands.isEmpty ? nil : command
     }
 
@@ -89,7 +89,7 @@ extension ScriptRunner: ScriptHost {
         return executor.core.scripts.allowsDebugging && session.mayDebug && command.isForDebuggingScripts
     }
 
-    /// Returns an error if the script was killed just now.
+    /// Makes the script unkillable at its first write. Returns an error if the script was killed already.
     private func noteWrite(_ command: Command, _ present: Run) -> String? {
         guard command.flags.contains(.write), !present.hasWritten else { return nil }
         guard slow?.beginWriting() ?? true else { return "ERR " + Self.killedText }
@@ -134,7 +134,8 @@ extension ScriptRunner: ScriptHost {
             : "ERR Script attempted to execute a command while the cluster is down"
     }
 
-    /// Locks partitions that the script has not declared. This ignores the order of locks, so it may have to give up.
+    /// Locks partitions that the script has not declared. Locking out of order could deadlock, so the attempt returns
+    /// an error after a timeout.
     private func lockMore(for command: Command, _ arguments: Arguments) -> String? {
         let call = executor.call
         let needed = executor.reachablePartitions(of: command, arguments)
@@ -146,8 +147,8 @@ extension ScriptRunner: ScriptHost {
         return nil
     }
 
-    /// A script waits for keys in transit before it begins. So it finds such keys only in partitions that it locks
-    /// later, or after MIGRATE has paused its transaction.
+    /// Returns an error if the command uses `KeysInTransit`. A script waits for keys in transit before it begins. So it
+    /// finds such keys only in partitions that it locks later, or after MIGRATE has paused its transaction.
     private func transitRefusal(of command: Command, _ arguments: Arguments) -> String? {
         executor.obstacles.contains(.inTransit) && executor.touchesTransit(command, arguments)
             ? Self.keysInUseText : nil
@@ -167,7 +168,7 @@ extension ScriptRunner: ScriptHost {
         return true
     }
 
-    /// The other thread may itself wait for the script. So a wait ends after this time.
+    /// The timeout of `wait`. It prevents a deadlock with a thread that itself waits for the script.
     private static let waitMilliseconds: Int64 = 2000
 
     private func wait(until isDone: () -> Bool) -> Bool {
@@ -183,8 +184,8 @@ extension ScriptRunner: ScriptHost {
 }
 
 extension Command {
-    /// Whether DEBUG SET-DISABLE-DENY-SCRIPTS allows scripts to run the command. Others could replace the data or the
-    /// script while it runs.
+    /// Whether DEBUG SET-DISABLE-DENY-SCRIPTS allows scripts to run the command. Other `noscript` commands could
+    /// replace the data or the script while it runs.
     fileprivate var isForDebuggingScripts: Bool {
         name == "client|list" || name == "debug" && ["protocol", "sleep", "object"].contains(ownName)
     }

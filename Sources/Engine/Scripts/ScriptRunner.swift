@@ -21,7 +21,8 @@ final class ScriptRunner {
         let isReadOnly: Bool
         /// Whether commands that need memory are refused until the first write.
         let isOutOfMemory: Bool
-        /// In a cluster, the slot of the declared keys. Without them, that of the first key that a command has used.
+        /// In a cluster, the slot of the declared keys. If none were declared, the slot of the first key that a command
+        /// has used.
         var slot: Int?
         var hasWritten = false
     }
@@ -31,7 +32,7 @@ final class ScriptRunner {
     private(set) var script: Script?
     /// The running script, once it has exceeded `busy-reply-threshold`.
     private(set) var slow: SlowScript?
-    /// Changes places with the executor's buffer while a script runs, so that the replies to its commands stay apart.
+    /// Holds the client's replies while a script runs, because the script's commands write to the executor's buffer.
     private let clientReply = ReplyBuffer(capacity: 1024)
     private var scripts: CompiledPrograms?
     private var functions: CompiledPrograms?
@@ -40,7 +41,7 @@ final class ScriptRunner {
 
     /// The time limit of FUNCTION LOAD, as in Redis.
     private static let newLibraryMilliseconds: Int64 = 500
-    /// A library that was accepted before must also load on a busy machine.
+    /// The time limit for a library that was accepted before. It is long, so that loading succeeds on a busy machine.
     private static let knownLibraryMilliseconds: Int64 = 10_000
     /// The worker serves other clients this often while a script is slow.
     private static let turnMilliseconds: Int64 = 1
@@ -134,7 +135,8 @@ final class ScriptRunner {
         }
     }
 
-    /// Runs `body`, whose commands must not change the client's reply, its selected database or its redirections.
+    /// Runs `body` with a separate reply buffer. Afterwards, restores the running command and undoes the script's
+    /// SELECT, READONLY and ASKING.
     private func withCommandSetAside(_ call: Call, _ session: Session, _ body: () -> Bool) -> Bool {
         let executor = executor
         let (command, arguments, database) = (call.command, call.arguments, call.database)

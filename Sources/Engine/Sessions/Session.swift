@@ -1,4 +1,4 @@
-// A session: the conversation with one client, without its connection.
+// A session: the state of one client, without its socket.
 
 public import Cluster
 public import Commands
@@ -121,7 +121,7 @@ open class Session {
         static let measured = Obstacles(rawValue: 1 << 24)
         /// Clients that follow redirections are sent to the primary.
         static let redirects = Obstacles(rawValue: 1 << 25)
-        /// Writes are refused, because the data cannot be saved.
+        /// Writes are refused with `Conditions.writeRefusal`.
         static let refusesWrites = Obstacles(rawValue: 1 << 13)
         /// Writes are refused, because this node copies the data of a primary.
         static let readOnly = Obstacles(rawValue: 1 << 14)

@@ -4,7 +4,7 @@ internal import Keyspace
 internal import Protocol
 internal import Synchronization
 
-/// The keys that one client watches.
+/// The keys of one WATCH command.
 ///
 /// Thread: any. Each partition lists the watches of its keys, and a change marks them as broken. A watch that has ended
 /// may stay listed for a while.
@@ -65,7 +65,7 @@ struct WatchRegistry {
         watches[Watch.WatchedKey(database: database, bytes: key.array)]?.forEach { $0.markBroken() }
     }
 
-    /// Marks the watches of all existing keys of a database, or of all databases if `database` is nil.
+    /// Breaks the watches of all existing keys of a database, or of all databases if `database` is nil.
     func databaseDidChange(_ database: Int?, exists: (Watch.WatchedKey) -> Bool) {
         for (key, list) in watches where (database == nil || key.database == database) && exists(key) {
             list.forEach { $0.markBroken() }

@@ -8,7 +8,7 @@ extension Executor {
     /// Begins a snapshot of all data. Only one can run at a time. No command may be running.
     ///
     /// - Parameter body: runs at the moment of the snapshot, with all partitions locked.
-    /// - Returns: false if long commands have borrowed the values of some keys. Then the call must be repeated.
+    /// - Returns: false if long commands or MIGRATE are using some keys. Then the call must be repeated.
     public func begin(_ snapshot: Snapshot, _ body: () -> Void) -> Bool {
         withAllValues {
             for keyspace in call.keyspaces { keyspace.beginSnapshot(of: snapshot.slots) }
@@ -18,7 +18,7 @@ extension Executor {
         }
     }
 
-    /// Calls `body` with all partitions locked, if no value is lent to another thread. So no long command is running.
+    /// Calls `body` with all partitions locked, unless long commands or MIGRATE are using some keys.
     ///
     /// - Returns: whether `body` was called. Otherwise it must be tried again. New long commands wait meanwhile.
     public func withAllValues(_ body: () -> Void) -> Bool {
@@ -42,7 +42,7 @@ extension Executor {
     private func end(_ snapshot: Snapshot) {
         core.conditions.change { $0.snapshot = nil }
         for keyspace in call.keyspaces { keyspace.endSnapshot() }
-        // The copy of a borrowed value is ended when the value returns.
+        // If a long command has borrowed a value, the copy is ended when the command gives the value back.
         for copy in snapshot.takeCopies() where call.keyspaces.contains(where: { $0 === copy.keyspace }) { copy.end() }
         confirmConditions()
     }
@@ -69,7 +69,7 @@ extension Executor {
     private func copyKeys(of partition: Int, for snapshot: Snapshot) -> (hasMore: Bool, isComplete: Bool) {
         var progress = SnapshotProgress.waiting
         let isFree = tryWithPartitions(.only(partition)) {
-            guard self.snapshot === snapshot else { return }  // Another one may have begun before this lock.
+            guard self.snapshot === snapshot else { return }  // The snapshot may have ended before this lock.
             let keyspace = call.keyspace(ofSlot: partition)
             var large: [(database: Int, key: [UInt8])] = []
             progress = snapshot.fillBatch { batch in
@@ -101,9 +101,10 @@ extension Executor {
 
     // MARK: Preserving
 
-    /// Copies the keys that a command may change, unless the running snapshot has them already.
+    /// Copies the keys that a command may change, unless the running snapshot has them already. A command such as
+    /// FLUSHALL aborts the snapshot instead.
     ///
-    /// - Parameter session: nil if the command has waited already, so that it must not be slowed down.
+    /// - Parameter session: nil if the command must not be delayed, because it was blocked or is part of a script.
     /// - Returns: why the command must wait; nil if it may run now.
     func preserveKeys(of command: Command, _ arguments: Arguments, _ session: Session?) -> Postponement? {
         guard let snapshot else { return nil }

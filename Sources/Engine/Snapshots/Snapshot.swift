@@ -145,7 +145,7 @@ public final class Snapshot: SnapshotOutput {
             guard state.unfinished.contains(partition) else { return false }
             state.unfinished.remove(partition)
             guard state.unfinished.isEmpty else { return false }
-            // No batch is being filled: this only happens while a partition with keys to copy is locked.
+            // No batch is being filled: batches are only filled while a partition with keys to copy is locked.
             for batch in state.open where !batch.isEmpty { parts.post(.entries(batch)) }
             state.open = []
             parts.post(.endOfEntries)  // Before another worker can end a large value.
@@ -171,7 +171,7 @@ public final class Snapshot: SnapshotOutput {
     public func begin(_ copy: GradualCopy, slot: Int) {
         state.withLock { state in
             state.copies.append((copy, core.partitions.partition(ofSlot: slot)))
-            parts.post(.value(copy))  // Posted under the lock, so that the order is the same.
+            parts.post(.value(copy))  // Posted under the lock, to keep the order of `copies`.
         }
     }
 

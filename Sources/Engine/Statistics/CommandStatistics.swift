@@ -6,7 +6,7 @@
 @safe
 public struct CommandStatistics: ~Copyable {
     public struct Counts: Sendable {
-        // Calls and ticks lie apart: side by side, the compiler would use a vector addition, which takes longer.
+        // `calls` and `ticks` are not adjacent, because the compiler would update them with a slower vector addition.
         public var calls: Int64 = 0
         public var refused: Int64 = 0
         /// In ticks of the processor's counter.
@@ -109,7 +109,8 @@ public struct CommandStatistics: ~Copyable {
 
     mutating func countError(_ code: String) {
         errorTotal += 1
-        // A script could produce any number of error codes. Redis has the same limit.
+        // The number of distinct codes is limited, because a script could produce any number of them. Redis has the
+        // same limit.
         if errors[code] == nil, errors.count >= 128 { return }
         errors[code, default: 0] += 1
     }

@@ -126,8 +126,8 @@ extension Executor {
 }
 
 extension Command {
-    /// False if the command only inspects its keys, or if they are channels or cursors. The commands of a script
-    /// are counted in its place.
+    /// Whether HOTKEYS counts the command's keys. False if the command only inspects its keys, or if they are channels
+    /// or cursors. The commands of a script are counted in its place.
     fileprivate var accessesKeys: Bool {
         group != .server && group != .scripting && containerName != "object"
             && !keys.contains { $0.access.contains(.notKey) }

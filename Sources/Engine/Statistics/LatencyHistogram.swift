@@ -39,8 +39,8 @@ public final class LatencyHistogram: @unchecked Sendable {
         unsafe counts[index] &+= 1
     }
 
-    /// Records `count` > 0 calls that took `ticks` together. Each counts with the average duration. But if that is
-    /// long, probably one call was delayed. Then the others count with their usual duration.
+    /// Records `count` > 0 calls that took `ticks` together. Each counts with the average duration. But if the average
+    /// is long, probably one call was delayed, so all other calls count with their usual duration.
     public func record(_ ticks: UInt64, of count: Int) {
         let share = ticks / UInt64(count)
         guard share >= Self.heldUpTicks else {

@@ -87,7 +87,7 @@ extension Executor {
         return slot
     }
 
-    /// The size of the request as the client has sent it.
+    /// The size of the request in bytes, encoded as a RESP array.
     static func requestByteCount(_ arguments: Arguments) -> Int {
         var count = 1 + integerTextByteCount(Int64(arguments.count)) + 2
         for index in 0..<arguments.count {
@@ -103,7 +103,7 @@ extension Executor {
         if isOn { obstacles.insert(.countedBySlot) } else { obstacles.remove(.countedBySlot) }
     }
 
-    /// Deletes the counts of slots that have another owner now.
+    /// Deletes the counts of slots that this node has gained or lost.
     func forgetStatisticsOfMovedSlots(from former: SlotMap?, to map: SlotMap?) {
         guard let slotStatistics, let former, let map else { return }
         for slot in 0..<slotCount where former.isMine(slot) != map.isMine(slot) {

@@ -6,7 +6,7 @@ internal import Synchronization
 /// A key that has changed, and the client that has changed it last.
 struct ChangedKey: Sendable {
     let bytes: [UInt8]
-    /// Nil if the key has expired or was evicted.
+    /// The client's ID. Nil if no client made the change, as with expiry and eviction.
     let changer: Int64?
 }
 

@@ -113,7 +113,7 @@ extension Executor {
         }
     }
 
-    /// Tells clients that the keys of a slot are gone. Its partition is locked.
+    /// Invalidates the keys of a slot for the clients that have read them. The slot's partition is locked.
     func invalidate(slot: Int) {
         let observers = core.observers[core.partitions.partition(ofSlot: slot)]
         guard !observers.tracked.isEmpty else { return }
@@ -129,7 +129,8 @@ extension Executor {
         for id in trackers.keys { push(invalidation, toTracker: id) }
     }
 
-    /// - Parameter isBroadcast: the mode to which the message belongs; nil for both. The client may have changed it.
+    /// - Parameter isBroadcast: whether the message is for BCAST or for the default mode; nil for both. The message is
+    ///   dropped if the client has changed its mode meanwhile.
     func push(_ invalidation: Invalidation, toTracker id: Int64, isBroadcast: Bool? = nil) {
         guard let session = trackers[id], let tracking = session.tracking else { return }
         guard isBroadcast == nil || isBroadcast == tracking.options.contains(.broadcast) else { return }
@@ -156,7 +157,7 @@ extension Executor {
         }
     }
 
-    /// Tells a client that its messages cannot be delivered any more.
+    /// Tells a client that its REDIRECT target has disconnected.
     private func noteLostTarget(of id: Int64) {
         guard let session = trackers[id], let target = session.tracking?.target else { return }
         session.tracking?.isTargetGone = true

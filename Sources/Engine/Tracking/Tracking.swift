@@ -1,7 +1,8 @@
 // Client tracking: clients that cache values are told when the keys change.
 //
-// By default, each partition remembers which clients have read its keys, and a change tells them (`TrackedKeys`). With
-// BCAST, clients are told about all keys that begin with a prefix, whether they have read them or not (`Broadcasts`).
+// By default, each partition remembers which clients have read its keys, and a change sends these clients an
+// invalidation (`TrackedKeys`). With BCAST, clients are told about all keys that begin with a prefix, whether they have
+// read them or not (`Broadcasts`).
 
 internal import Protocol
 

@@ -1,4 +1,5 @@
-// Commands that wait for keys: suspends their sessions, and runs the commands again when a key may serve them.
+// Commands that wait for keys: suspends their sessions, and runs the commands again when a key may serve them. Also
+// handles messages from other threads, replies that they complete (`LateReply`), and `KeysInTransit`.
 //
 // Changed keys are noted while a command runs. After the command, or after the whole transaction, the clients that wait
 // for these keys are served in the order in which they came. Only then are the partitions unlocked.
@@ -10,7 +11,7 @@ public import Keyspace
 public import Protocol
 
 extension Executor {
-    /// Commands of a transaction or script never wait.
+    /// Whether the running command may block. Commands of a transaction or script never do.
     public var mayWait: Bool { !isInTransaction }
 
     /// Completes a call: records its changes, serves clients that wait for changed keys, and suspends the session if it
@@ -67,8 +68,8 @@ extension Executor {
 
     // MARK: Serving
 
-    /// Serves the clients that wait for ready keys of the locked partitions. Their commands may make further keys
-    /// ready.
+    /// Serves the clients that wait for changed keys of the locked partitions. Repeats this if the served commands
+    /// change further keys.
     func serveReady() {
         var isDone = false
         while !isDone {
@@ -100,7 +101,7 @@ extension Executor {
         }
     }
 
-    /// Runs a waiting command again. Returns false if it must keep waiting.
+    /// Runs a waiting command again. Returns whether this attempt has served it.
     private func tryAgain(_ wait: Wait, _ item: Wait.Item, in partition: Int, isGone: Bool) -> Bool {
         let former = (call.database, call.notesAccess)
         defer { (call.database, call.notesAccess) = former }
@@ -138,7 +139,7 @@ extension Executor {
     }
 
     /// Runs `body`, which writes a reply for another session than the current one. The output limits of the two
-    /// must not affect each other.
+    /// sessions must not affect each other.
     private func writingApart<Result>(version: UInt8, _ body: () -> Result) -> Result {
         reply.exchange(with: otherReply)
         defer {
@@ -186,7 +187,7 @@ extension Executor {
         }
     }
 
-    /// Sends the reply in the buffer to its session. If it exceeds the output limit, the connection ends.
+    /// Sends the reply in the buffer to its session. If the reply exceeds the output limit, the connection ends.
     func resume(_ session: Session) {
         if reply.hasOverflowed { session.obstacles.insert(.killed) }
         mute(session, since: 0)
@@ -237,7 +238,7 @@ extension Executor {
         return true
     }
 
-    /// Ends the wait of a session that can change data, because this node has become a replica. A client that
+    /// Ends a session's blocked write command with an error, because this node has become a replica. A client that
     /// follows redirections is sent to the primary, as for a new command.
     public func endWrite(of session: Session) {
         guard case .keys(let wait) = session.suspension else { return }
@@ -267,7 +268,7 @@ extension Executor {
         _ = unblock(session) { $0.error(refusal) }
     }
 
-    /// Ends all waits, watches and subscriptions of a session whose client has disconnected. No element is taken for it any more.
+    /// Ends the wait, transaction, watches, subscriptions and tracking of a session whose client has disconnected.
     public func abandon(_ session: Session) {
         if case .keys(let wait) = session.suspension {
             if wait.deadline != nil { deadlines.remove(wait) }
@@ -362,12 +363,13 @@ extension Executor {
         confirmConditions()
     }
 
-    /// Runs the blocked commands again that were deferred because of keys in transit. All partitions must be locked.
+    /// Makes the next `serveReady` retry the blocked commands that were deferred because of keys in transit. All
+    /// partitions must be locked.
     public func resumeDeferred() {
         for observers in core.observers where observers.waits.resumeDeferred() { call.mustHandleWaits = true }
     }
 
-    /// Ends the transit of keys, which have arrived or stay here. Their partitions must be locked.
+    /// Lets commands use `keys` again after `beginTransit`. Their partitions must be locked.
     public func endTransit(of keys: [Key]) {
         for key in keys { core.observers[core.partitions.partition(ofSlot: key.slot)].transit.remove(key.hash) }
         let count = keys.count

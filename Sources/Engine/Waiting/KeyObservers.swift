@@ -1,4 +1,5 @@
-// The watches, waits and transits of a partition's keys.
+// The engine's state for each partition: watched, awaited and tracked keys, keys in transit, and the reactions to
+// expiry and eviction.
 
 internal import Commands
 internal import Configuration
@@ -11,8 +12,8 @@ final class KeyObservers: @unchecked Sendable {
     var watches = WatchRegistry()
     var waits = WaitRegistry()
     var transit = KeysInTransit()
-    /// The executor that has locked the partition. It is set only while watches, waits, recorded changes or a snapshot
-    /// need it.
+    /// The executor that has locked the partition. It is up to date only while `areNeeded` is true, changes are
+    /// recorded, or a snapshot is running.
     @safe unowned(unsafe) var executor: Executor?
     /// Whether changes are recorded, including expiry and eviction.
     var isRecorded = false
@@ -20,9 +21,9 @@ final class KeyObservers: @unchecked Sendable {
     var tracked = TrackedKeys()
     /// The events of keys that are published (`notify-keyspace-events`).
     var events: KeyspaceEvents = []
-    /// The memory of the partition's keys that was published last.
+    /// The memory of the partition's keys as last reported to the `MemoryBudget`.
     var publishedBytes = 0
-    /// Whether removed values of the partition held memory when this was published last.
+    /// Whether removed values of the partition held memory at the last report to the `MemoryBudget`.
     var publishedGarbage = false
 
     init(partition: Int) { self.partition = partition }
@@ -71,7 +72,7 @@ final class KeyObservers: @unchecked Sendable {
 public struct ObserverCounts: Sendable {
     public fileprivate(set) var watchedKeys = 0
     public fileprivate(set) var awaitedKeys = 0
-    /// The number of those keys whose deletion also ends a wait.
+    /// The number of awaited keys whose deletion also ends a wait.
     public fileprivate(set) var keysAwaitedForDeletion = 0
 }
 

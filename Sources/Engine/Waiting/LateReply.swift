@@ -1,8 +1,8 @@
 // Replies that other threads complete: CLUSTER INFO, CLIENT LIST, MIGRATE.
 //
 // The command leaves a gap in its reply, and gives the other thread a ticket for it. After the command, or after its
-// transaction, the session is suspended until all gaps are filled. So no thread waits for another one, and no partition
-// is locked meanwhile.
+// transaction, the session is suspended until all gaps are filled. No partition is locked meanwhile. Only a script
+// keeps its locks and waits for the other thread.
 
 internal import Protocol
 

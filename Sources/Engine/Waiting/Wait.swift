@@ -15,7 +15,8 @@ struct AwaitedKey: Hashable {
     let hash: UInt64
 }
 
-/// Thread: any for constants and atomics. `session`, `retryTime` and `heapIndex` belong to the client's worker.
+/// Thread: any for constants and atomics. `session`, `retryTime`, `isLate` and `heapIndex` belong to the client's
+/// worker.
 public final class Wait: Timed, @unchecked Sendable {
     struct Item {
         let key: AwaitedKey
@@ -92,7 +93,7 @@ public final class Wait: Timed, @unchecked Sendable {
 
     var arguments: Arguments { owned.arguments }
 
-    /// When its worker must end it or run it again, in Unix milliseconds; nil for never.
+    /// When the client's worker must time the command out or run it again, in Unix milliseconds; nil for never.
     var deadline: Int64? {
         if isLate { return nil }
         guard let end, let retryTime else { return end ?? retryTime }
@@ -110,7 +111,7 @@ public final class Wait: Timed, @unchecked Sendable {
     func endTrying(isServed: Bool) { state.store(isServed ? .ended : .waiting, ordering: .releasing) }
 
     /// Ends the wait on the client's worker. Returns false if the command was served. If another thread is running the
-    /// command again, this function waits until that has ended.
+    /// command again, this function waits until that attempt has ended.
     func tryEnd() -> Bool {
         while true {
             let (isEnded, found) = state.compareExchange(

@@ -1,4 +1,5 @@
-// The commands that wait for keys of one partition, and which of these keys may serve one now.
+// The commands that wait for keys of one partition, and which of these keys are ready: they have changed, so the
+// commands must be retried.
 
 internal import Keyspace
 internal import Protocol
@@ -8,7 +9,7 @@ struct WaitRegistry {
     /// The commands that wait for one key, in the order in which they came.
     private struct Queue {
         var waits: [Wait] = []
-        /// The number of those that also wait for the key's deletion.
+        /// The number of `waits` that also wait for the key's deletion.
         var deletionWaitCount = 0
     }
 
@@ -56,7 +57,7 @@ struct WaitRegistry {
 
     // MARK: Ready keys
 
-    /// Notes that a key was changed. Returns whether a command waits for it.
+    /// Marks a changed key as ready. Returns false if no command waits for the key, or if it was ready already.
     mutating func note(_ key: Key, database: Int) -> Bool {
         let awaited = AwaitedKey(database: database, hash: key.hash)
         guard queues[awaited] != nil, readyKeys.insert(awaited).inserted else { return false }
@@ -64,8 +65,8 @@ struct WaitRegistry {
         return true
     }
 
-    /// Notes that all keys of `database` were changed, or those of all databases if it is nil. Returns whether a
-    /// command waits for one of them.
+    /// Notes that all keys of `database` were changed, or those of all databases if it is nil. Returns whether any key
+    /// is ready now.
     mutating func noteAll(of database: Int?) -> Bool {
         for (key, queue) in queues where database == nil || key.database == database {
             guard let item = queue.waits[0].items.first(where: { $0.key == key }) else { continue }
@@ -87,7 +88,7 @@ struct WaitRegistry {
 
     mutating func putOff(_ item: Wait.Item) { deferred.append(item) }
 
-    /// Marks the deferred keys as ready. Returns whether there were any.
+    /// Marks the deferred keys as ready. Returns whether any key is ready now.
     mutating func resumeDeferred() -> Bool {
         for item in deferred { makeReady(item) }
         deferred = []
@@ -96,7 +97,8 @@ struct WaitRegistry {
 
     /// The wait at `index` in the queue of a key.
     ///
-    /// - Parameter isGone: whether to count only waits that also end when the key is deleted.
+    /// - Parameter isGone: whether the key is missing. If so, the result is nil unless some wait in the queue also ends
+    ///   on deletion.
     func wait(at index: Int, for key: AwaitedKey, isGone: Bool) -> Wait? {
         guard let queue = queues[key], index < queue.waits.count, !isGone || queue.deletionWaitCount > 0 else {
             return nil

@@ -20,7 +20,7 @@ final class LibraryLoader {
 
     /// The functions so far, by their names in lower case; nil while no library is being loaded.
     private var functions: [String: RegisteredFunction]?
-    /// The size of their names and descriptions, which Lua's memory limit does not include.
+    /// The size of the functions' names and descriptions, which Lua's memory limit does not include.
     private var byteCount = 0
 
     /// The position of the callback on the stack.

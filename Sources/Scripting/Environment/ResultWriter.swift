@@ -7,10 +7,10 @@ internal import Protocol
 struct ResultWriter {
     private let stack: LuaStack
     private let reply: ReplyBuffer
-    /// The version that the script has chosen with `redis.setresp`.
+    /// The version of RESP that the script has chosen with `redis.setresp`.
     private let scriptVersion: UInt8
     private let start: Int
-    /// A small value can have a huge reply, because it may contain one table many times.
+    /// The maximum size of the reply. A small value can have a huge reply, because it may contain one table many times.
     private let byteLimit: Int
 
     private static let depthLimit = 1000
@@ -87,7 +87,8 @@ struct ResultWriter {
         return true
     }
 
-    /// Visiting a few keys is faster than looking up the seven special fields.
+    /// Whether the table has at most six keys, all of them numbers. Visiting a few keys is faster than looking up the
+    /// seven special fields.
     private func isShortArray(_ table: Int) throws(LuaError) -> Bool {
         var (count, isShort) = (0, true)
         try stack.forEachPair(of: table) { key, _ in

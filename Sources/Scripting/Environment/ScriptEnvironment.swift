@@ -101,7 +101,8 @@ public final class ScriptEnvironment {
         set { machine.byteLimit = newValue }
     }
 
-    /// Whether compiled code and the variables of libraries leave so little room that the environment must be replaced.
+    /// Whether compiled code and the variables of libraries use so much of `byteLimit` that the environment must be
+    /// replaced.
     public var isExhausted: Bool { liveBytes > byteLimit / 2 }
 
     public func release(_ function: LuaReference) { stack.release(function) }

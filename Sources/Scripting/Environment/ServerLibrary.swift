@@ -26,7 +26,7 @@ final class ServerLibrary {
             "call": call, "pcall": protectedCall, "acl_check_cmd": checkPermission, "log": log,
             "setresp": setProtocolVersion, "set_repl": setRecording, "sha1hex": Self.digest,
             "error_reply": Self.errorReply, "status_reply": Self.statusReply,
-            // Changes are always recorded as commands, and there is no debugger. Redis gives these results then.
+            // Changes are always recorded as commands, and there is no debugger. So these functions do nothing.
             "replicate_commands": Self.returning(true), "breakpoint": Self.returning(false), "debug": { _, _ in 0 },
         ])
         set(["REPL_NONE": 0, "REPL_AOF": 1, "REPL_SLAVE": 2, "REPL_REPLICA": 2, "REPL_ALL": 3], machine.stack)
@@ -98,7 +98,8 @@ final class ServerLibrary {
     /// A command counts as this many steps, because it may take long.
     private static let stepsPerCommand = 2000
 
-    /// Returns the values on the stack as the words of a command. They are valid while they stay there.
+    /// Returns the values on the stack as the words of a command. The words are valid while the values stay on the
+    /// stack.
     private func command(on stack: LuaStack, _ machine: LuaMachine) throws(LuaError) -> Arguments {
         let count = stack.count
         guard count > 0 else { throw stack.failure("Please specify at least one argument for this redis lib call") }
@@ -190,7 +191,7 @@ final class ServerLibrary {
         return 1
     }
 
-    /// Redis returns this error, and does not raise it.
+    /// Returns an error table to the script. As in Redis, the error is not raised.
     private static func refuseReplyArguments(_ stack: LuaStack) -> Int {
         _ = stack.failure("wrong number or type of arguments")
         return 1

@@ -1,4 +1,4 @@
-// Integers of any size in either byte order, for `cmsgpack` and `struct`.
+// Integers of any size and floating-point numbers in either byte order, for `cmsgpack` and `struct`.
 
 internal import Protocol
 

@@ -15,13 +15,14 @@ struct JSONSettings: BitwiseCopyable {
     var encodingDepth = 1000
     var decodingDepth = 1000
     var digitCount = 14
-    /// Scripts can set and read this. It only concerns the memory of Lua CJSON.
+    /// Scripts can set and read `encode_keep_buffer`, but it has no effect here.
     var keepsBuffer = Switch.on
     var encodesInvalidNumbers = Switch.off
     var decodesInvalidNumbers = Switch.on
 }
 
-/// The settings of an instance lie in a box that is attached to each of its functions.
+/// Creates instances of `cjson`. The settings of an instance are stored in a box (Lua userdata) that is attached to
+/// each of its functions.
 final class JSONLibrary {
     private var members: [(name: StaticString, function: LuaMachine.FunctionNumber)] = []
     /// The box of the global `cjson`.

@@ -38,7 +38,8 @@ struct JSONWriter {
         }
     }
 
-    /// Returns nil if the table must be written as an object. An empty table is an object.
+    /// Returns the length of the JSON array for a table; nil if the table must be written as an object. An empty table
+    /// is an object.
     private func arrayLength(_ table: Int) throws(LuaError) -> Int? {
         guard let (count, lastIndex) = try stack.arrayShape(of: table), count > 0 else { return nil }
         guard settings.sparseRatio > 0, lastIndex > max(count * settings.sparseRatio, settings.sparseMinimum) else {

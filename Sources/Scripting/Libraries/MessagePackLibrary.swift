@@ -27,7 +27,7 @@ enum MessagePackLibrary {
         return 1
     }
 
-    /// Returns the next offset, or -1 at the end, and up to `limit` values. If `limit` and `start` are 0, returns all
+    /// Pushes the next offset, or -1 at the end, and up to `limit` values. If `limit` and `start` are 0, pushes all
     /// values and no offset.
     private static func unpack(atMost limit: Int, from start: Int, _ machine: LuaMachine, _ stack: LuaStack)
         throws(LuaError) -> Int
@@ -163,7 +163,7 @@ private struct Reader {
         }
     }
 
-    /// As in Redis, numbers from 2⁶³ on become negative.
+    /// Reads an unsigned integer. As in Redis, numbers from 2⁶³ on become negative.
     private mutating func unsigned(byteCount: Int) throws(LuaError) -> Int {
         Int(truncatingIfNeeded: ByteOrder.bigEndian.unsigned(try take(byteCount)))
     }

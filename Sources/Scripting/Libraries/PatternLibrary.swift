@@ -63,7 +63,8 @@ enum PatternLibrary {
 
     /// The position of the string or function that gives the replacements. The sandbox turns a table into a function.
     private static let replacement = 3
-    /// The position of a flag for such a function, which gets only the first capture.
+    /// The position of a flag that is true if the replacement function stands for a table. Such a function gets only
+    /// the first capture.
     private static let isLookup = 5
 
     private static func replace(_ machine: LuaMachine, _ stack: LuaStack) throws(LuaError) -> Int {

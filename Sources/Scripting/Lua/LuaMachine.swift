@@ -18,7 +18,7 @@ final class LuaMachine {
 
     private let context = UnsafeMutablePointer<apus_lua_context>.allocate(capacity: 1)
     private var functions: [Function] = []
-    /// Strings under construction. Those of nested calls lie one after the other.
+    /// Strings under construction. A nested call appends its string after that of its caller.
     private let output = ReplyBuffer(capacity: 1024)
     private var stepsUntilPoll = 0
     private var abortText: String?
