@@ -39,7 +39,7 @@ class Failure(Exception):
 
 
 class Client(threading.Thread):
-    """Sends units until the connection ends."""
+    """Sends units (commands or transactions) until the connection ends."""
 
     def __init__(self, node, past):
         super().__init__()
@@ -84,7 +84,8 @@ class Episode:
         self.disk = disk.Disk(self.node.folder, short_writes=self.random.random() < 0.3)
         self.histories = [history.History(f"client{index}", random.Random(seed + index)) for index in range(CLIENTS)]
         self.clients = []
-        #: The units of each client that must survive while the log is switched off. With `dump`, those in the last file.
+        #: For each client, the number of units acknowledged before the AOF was switched off (with `dump`: before the
+        #: last save).
         self.saved = [0] * CLIENTS if self.promise == "dump" else None
         self.title = f"{self.promise}, {workers} worker{'s' if workers > 1 else ''}"
 
@@ -110,7 +111,7 @@ class Episode:
 
     def kill(self):
         self.node.kill()
-        # `disk.c` does not see all calls of Redis.
+        # `disk.c` does not intercept all file operations of Redis, so only Apus is tested with losses of power.
         if self.random.random() < 0.5 and nodes.IS_APUS:
             self.disk.lose_power(self.random if self.random.random() < 0.5 else None)
             self.counts[self.title, "losses of power"] += 1
@@ -179,7 +180,7 @@ class Episode:
             self.saved = count
 
     def _switch(self, wire):
-        """Switches the log off and on. It protects new writes again when its first rewrite has ended."""
+        """Switches the AOF off and on. The AOF protects new writes again when its first rewrite has ended."""
         self.saved = self._acknowledged()
         wire.call("CONFIG", "SET", "appendonly", "no")
         wire.call("CONFIG", "SET", "appendonly", "yes")

@@ -25,9 +25,9 @@
 #include <unistd.h>
 
 struct Control {
-    /// The number of calls so far that can fail.
+    /// The number of intercepted calls on watched files so far.
     _Atomic int calls;
-    /// The calls with these numbers fail; none if `first` is 0.
+    /// The calls numbered `first` to `last` fail with `error`; none if `first` is 0.
     int first, last;
     int error;
     /// Whether a write stores only half of its bytes.
@@ -103,7 +103,7 @@ static void noteFolder(int file, unsigned long inode) {
     free(text);
 }
 
-/// Links a file that loses its name into `held`.
+/// Creates a hard link in `held/` to a file that is about to be removed or replaced.
 static void hold(const char *path) {
     struct stat status;
     char link_[PATH_MAX];

@@ -14,7 +14,7 @@ KEYS = {
     "count": "string", "text": "string", "brief": "string", "lasting": "string", "list": "list", "set": "set", "zset": "zset",
     "hash": "hash", "stream": "stream", "large": "hash",
 }
-#: Every transaction of every client increments this key. It is equal to the sum of their keys `count`.
+#: Every transaction of every client increments this key. Its value is the sum of the `count` keys of all clients.
 TOTAL = "total"
 #: The number of fields of the key `large`. A snapshot cannot copy such a large value in one step.
 LARGE = 1000
@@ -178,7 +178,7 @@ class History:
         return "\n".join([f"after {count} units there are {len(differences)} differences:", *texts])
 
     def _states(self, first):
-        """Yields the data after `first` units, after one more, and so on, with their number and the expiries."""
+        """Yields the data after `first` units, after one more, and so on, each time with the number of units and the expiries."""
         data, deadlines = copied(self.base), dict(self.base_deadlines)
         for count in range(len(self.units) + 1):
             if count >= first:

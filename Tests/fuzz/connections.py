@@ -1,5 +1,5 @@
-"""The connections of the fuzzer. The replies to some are checked. Others wait, watch keys, send invalid requests and
-disconnect.
+"""The connections of the fuzzer. A `Connection` checks the syntax of its replies. Unchecked connections block, watch keys,
+send invalid requests and disconnect.
 """
 
 import re

@@ -41,7 +41,7 @@ KINDS = ("standalone", "configuration", "standalone", "cluster", "standalone", "
 STARTS = 20
 #: The memory in bytes that a server may use to load a changed file of some hundred kilobytes.
 MEMORY = 1 << 30
-#: The seconds for the search for fewer calls that cause a failure.
+#: The time limit in seconds of the search for fewer calls that cause a failure.
 SHRINKING = 60
 #: The exceptions that a server causes if it crashes, hangs or sends invalid replies.
 ERRORS = (

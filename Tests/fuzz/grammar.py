@@ -16,7 +16,7 @@ EXCLUDED_DIRECTIVES = {
     b"busy-reply-threshold", b"lua-time-limit", b"script-memory-limit",
     b"client-query-buffer-limit", b"bind-source-addr",
 }
-#: DEBUG has no entry in COMMAND DOCS. Its other subcommands block the server or fill its memory.
+#: The only DEBUG calls that are sent. Some other subcommands would block the server or fill its memory.
 DEBUG_CALLS = [
     ["DEBUG", "OBJECT", "key"], ["DEBUG", "DIGEST"], ["DEBUG", "DIGEST-VALUE", "key"], ["DEBUG", "SET-ACTIVE-EXPIRE", "0"],
     ["DEBUG", "SET-ACTIVE-EXPIRE", "1"], ["DEBUG", "QUICKLIST-PACKED-THRESHOLD", "100b"],
@@ -28,7 +28,7 @@ RULES = """
     resetchannels &* &c* +@all +@all +@all -@all +@read -@write +@ +get -set +config|get -client +select|0 +| + - alldbs resetdbs
     db=0 db=1,15 db= db=9223372036854775807 ( ) () (+@all ~h*)
 """.split()
-#: Commands that delete many keys, or whose replies are long. They are rare, as are commands that wait.
+#: Commands that delete many keys, or whose replies are long. They are chosen rarely, as are commands that wait.
 RARE = {
     "flushall", "flushdb", "swapdb", "quit", "reset", "select", "client|kill", "cluster|reset", "cluster|flushslots",
     "command|docs", "command|info", "command|list", "pfselftest",
@@ -196,7 +196,7 @@ class Calls:
     # Arguments
 
     def _sequence(self, arguments):
-        """Returns words for consecutive arguments. A count of arguments has the correct value."""
+        """Returns words for consecutive arguments. A count such as `numkeys` usually has the correct value."""
         made = [self._items(argument) for argument in arguments]
         for index in range(1, len(made)):
             if arguments[index - 1].type == "key" and arguments[index].name == "id" and self.random.random() < 0.95:

@@ -28,7 +28,7 @@ def checksum(data):
 
 
 def sealed(content, version):
-    """Returns a payload with `content`, which begins with the type."""
+    """Returns a payload with `content`, the RDB version and a checksum. `content` begins with the type byte."""
     data = content + version.to_bytes(2, "little")
     return data + checksum(data).to_bytes(8, "little")
 

@@ -1,4 +1,4 @@
-// The commands of Valkey 9 that move slots atomically. `SlotMigration` has the steps.
+// The commands of Valkey 9 that move slots atomically. `SlotMigration` lists the steps of a migration.
 
 internal import Cluster
 internal import Commands
@@ -106,7 +106,7 @@ enum AtomicMigrationCommands {
         }
     }
 
-    /// Handles a message of the primary about a migration to it.
+    /// On a replica, records that the primary has begun or finished an import of slots.
     private static func track(_ call: Call, _ word: String) {
         let (node, words) = (call.node, call.words(from: 3))
         if word == "ESTABLISH", let request = try? SlotImportRequest(words) {
@@ -133,7 +133,7 @@ enum AtomicMigrationCommands {
                 .waitsForSource
             )
             node.slotMigrations.add(migration, limit: limit)
-            // The worker gets this message before the reply.
+            // The client's worker gets this message before the reply, so the import begins before the next command.
             node.core.post(.perform { $0.worker.beginImport(migration, on: client) }, to: home)
         }
     }

@@ -18,8 +18,8 @@ extension Call {
 
     // MARK: Workers
 
-    /// Runs `part` on every worker, and then calls `write` to write the reply. No worker blocks another. If there are
-    /// several, the reply is sent later.
+    /// Runs `part` on every worker, and then calls `write` to write the reply. No worker blocks another. With several
+    /// workers, the reply is sent later, when all of them have answered.
     func askWorkers<Part: Sendable>(
         _ part: @escaping @Sendable (Worker) -> Part,
         _ write: @escaping ([Part], ReplyBuffer) -> Void
@@ -29,7 +29,8 @@ extension Call {
         let answers = Answers(from: node.workers.count, version: reply.version, ticket: leaveGap(), write)
         answers.add(own, of: worker.index)
         let (core, home) = (node.core, worker.index)
-        // A script waits for the reply while it keeps its partitions, and other workers may be waiting for these.
+        // A script keeps its partitions locked while it waits for the reply. Other workers may be waiting for these
+        // partitions, so a script sends `performWithoutKeys`, which a waiting worker still handles.
         let message: @Sendable (@escaping @Sendable (Executor) -> Void) -> Message = {
             [isUrgent = executor.isInScript] in
             isUrgent ? .performWithoutKeys($0) : .perform($0)
@@ -53,7 +54,7 @@ extension Call {
 
     /// Calls `body` on the cluster thread to write the reply.
     ///
-    /// - Parameter holdsWrites: whether `body` depends on the present keys, so that writes must wait until it has run.
+    /// - Parameter holdsWrites: whether `body` depends on which keys exist. If so, writes wait until `body` has run.
     func askCluster(
         holdsWrites: Bool = false,
         _ body: @escaping @Sendable (any ClusterContext, ReplyBuffer) -> Void
@@ -65,7 +66,7 @@ extension Call {
         )
     }
 
-    /// Calls `body` on the cluster thread to change the cluster. Replies with OK or with its error.
+    /// Calls `body` on the cluster thread to change the cluster. Replies with OK, or with the error that `body` throws.
     func administer(
         holdsWrites: Bool = false,
         _ body: @escaping @Sendable (any ClusterContext) throws(ClusterError) -> Void

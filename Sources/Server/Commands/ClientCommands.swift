@@ -53,7 +53,7 @@ enum ClientCommands {
 
     // MARK: Names
 
-    /// Checks a name. Spaces are invalid, since they separate the fields in CLIENT LIST.
+    /// Throws unless a client name is printable ASCII without spaces. Spaces separate the fields in CLIENT LIST.
     static func checkName(_ name: Bytes) throws(CommandError) {
         guard isPrintable(name) else {
             throw .text("ERR Client names cannot contain spaces, newlines or special characters.")
@@ -356,7 +356,8 @@ enum ClientCommands {
         scope: .nothing,
         syntax: ClientFilter.killSyntax
     ) { call throws(CommandError) in
-        // A client that connects again to another worker in the meantime stays connected.
+        // Only existing connections are closed. Otherwise a killed client could reconnect to a worker that has not
+        // handled this command yet, and be killed again.
         let (caller, newest) = (call.client.id, call.node.newestClientID)
         guard call.arguments.count > 3 else {
             let address = call.arguments[2].text
@@ -374,9 +375,9 @@ enum ClientCommands {
         }
     }
 
-    /// Closes connections of a worker. The client that runs the command gets its reply first.
+    /// Closes the matching connections of a worker. The client that runs the command gets its reply first.
     ///
-    /// - Returns: the number of connections.
+    /// - Returns: the number of matching connections.
     private static func kill(on worker: Worker, by caller: Int64, where matches: (Client) -> Bool) -> Int {
         let clients = worker.clients.values.filter(matches)
         for client in clients {

@@ -1,4 +1,5 @@
-// The subcommands of CLUSTER that change members, roles and epochs.
+// The subcommands of CLUSTER that change members, roles and epochs, show replicas and failure reports, and save
+// nodes.conf.
 
 internal import Cluster
 internal import Commands

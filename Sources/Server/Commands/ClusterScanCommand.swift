@@ -1,7 +1,7 @@
 // CLUSTERSCAN, which iterates over the keys of a whole cluster in the order of the slots.
 //
 // A cursor is `fingerprint-{tag}-position`. Clients and nodes route it like a key, so the tag selects the slot. The
-// position is only valid on nodes with the same fingerprint. Other nodes begin the slot again.
+// position is only valid on nodes with the same fingerprint. Other nodes restart the scan of the slot.
 
 internal import Cluster
 internal import Commands
@@ -47,7 +47,7 @@ enum ClusterScanCommand {
         for key in keys { key.withBytes { call.reply.bulk($0) } }
     }
 
-    /// Returns the next keys. Stops at the first slot of another node.
+    /// Returns the next keys and advances `cursor`. Stops at the first slot of another node.
     private static func scan(_ cursor: inout Cursor, _ slots: Range<Int>, _ options: Options, _ call: Call) -> [[UInt8]]
     {
         let map = call.executor.slotMap
@@ -94,7 +94,7 @@ private struct Cursor {
         Array("fingerprint".utf8).withBytes { String(call.key(of: $0).hash >> 32, radix: 36) }
     }
 
-    /// For each slot, the first of its shortest tags of digits and letters. None has more than three bytes.
+    /// For each slot, a shortest alphanumeric hash tag that maps to the slot. No tag has more than three bytes.
     private static let tags: [String] = {
         let alphabet = Array("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz".utf8)
         let singles = alphabet.map { [$0] }
@@ -154,7 +154,7 @@ private struct Options {
         return pattern.map { globMatches($0, entry.key) } ?? true
     }
 
-    /// The slot of all matching keys, if the pattern has no wildcard, or a hash tag before its first one.
+    /// The slot of all matching keys, if the pattern has no wildcard, or has a hash tag before the first wildcard.
     private var slotOfPattern: Int? {
         guard let pattern else { return nil }
         let literal = pattern.array.prefix { !"*?[\\".utf8.contains($0) }

@@ -1,4 +1,4 @@
-// The subcommands of CLUSTER that assign and move slots, and show their keys.
+// The subcommands of CLUSTER that assign and move slots, and that show or delete the keys of a slot.
 
 internal import Cluster
 internal import Commands
@@ -45,7 +45,7 @@ enum ClusterSlotCommands {
         return slots
     }
 
-    /// Reads slots from the arguments with `read`, and changes them on the cluster thread.
+    /// Reads slots from the arguments with `read`, and passes them to `change` on the cluster thread.
     private static func change(
         _ call: Call,
         _ read: (Call) throws(ClusterError) -> [Int],
@@ -166,8 +166,7 @@ enum ClusterSlotCommands {
         } catch {
             return call.reply.error("ERR \(error.text)")
         }
-        // The keys are counted here, because the cluster thread has no access to them. It needs to know whether there
-        // are any.
+        // The cluster thread must know whether the slot has keys, but cannot access keys. So the worker counts them.
         let holdsKeys = call.keyspace(ofSlot: slot).count(inSlot: slot) > 0
         let action = try slotAction(call, holdsKeys: holdsKeys)
         // Only NODE depends on the number of keys.
@@ -204,8 +203,8 @@ enum ClusterSlotCommands {
         return action
     }
 
-    /// Checks the timeout for which Valkey waits until the replicas know the change. Apus does not wait, but Valkey's
-    /// tools send this option.
+    /// Validates the TIMEOUT option, which Valkey's tools send. In Valkey, the option limits the wait until replicas
+    /// know the change. Apus does not wait, and ignores the value.
     private static func checkTimeout(_ call: Call, from index: Int) throws(CommandError) {
         let arguments = call.arguments
         guard index < arguments.count else { return }
@@ -245,7 +244,7 @@ enum ClusterSlotCommands {
                 "ERR unknown subcommand or wrong number of arguments for 'FLUSHSLOT'. Try CLUSTER HELP."
             )
         }
-        // Clients do not see keys that are being imported, so they do not delete them either.
+        // During an atomic import, the keys of the slot are hidden from clients, so this command does not delete them.
         let isHidden = call.keyspace(ofSlot: slot).isHidden(slot)
         if !isHidden, call.executor.flush(slot: slot, lazily: isLazy) > 0 { call.noteChange() }
         call.reply.ok()

@@ -1,4 +1,4 @@
-// Notifies clients of changes in the cluster's topology. Only Apus has these commands.
+// Commands that start and end a subscription to changes of the cluster's topology. Only Apus has these commands.
 
 internal import Cluster
 internal import Commands

@@ -1,4 +1,4 @@
-// COMMANDLOG, which shows slow commands, large requests and large replies. SLOWLOG shows the first of these logs.
+// COMMANDLOG, which shows slow commands, large requests and large replies. SLOWLOG uses the same code.
 
 internal import Commands
 internal import Engine
@@ -65,7 +65,7 @@ enum CommandLogCommands {
         clear(try kind(call.arguments[2]), call)
     }
 
-    /// - Parameter limit: −1 for all entries.
+    /// Replies with the newest `limit` entries from the logs of all workers. A `limit` of −1 means all entries.
     static func show(_ kind: CommandLog.Kind, limit: Int64, _ call: Call) {
         let most = min(limit < 0 ? .max : Int(limit), kind.length(in: call.configuration))
         call.askWorkers {

@@ -1,4 +1,5 @@
-// CONFIG, which reads and changes the configuration for all workers, and writes it to its file.
+// CONFIG, which reads and changes the configuration for all workers, rewrites the configuration file, and resets
+// statistics.
 
 internal import CSystem
 internal import Commands
@@ -71,7 +72,7 @@ enum ConfigCommands {
             let (caller, setsPassword) = (
                 call.session.id, pairs.contains { $0.name.text.lowercased() == "requirepass" }
             )
-            // Each worker takes the latest configuration. It may already be newer than this change.
+            // Each worker reads the node's current configuration, which may already include a later CONFIG SET.
             call.askWorkers { worker in
                 worker.configurationDidChange(worker.node.configuration.withLock { $0 })
                 if setsPassword { worker.usersDidChange(by: caller) }
@@ -95,7 +96,7 @@ enum ConfigCommands {
         try rewrite(call, everything: false)
     }
 
-    /// - Parameter everything: whether directives with default values are written, too.
+    /// Rewrites the configuration file and replies. With `everything`, directives with default values are written, too.
     static func rewrite(_ call: Call, everything: Bool) throws(CommandError) {
         guard let path = call.node.configurationPath else {
             throw .text("ERR The server is running without a config file")
@@ -136,7 +137,7 @@ extension Node {
     func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError) {
         let isLocal = call.client.isLocal
         let result = configuration.withLock { configuration -> Result<Configuration, ChangeError> in
-            // The change is made on a copy, because the current configuration is read at the same time.
+            // The change is made on a copy, because the old configuration is still needed below.
             var changed = configuration
             do throws(ChangeError) {
                 try changed.change(

@@ -1,4 +1,4 @@
-// Commands about the client's own connection: protocol version, authentication, database and end.
+// Commands about the client's own connection: PING, ECHO, HELLO, AUTH, SELECT, RESET and QUIT.
 
 internal import Cluster
 internal import Commands
@@ -23,7 +23,8 @@ enum ConnectionCommands {
     ) { call throws(CommandError) in
         switch call.arguments.count {
         case 1...2 where call.session.isSubscriber && call.session.version == 2:
-            // The reply has the form of a message, so that the client can tell it from those of channels.
+            // A RESP2 subscriber expects only arrays, so the reply has the form of a Pub/Sub message of the type
+            // "pong".
             call.reply.array(2)
             call.reply.bulk("pong")
             if call.arguments.count == 2 { call.reply.bulk(call.arguments[1]) } else { call.reply.bulk("") }
@@ -168,7 +169,7 @@ enum ConnectionCommands {
     private static func replyHello(_ call: Call) {
         let reply = call.reply
         let zone = call.configuration.availabilityZone
-        // This field exists only in Apus. It tells a client at once whether its map of slots is current.
+        // The field `topology` exists only in Apus. With this hash, a client can check whether its slot map is current.
         let topology = call.executor.slotMap?.topologyText
         reply.map(7 + (zone.isEmpty ? 0 : 1) + (topology == nil ? 0 : 1))
         reply.bulk("server")

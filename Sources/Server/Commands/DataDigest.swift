@@ -56,7 +56,7 @@ struct DataDigest {
         }
     }
 
-    /// Computes the digest of an element of an unordered collection. The caller adds it to that of the collection.
+    /// Computes the digest of an element of an unordered collection. The caller sums these digests.
     private init(ofElement parts: StringValue...) {
         for part in parts { part.withBytes { absorb($0) } }
     }

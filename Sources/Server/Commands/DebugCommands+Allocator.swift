@@ -1,4 +1,4 @@
-// DEBUG MALLCTL and MALLCTL-STR, which give access to jemalloc. It allocates the large blocks.
+// DEBUG MALLCTL and MALLCTL-STR, which give access to jemalloc, the allocator of large blocks.
 
 internal import CSystem
 internal import Commands

@@ -1,4 +1,5 @@
-// DEBUG RELOAD and LOADAOF, which load the data again while the server runs. Tests use them instead of a restart.
+// The subcommands of DEBUG about persistence. They reload the data without a restart, switch off checksum validation,
+// and delay writes to the append-only file.
 
 internal import Commands
 internal import Configuration
@@ -8,7 +9,7 @@ internal import Protocol
 internal import Synchronization
 
 extension DebugCommands {
-    /// Only one loading can run at a time.
+    /// These flags forbid a command while data are being loaded, because only one load can run at a time.
     private static let loadingFlags: CommandFlags = [
         .admin, .noscript, .stale, .protected, .noMulti, .noAsyncLoading,
     ]
@@ -55,7 +56,7 @@ extension DebugCommands {
         scope: .allValues
     ) { call throws(CommandError) in
         let configuration = call.configuration
-        // The commands of the log must not be recorded again.
+        // The replayed commands must not be appended to the append-only file again.
         call.node.changeLog.recordToFile(false, call.executor)
         load(call, flushes: true, failure: "Error trying to load the AOF files, check server logs.") {
             (node) throws(LoadingFailure) in try node.reloadAppendOnlyFile(configuration)

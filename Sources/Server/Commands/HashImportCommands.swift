@@ -1,7 +1,7 @@
 // HIMPORT of Redis 8.10, which creates many hashes with the same fields. A client sends the names of the fields only
 // once.
 //
-// The client's connection stores the names. The hashes are the same as those of other commands.
+// The client's connection stores the names. The result is an ordinary hash, as HSET would create it.
 
 internal import Commands
 internal import Engine
@@ -68,7 +68,7 @@ enum HashImportCommands {
         call.reply.ok()
     }
 
-    /// Records the new hash as HSET, because replicas do not know the client's fields.
+    /// Records the new hash as DEL and HSET, because replicas do not know the fields that the client has prepared.
     private static func propagate(_ fields: [[UInt8]], _ key: Key, _ call: Call) {
         call.propagate("DEL", key)
         call.propagating("HSET", key) { effect in

@@ -1,4 +1,4 @@
-// HOTKEYS, which shows the keys that clients use most often. It has the form of Valkey 9.2.
+// HOTKEYS, which shows the keys that clients use most often. Its syntax and replies follow Valkey 9.2.
 
 internal import Commands
 internal import Engine

@@ -38,7 +38,7 @@ enum InfoCommand {
     }
 }
 
-/// A snapshot of the node's state.
+/// Builds the text of INFO from the statistics of the node, its partitions and its workers.
 struct InfoReport {
     /// The statistics of all partitions, read while all of them are locked.
     struct Data {
@@ -237,7 +237,7 @@ struct InfoReport {
         let (loading, isLoading, isStaging) = (node.loading.withLock { $0 }, node.isLoading, node.isStaging)
         let log = node.appendOnlyFile.status.withLock { $0 }
         let isSaving = status.startTime != nil
-        // A log that was just switched on is rewritten at the next tick, or after the running save.
+        // An append-only file that was just switched on is rewritten at the next tick, or after the running save.
         let startsSoon = log.needsFirstBase && now >= log.nextAutomaticRewrite
         var fields: Fields = [
             ("loading", isLoading ? "1" : "0"), ("async_loading", isStaging ? "1" : "0"),
@@ -411,7 +411,7 @@ struct InfoReport {
     }
 }
 
-/// Returns `number` with `places` decimal places.
+/// Returns `number` with `places` decimal places, or "0" if it is not finite or its magnitude is 10^12 or more.
 func decimal(_ number: Double, _ places: Int = 2) -> String {
     var scale = 1
     for _ in 0..<places { scale *= 10 }

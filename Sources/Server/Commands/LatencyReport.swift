@@ -58,6 +58,6 @@ enum LatencyReport {
 }
 
 extension String {
-    /// Returns the underscore for the lowest row, but a space for all others.
+    /// Returns this string for the lowest row of the graph, and a space for the other rows.
     fileprivate func replacingUnderscore(_ row: Int) -> String { row == 0 ? self : " " }
 }

@@ -19,9 +19,9 @@ struct MemoryReport {
     let active: Int
     let allocatorResident: Int
     let clients: Int
-    /// The change log: its part that is always kept, and the rest, which slow replicas need.
+    /// The buffered replication stream: the backlog, and the older changes that are only kept for slow replicas.
     let (backlog, slowReplicas): (Int, Int)
-    /// Changes that the append-only file has not written yet.
+    /// Changes that have not been written to the append-only file yet.
     let unwrittenChanges: Int
     /// Packets that wait to be sent on the cluster bus.
     let busLinks: Int
@@ -41,8 +41,8 @@ struct MemoryReport {
     init(_ call: Call) {
         let (keyspaces, budget) = (call.keyspaces, call.executor.core.memory)
         apus_refresh_allocator_statistics()
-        // jemalloc does not know the blocks and pages of the partitions. Their free parts are usually resident. Free
-        // space between used blocks also counts as active.
+        // Partitions also map memory directly from the kernel, which is added to jemalloc's statistics here. The unused
+        // part of this memory counts as resident. Gaps between used blocks also count as active.
         var (mapped, unused, free) = (0, 0, 0)
         func add(_ keyspace: Keyspace) {
             mapped += keyspace.mappedBytes

@@ -67,7 +67,7 @@ enum MigrateCommand {
             asks: call.isClusterEnabled,
             keyCopies: keyCopies
         )
-        // With COPY, the keys may change at once. The target gets the values that were copied here.
+        // With COPY, other commands need not wait for the keys. The target gets the values that were copied here.
         if !options.copies { call.executor.beginTransit(of: keys) }
         let (core, worker, ticket) = (call.executor.core, call.worker.index, call.leaveGap(pausesTransaction: true))
         let (database, copies) = (call.database, options.copies)
@@ -101,7 +101,7 @@ enum MigrateCommand {
             let conditions = executor.core.conditions.current
             let arrived = Set(departure.transfer.result.arrived)
             if conditions.isReplica, !departure.wasReplica {
-                // The new primary still has the keys, so its replica must keep them.
+                // This node became a replica during the transfer. Its new primary still has the keys, so they stay.
                 handOver(departure, removing: [], executor)
                 result = Array("-READONLY You can't write against a read only replica.\r\n".utf8)
             } else if arrived.isEmpty || Array(conditions.pauses.keys) != [.client] {

@@ -96,7 +96,7 @@ enum ObservationCommands {
         subcommands: [latencyLatest, latencyHistory, latencyReset, latencyGraph, latencyDoctor, latencyHistogram]
     )
 
-    /// Declares a subcommand of LATENCY. Each of them includes the data of all workers.
+    /// Declares a subcommand of LATENCY. Every subcommand covers the data of all workers.
     private static func latencySubcommand(
         _ name: String,
         _ summary: String,

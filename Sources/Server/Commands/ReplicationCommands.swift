@@ -174,7 +174,7 @@ enum ReplicationCommands {
         let (id, worker, ticket) = (call.client.id, call.worker.index, call.leaveGap())
         node.follow(nil) {
             guard let history = node.changeLog.addReader(id, continuing: name, from: next - 1, worker: worker) else {
-                // The former primary has more changes than this node, so it needs a snapshot.
+                // The change log cannot continue from the requested offset, so the former primary needs a snapshot.
                 node.core.post(.answer(ticket, []), to: worker)
                 return node.core.post(.perform { $0.worker.requestSnapshot(for: id, wantsPosition: true) }, to: worker)
             }
@@ -197,7 +197,8 @@ enum ReplicationCommands {
         if try becomeReplica(call) { requestSnapshot(for: call, wantsPosition: false) }
     }
 
-    /// Returns false if the client is getting data already.
+    /// Checks that the client may synchronize, and gives it a `Replica`. Returns false if the client has already begun
+    /// to synchronize.
     private static func becomeReplica(_ call: Call) throws(CommandError) -> Bool {
         let (client, replication) = (call.client, call.node.replication)
         if let replica = client.replica, replica.phase != .introducing { return false }
@@ -268,7 +269,7 @@ enum ReplicationCommands {
         call.reply.ok()
     }
 
-    /// Returns false if the option is unknown.
+    /// Applies the REPLCONF option at argument `index`. Returns false if the option is unknown.
     private static func setOption(_ call: Call, at index: Int) throws(CommandError) -> Bool {
         let (option, value) = (call.arguments[index], call.arguments[index + 1])
         func replica() -> Replica {

@@ -136,7 +136,7 @@ private enum SlotReport {
         let values: [Metric: Int64]
     }
 
-    /// - Parameter costs: the costs that each worker has counted.
+    /// Returns the statistics of a slot. `costs` has one element for each worker, and is summed.
     static func row(_ slot: Int, keyCount: Int, _ costs: [SlotStatistics.Counts], _ ticks: Ticks) -> Row {
         Row(
             slot: slot,

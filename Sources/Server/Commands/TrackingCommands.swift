@@ -135,7 +135,7 @@ extension ClientCommands {
 }
 
 extension Session {
-    /// The number of the client that gets the messages of tracking, 0 for the client itself, and −1 without tracking.
+    /// The ID of the client that gets the invalidation messages: 0 for the client itself, and −1 without tracking.
     var shownTrackingTarget: Int64 { tracking.map { $0.target?.id ?? 0 } ?? -1 }
 }
 
@@ -176,7 +176,8 @@ private struct TrackingRequest: Sendable {
         guard isOn || words[2].isWord("OFF") else { throw .syntax }
     }
 
-    /// Returns the reason why the options cannot be combined with each other, or with the present ones.
+    /// Returns the reason why the options cannot be combined with each other, or with the client's current options.
+    /// Returns nil if they can.
     func refusal(having present: Tracking?) -> String? {
         if !options.contains(.broadcast), !prefixes.isEmpty { return "PREFIX option requires BCAST mode to be enabled" }
         if let present, present.options.contains(.broadcast) != options.contains(.broadcast) {

@@ -18,7 +18,7 @@ struct WorkerReport: Sendable {
     let changes: Int
     let luaBytes: (scripts: Int, functions: Int)
     let statistics: CommandStatistics.Snapshot
-    /// The histograms by command number; empty if the client has not asked for them.
+    /// The latency histograms by `Command.index`; empty if the client has not asked for them.
     let histograms: [LatencyHistogram?]
     let counters: ConnectionCounters
     let rates: Rates

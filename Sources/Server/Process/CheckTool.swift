@@ -6,7 +6,7 @@ internal import Protocol
 
 /// Prints what the tools of Redis print, and ends with their exit codes.
 public enum CheckTool {
-    /// - Parameter arguments: the words after the tool's name.
+    /// Checks an RDB file and exits. `arguments` are the words after the tool's name.
     public static func checkDump(_ arguments: [String]) -> Never {
         guard arguments.count == 1 else { Launch.fail("Usage: redis-check-rdb <rdb-file-name>\n") }
         let file = contents(arguments[0])
@@ -15,7 +15,7 @@ public enum CheckTool {
         exit(check.isIntact ? 0 : 1)
     }
 
-    /// - Parameter arguments: the words after the tool's name.
+    /// Checks or truncates an append-only file, and exits. `arguments` are the words after the tool's name.
     public static func checkLog(_ arguments: [String]) -> Never {
         guard let (goal, path) = parse(arguments) else {
             Launch.fail("Usage: redis-check-aof [--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>\n")

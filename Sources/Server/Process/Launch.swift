@@ -43,7 +43,7 @@ public enum Launch {
             if configuration.directory.isEmpty { configuration.directory = Files.workingDirectory() ?? "." }
             if configuration.daemonizes, Supervisor(configuration.supervision).kind == .no { detach() }
             if configuration.avoidsHugePages { apus_refuse_huge_pages() }
-            // After the fork in `detach`, which does not copy threads.
+            // jemalloc's background threads must start after `detach`, because `fork` does not copy threads.
             apus_allocate_in_background(configuration.purgesInBackground)
             let log = Log()
             log.adopt(configuration)
@@ -106,7 +106,7 @@ public enum Launch {
         )
     }
 
-    /// Ends the process if the users are invalid.
+    /// Loads the ACL users, and ends the process if they are invalid.
     private static func loadUsers(of node: Node, _ configuration: Configuration) {
         do { try node.loadUsers(configuration) } catch {
             let text = "Aborting \(Product.name) startup because of ACL errors: \(error.reason)"
@@ -128,7 +128,7 @@ public enum Launch {
         close(file)
     }
 
-    /// Continues in a child process that has no terminal. Its standard files are /dev/null.
+    /// Continues in a child process that has no terminal. Its standard input, output and error are /dev/null.
     private static func detach() {
         switch fork() {
         case -1: fail("Can't daemonize: " + (unsafe String(cString: strerror(errno))) + "\n")

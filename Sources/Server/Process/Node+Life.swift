@@ -1,4 +1,4 @@
-// Starts a node, serves until a signal or SHUTDOWN arrives, and ends the process.
+// Starts a node and handles its signals. Also sets up the listening sockets, the limit of open files and the PID file.
 
 internal import CSystem
 internal import Cluster
@@ -18,7 +18,8 @@ extension Node {
         signal(SIGPIPE, SIG_IGN)
         signal(SIGHUP, SIG_IGN)
 
-        // This comes first, because some tools connect as soon as the log shows the process id.
+        // TLS is configured before the start is logged, because some tools connect as soon as the log shows the process
+        // id.
         guard configureTLS(configuration.tls) else {
             log.warning("Failed to configure TLS. Check logs for more info.")
             exit(1)
@@ -39,7 +40,7 @@ extension Node {
         handleSignals(&signals)
     }
 
-    /// Writes the lines that tools wait for before they connect.
+    /// Tells the service manager that the node is ready, and logs the lines that tools wait for before they connect.
     func reportReadiness(_ configuration: Configuration) {
         supervisor.reportReadiness(log)
         if configuration.port != 0 { log.notice("Ready to accept connections tcp") }
@@ -203,7 +204,7 @@ extension Node {
 
     /// Closes the TCP sockets of `old`, and listens on the addresses of `new`.
     func relisten(_ old: Configuration, _ new: Configuration) throws(SystemError) {
-        // Both may have the same addresses, so the old sockets are closed first. They are opened again after a failure.
+        // `old` and `new` may share addresses, so the old sockets are closed first, and reopened after a failure.
         listeners.close(keepingUnixSocket: true)
         do throws(SystemError) {
             for (port, kind) in new.clientPorts { listeners.add(try tcpListeners(on: port, new), kind: kind) }

@@ -1,4 +1,4 @@
-// Reads and replaces small files as a whole.
+// File system operations: reading and replacing whole files, syncing folders, and looking up paths and sizes.
 
 internal import Glibc
 internal import Protocol
@@ -35,7 +35,7 @@ enum Files {
         var isOpen = true
         defer { if isOpen { close(file) } }
         do throws(SystemError) {
-            // The file may contain passwords, so it keeps its permissions.
+            // The file may contain passwords, so the new file gets the permissions of the old one.
             var old = stat()
             if unsafe stat(path, &old) == 0 { fchmod(file, old.st_mode & 0o777) }
             try bytes.withBytes { (bytes) throws(SystemError) in try write(bytes, to: file) }
@@ -63,7 +63,7 @@ enum Files {
 
     static func remove(_ path: String) { unsafe unlink(path) }
 
-    /// Gives a file to a group. Call this before other threads start.
+    /// Sets the group that owns a file. Call this before other threads start, because `getgrnam` is not thread-safe.
     static func setGroup(of path: String, to name: String) throws(SystemError) {
         guard let group = unsafe getgrnam(name)?.pointee.gr_gid else {
             throw SystemError("group \(name)", code: EINVAL)
@@ -94,7 +94,7 @@ enum Files {
         guard fsync(file) == 0 else { throw SystemError("fsync \(folder)") }
     }
 
-    /// Creates a folder unless it exists. Afterwards it survives a crash.
+    /// Creates a folder unless it exists. Syncs the parent folder, so that the new folder survives a crash.
     static func makeFolder(_ path: String) throws(SystemError) {
         guard unsafe mkdir(path, 0o755) == 0 || errno == EEXIST else { throw SystemError("mkdir \(path)") }
         try syncFolder(of: path)

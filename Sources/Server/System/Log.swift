@@ -32,8 +32,8 @@ final class Log: Sendable {
         set { threshold.store(newValue.rawValue, ordering: .relaxed) }
     }
 
-    /// Applies the directives about the log. Its file is opened for every line, so another program may rename it at any
-    /// time.
+    /// Applies the directives about the log. The log file is opened for every line, so another program may rotate the
+    /// file at any time.
     func adopt(_ configuration: Configuration) {
         level = Level(configuration.logLevel)
         settings.withLock { settings in

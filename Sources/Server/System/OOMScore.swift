@@ -4,13 +4,13 @@ internal import Configuration
 internal import Glibc
 internal import Synchronization
 
-/// Thread: any.
+/// Keeps /proc/self/oom_score_adj consistent with the configuration and the node's role. Thread: any.
 final class OOMScore: Sendable {
     private struct State {
         var mode = OOMScoreMode.no
         var scores = (primary: 0, replica: 0)
         var isReplica = false
-        /// The score from before the server changed it; nil while the server leaves it alone.
+        /// The score from before the server changed it; nil while `oom-score-adj` is off.
         var original: Int?
     }
 
@@ -20,7 +20,7 @@ final class OOMScore: Sendable {
 
     init(log: Log) { self.log = log }
 
-    /// Returns false if the system refuses the score. A lower score may need privileges.
+    /// Applies the configured score. Returns false if that fails. A lower score may need privileges.
     @discardableResult
     func adopt(_ configuration: Configuration) -> Bool {
         let scores = configuration.oomScores

@@ -42,8 +42,8 @@ final class Poller: @unchecked Sendable {
         unsafe events.deallocate()
     }
 
-    /// Reports each change of `interest` on `file` once. The caller must therefore read and write until the kernel
-    /// returns EAGAIN.
+    /// Registers `file` for the events in `interest`, edge-triggered. The caller must therefore read and write until
+    /// the kernel returns EAGAIN.
     ///
     /// - Returns: false if the kernel refuses to watch the descriptor.
     func watch(_ file: Int32, token: Token, for interest: Readiness = [.readable, .writable, .peerClosed]) -> Bool {
@@ -71,7 +71,8 @@ final class Poller: @unchecked Sendable {
         unsafe max(0, Int(epoll_wait(descriptor, events, Int32(Self.batch), milliseconds)))
     }
 
-    /// Waits until `wake` is called or the time has passed. Nil means no limit. No descriptors may be watched.
+    /// Waits until `wake` is called or the time has passed. Nil means no limit. Use this only on a poller that watches
+    /// no descriptors, because their events would be lost.
     func waitForWake(nanoseconds: Int64?) {
         guard let nanoseconds else { return _ = wait(milliseconds: -1) }
         var time = timespec(tv_sec: Int(nanoseconds / 1_000_000_000), tv_nsec: Int(nanoseconds % 1_000_000_000))

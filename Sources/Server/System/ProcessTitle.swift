@@ -31,7 +31,7 @@ struct ProcessTitle: @unchecked Sendable {
         apus_move_environment()
     }
 
-    /// Shows `text`, cut to the available room.
+    /// Sets the title to `text`, truncated to fit into `capacity`.
     func show(_ text: String) {
         let bytes = text.utf8.prefix(capacity - 1)
         for (index, byte) in bytes.enumerated() { unsafe base[index] = byte }

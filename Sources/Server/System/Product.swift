@@ -5,9 +5,9 @@ enum Product {
     static let version = "0.1.0"
     /// The Redis version that this server follows, unless `compatible-version` is set.
     static let compatibleVersion = "7.2.4"
-    /// The Redis version that RDB files name, because they have its format.
+    /// The Redis version that this server writes into the header of its RDB files.
     static let dumpWriterVersion = "7.0.15"
-    /// The version that this server names to a primary. Valkey chooses the format of the snapshot by it, and this server
-    /// reads those of Valkey 9.1.
+    /// The version that this server reports to its primary. A Valkey primary chooses the snapshot format by this
+    /// version, and Apus can read the snapshots of Valkey 9.1.
     static let snapshotReaderVersion = "9.1.0"
 }

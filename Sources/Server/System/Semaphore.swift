@@ -1,8 +1,8 @@
-// A counter with which threads wait for each other.
+// A counting semaphore that wraps the POSIX `sem_t`.
 
 internal import Glibc
 
-/// Memory: owns the semaphore of the system. Thread: any, but not a worker that must serve clients.
+/// Memory: owns the `sem_t`. Thread: any, but a worker that serves clients must not call `wait`.
 @safe
 final class Semaphore: @unchecked Sendable {
     private let semaphore: UnsafeMutablePointer<sem_t>
@@ -21,6 +21,6 @@ final class Semaphore: @unchecked Sendable {
 
     /// Waits until the value is positive, and reduces it by one.
     func wait() {
-        while unsafe sem_wait(semaphore) != 0 {}  // A signal can interrupt it.
+        while unsafe sem_wait(semaphore) != 0 {}  // A signal can interrupt `sem_wait`.
     }
 }

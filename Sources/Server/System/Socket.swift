@@ -119,7 +119,7 @@ enum Socket {
         }
     }
 
-    /// Sends small packets without delay, and probes a silent peer every `keepAlive` seconds (0: never).
+    /// Sets TCP_NODELAY, and enables keepalive probes after `keepAlive` idle seconds (0: no probes).
     static func tune(_ file: Int32, keepAlive: Int) {
         var one: Int32 = 1
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_NODELAY, &one, 4)
@@ -131,7 +131,7 @@ enum Socket {
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPCNT, &count, 4)
     }
 
-    /// Lets the kernel join small packets, which saves bandwidth and adds a delay.
+    /// Enables Nagle's algorithm, which saves bandwidth and adds a delay.
     static func joinSmallPackets(_ file: Int32) {
         var zero: Int32 = 0
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_NODELAY, &zero, 4)

@@ -36,7 +36,8 @@ struct Supervisor {
 
     private static func variable(_ name: String) -> String? { unsafe getenv(name).map { unsafe String(cString: $0) } }
 
-    /// - Source: sd_notify(3). A name that begins with `@` is in the abstract namespace.
+    /// Sends `message` to systemd as sd_notify(3) describes. A socket name that begins with `@` is in the abstract
+    /// namespace.
     private func notify(_ message: String, _ log: Log) {
         guard kind == .systemd, let name = Self.variable("NOTIFY_SOCKET") else { return }
         var address = sockaddr_un()

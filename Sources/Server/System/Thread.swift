@@ -14,7 +14,8 @@ enum Thread {
         }
     }
 
-    /// Runs `body` on a new thread. Only the first 15 bytes of `name` are kept. Signals are blocked in new threads.
+    /// Runs `body` on a new thread. Only the first 15 bytes of `name` are kept. The thread inherits the caller's signal
+    /// mask. Traps if the system cannot start the thread.
     static func start(_ name: String, stackByteCount: Int = 8 << 20, _ body: @escaping @Sendable () -> Void) {
         precondition(tryStart(name, stackByteCount: stackByteCount, body), "the system cannot start another thread")
     }
@@ -46,6 +47,6 @@ enum Thread {
         return status == 0
     }
 
-    /// Lets the calling thread run only if the workers leave time for it.
+    /// Lowers the priority of the calling thread to nice 10, so that the scheduler prefers the workers.
     static func yieldToWorkers() { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10) }
 }

@@ -1,4 +1,4 @@
-// A connected socket, with or without TLS.
+// A connected socket, with or without TLS, and the `Connector` that opens outgoing connections.
 
 internal import Glibc
 internal import Protocol
@@ -21,9 +21,9 @@ struct Transport: Sendable {
         }
     }
 
-    /// Like `send`. The next call must begin with the first byte that this one has not taken.
+    /// Like `send`. The next call must begin with the first byte that this call did not report as sent.
     ///
-    /// During a TLS handshake nothing is taken, so the caller must also try again after it has received.
+    /// During a TLS handshake no data is sent, so the caller must also retry after each `receive`.
     func send(_ bytes: Bytes) -> Int {
         guard let tls else { return unsafe Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL)) }
         return tls.send(bytes, to: file)
@@ -36,7 +36,7 @@ struct Transport: Sendable {
         }
     }
 
-    /// Sends all of `bytes`. Fails if the peer takes nothing for `milliseconds`.
+    /// Sends all of `bytes`. Fails on a socket error, or if the socket stays full for `milliseconds`.
     func sendAll(_ bytes: Bytes, milliseconds: Int32) throws(SystemError) {
         var offset = 0
         while offset < bytes.count {
@@ -54,14 +54,14 @@ struct Transport: Sendable {
     /// Returns the same connection with a descriptor of its own, which is negative if none is free.
     func duplicate() -> Transport { Transport(file: fcntl(file, F_DUPFD_CLOEXEC, 0), tls: tls) }
 
-    /// Ends the connection. The holder of a duplicate only closes its descriptor.
+    /// Ends the connection. Do not call this on a `duplicate`, which shares the TLS state: close only its `file`.
     func close() {
         tls?.end(on: file)
         Glibc.close(file)
     }
 }
 
-/// The way in which this node connects to another one.
+/// Opens connections to other nodes, with the configured source address and encryption.
 struct Connector: Sendable {
     /// The local address; empty if the kernel chooses it.
     let source: String

@@ -1,4 +1,4 @@
-// The facts of an X.509 certificate that INFO and the authentication of clients need.
+// The fields of an X.509 certificate that INFO and the authentication of clients need.
 
 internal import COpenSSL
 internal import Glibc
@@ -12,7 +12,7 @@ struct Certificate: Sendable {
     /// The URIs among the alternative names of the subject.
     let uris: [[UInt8]]
 
-    /// Copies the facts of one of OpenSSL's certificates.
+    /// Copies the fields from an OpenSSL `X509`. Returns nil if `handle` is nil.
     init?(_ handle: OpaquePointer?) {
         guard let handle = unsafe handle else { return nil }
         let digits = unsafe Self.bytes(X509_get0_serialNumber(handle)).flatMap { [$0 >> 4, $0 & 15] }
@@ -56,7 +56,7 @@ struct Certificate: Sendable {
         }
     }
 
-    /// A zero byte does not end the text, so "admin\0x" is never taken for "admin".
+    /// Returns all bytes of `text`, including zero bytes, so that "admin\0x" is never mistaken for "admin".
     private static func bytes(_ text: UnsafePointer<ASN1_STRING>) -> [UInt8] {
         unsafe Array(UnsafeBufferPointer(start: ASN1_STRING_get0_data(text), count: Int(ASN1_STRING_length(text))))
     }

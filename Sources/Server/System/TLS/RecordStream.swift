@@ -6,19 +6,19 @@ internal import COpenSSL
 internal import Glibc
 internal import Protocol
 
-/// Takes everything that OpenSSL writes, and keeps the bytes that the socket does not take.
+/// Reads and writes a socket for OpenSSL, and buffers the output while the socket is full.
 ///
 /// Memory: must live longer than the result of `makeBIO`. Thread: guarded by the lock of its `TLSConnection`.
 final class RecordStream {
     private var file: Int32 = -1
     private var unsent: ReplyBuffer?
-    /// Whether records wait for `flush`, so that several leave with one system call.
+    /// Whether records wait for `flush`, so that several are sent with one system call.
     private var gathers = false
-    /// The number of bytes that this operation may still read.
+    /// The number of bytes that the current operation may still read. Each call of `begin` starts an operation.
     private var allowance = 0
     /// Whether the last read of this operation has emptied the socket.
     private(set) var isDrained = false
-    /// Whether this operation has left bytes in the socket, because other connections must get their turn.
+    /// Whether this operation stopped reading because it used up `allowance`, so that other connections get their turn.
     private(set) var wasInterrupted = false
     private(set) var isBroken = false
 
@@ -42,7 +42,7 @@ final class RecordStream {
         return unsent.isEmpty
     }
 
-    /// Returns the number of bytes that the socket has taken.
+    /// Returns the number of bytes that were sent: 0 if the socket is full or has failed.
     private func send(_ bytes: Bytes) -> Int {
         while true {
             let count = unsafe Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL))
@@ -62,7 +62,7 @@ final class RecordStream {
         return buffer.unsent.count <= Self.mostUnsentBytes
     }
 
-    /// Returns the number of bytes; 0 if the connection has ended; nil if OpenSSL must try again later.
+    /// Returns the number of bytes read; 0 if the connection has ended or failed; nil if OpenSSL must try again later.
     private func read(into room: UnsafeMutableRawPointer, capacity: Int) -> Int? {
         wasInterrupted = allowance <= 0
         while !wasInterrupted {
@@ -105,7 +105,7 @@ final class RecordStream {
             if count == nil { unsafe BIO_set_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY) }
             return Int32(count ?? -1)
         }
-        // OpenSSL asks for the end of the stream only after a read has returned 0.
+        // BIO_CTRL_EOF can always return 1, because OpenSSL only asks after a read has returned 0.
         unsafe BIO_meth_set_ctrl(method) { _, request, _, _ in
             request == BIO_CTRL_FLUSH || request == BIO_CTRL_EOF ? 1 : 0
         }

@@ -20,10 +20,10 @@ final class TLSConnection: @unchecked Sendable {
     private let lock = Mutex(())
     private var isEstablished = false
     private var failure: TLSError?
-    /// Whether the last byte that was encrypted has not been reported as sent.
+    /// Whether the last byte that was encrypted has not been reported as sent. `encrypt` explains why.
     private var owesByte = false
-    /// Whether the last read or step of the handshake has stopped early. The poller will not report the rest. Thread:
-    /// the one that reads.
+    /// Whether the last read or step of the handshake stopped at the read limit of `RecordStream`. The caller must read
+    /// again, because the edge-triggered poller will not report the remaining input. Thread: the one that reads.
     private(set) var hasMoreInput = false
 
     private static let recordByteCount = 16 << 10
@@ -47,7 +47,7 @@ final class TLSConnection: @unchecked Sendable {
 
     deinit { unsafe SSL_free(handle) }
 
-    /// The peer's certificate, if an authority has confirmed it.
+    /// The peer's certificate, if it was verified against a trusted certificate authority.
     var peerCertificate: Certificate? {
         lock.withLock { _ in
             guard unsafe SSL_get_verify_result(handle) == Int(X509_V_OK) else { return nil }
@@ -58,7 +58,7 @@ final class TLSConnection: @unchecked Sendable {
     /// The reason why the connection has failed; nil if it has not.
     var error: TLSError? { lock.withLock { _ in failure } }
 
-    /// Whether encrypted bytes wait for room in the socket.
+    /// Whether encrypted bytes are buffered until the socket becomes writable.
     var waitsForRoom: Bool { lock.withLock { _ in stream.hasUnsentBytes } }
 
     /// Continues the handshake, and returns whether it is complete. Reads and writes also continue it.
@@ -78,7 +78,7 @@ final class TLSConnection: @unchecked Sendable {
         return count
     }
 
-    /// Like `send`. The next call must begin with the first byte that this one has not taken.
+    /// Like `send`. The next call must begin with the first byte that this call did not report as sent.
     func send(_ bytes: Bytes, to file: Int32) -> Int {
         let (count, isBroken) = lock.withLock { _ in
             (establish(on: file) ? encrypt(bytes, to: file) : 0, failure != nil || stream.isBroken)
@@ -97,7 +97,7 @@ final class TLSConnection: @unchecked Sendable {
         }
     }
 
-    /// Tells the peer that nothing follows. Does not wait for its answer.
+    /// Sends the TLS alert close_notify. Does not wait for the peer's answer.
     func end(on file: Int32) {
         lock.withLock { _ in
             guard isEstablished, failure == nil else { return }
@@ -114,11 +114,12 @@ final class TLSConnection: @unchecked Sendable {
             case .yes: SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
             }
         unsafe SSL_set_verify(handle, mode, nil)
-        // A resumed session shows no certificate. So a session that needed none must not be valid on the cluster bus.
+        // A peer that resumes a session sends no certificate. Sessions are therefore bound to the verification mode, so
+        // that a session without a certificate cannot be resumed on the cluster bus.
         unsafe SSL_set_session_id_context(handle, [UInt8(mode)], 1)
     }
 
-    /// Returns whether data can be exchanged.
+    /// Continues the handshake if it is incomplete. Returns whether data can be exchanged.
     private func establish(on file: Int32) -> Bool {
         guard failure == nil else { return false }
         guard !isEstablished else { return true }
@@ -129,7 +130,7 @@ final class TLSConnection: @unchecked Sendable {
         if hasFailed || stream.isBroken && status != 1 { failure = TLSError("TLS handshake failed") }
         ERR_clear_error()
         hasMoreInput = stream.wasInterrupted
-        // A peer may send its commands and leave at once. They can still be read.
+        // A peer may send its commands and disconnect at once. The commands can be read even if sending has failed.
         isEstablished = status == 1 && (isSent || stream.isBroken)
         return isEstablished
     }
@@ -144,7 +145,8 @@ final class TLSConnection: @unchecked Sendable {
                 let reason = unsafe SSL_get_error(handle, count)
                 if reason == SSL_ERROR_WANT_READ { return total > 0 ? total : -1 }
                 if reason != SSL_ERROR_ZERO_RETURN { failure = TLSError("TLS read failed") }
-                // The caller gets the last bytes now. This makes the poller report the end, too.
+                // The caller gets the last bytes now. `shutdown` causes another poller event, so that the caller reads
+                // again and sees the end of the connection.
                 if total > 0 { shutdown(file, Int32(SHUT_RD)) }
                 break
             }
@@ -154,10 +156,11 @@ final class TLSConnection: @unchecked Sendable {
         return total
     }
 
-    /// Returns the number of bytes that count as sent.
+    /// Encrypts and sends `bytes`. Returns the number of bytes that count as sent.
     ///
-    /// Encryption cannot be undone if the socket is full. The last byte then counts only when all records have left. So
-    /// the caller still has something to send: it calls again when there is room, and does not close the connection.
+    /// Encryption cannot be undone if the socket is full. The records are buffered instead, and the last byte counts as
+    /// sent only when this buffer is empty. So the caller still has something to send: it calls again when the socket
+    /// is writable, and does not close the connection.
     private func encrypt(_ bytes: Bytes, to file: Int32) -> Int {
         stream.begin(on: file, gathers: bytes.count > Self.recordByteCount)
         guard stream.flush(), !bytes.isEmpty else { return 0 }

@@ -6,7 +6,7 @@ internal import Configuration
 struct TLSError: Error, CustomStringConvertible {
     let description: String
 
-    /// Adds the first reason that OpenSSL has noted on this thread, and clears all of them.
+    /// Appends the first error in this thread's OpenSSL error queue to `text`, and clears the queue.
     init(_ text: String) {
         let code = ERR_get_error()
         ERR_clear_error()
@@ -30,7 +30,7 @@ final class TLSContext: @unchecked Sendable {
         guard let handle = unsafe SSL_CTX_new(TLS_method()) else { throw TLSError("Failed to start OpenSSL") }
         unsafe self.handle = handle
         add(APUS_COMMON_TLS_OPTIONS)
-        // Without this, each record costs two system calls: one for its header, and one for the rest.
+        // Without read-ahead, each record costs two system calls: one for its header, and one for the rest.
         set(SSL_CTRL_SET_READ_AHEAD, to: 1)
         try allow(protocols: settings.protocols)
         try chooseCiphers(settings)
