@@ -1,7 +1,7 @@
 // The cluster's thread: it handles bus links and their packets, periodic work, and the administrator's commands.
 //
-// It serves no clients and reads no keys, so a slow command does not delay heartbeats. They stop only if a worker is stuck
-// for seconds (`Watchdog`).
+// It serves no clients and reads no keys, so a slow command does not delay heartbeats. Heartbeats stop only if a worker
+// is stuck for seconds (`Watchdog`).
 
 internal import Cluster
 internal import Configuration
@@ -19,7 +19,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private var configuration: Configuration
     private var sockets: [LinkID: BusSocket] = [:] { didSet { port.linkCount = sockets.count } }
     private var listeners: [Int32] = []
-    /// Whether connections wait for a free descriptor. The poller does not report them again.
+    /// Whether connections wait for a free descriptor. The poller does not report these connections again.
     private var isAcceptingLate = false
     private let file: NodesFile
     private var mail: [ClusterRequest] = []
@@ -30,8 +30,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private var nextTick: Int64
     private var watchdog: Watchdog
     /// The difference between the wall clock and the time since boot, both at the start. `now` is the time since boot
-    /// plus this offset. So no peer seems dead when someone sets the wall clock. This time also passes while the machine is
-    /// suspended, so a lease can end then.
+    /// plus this offset. So no peer seems dead when someone sets the wall clock. The time since boot includes
+    /// suspensions of the machine, so a lease can expire during one.
     private let clockOffset: Int64
     private var received = [UInt8](repeating: 0, count: 64 * 1024)
 
@@ -133,7 +133,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     }
 
     /// Carries out the requests of workers. The effects of a request are carried out before its reply is sent, except
-    /// for effects on keys and pauses: these are posted to the first worker.
+    /// for effects on keys, pauses and the replication role, which are only posted to the first worker.
     private func handleMessages() {
         port.mailbox.takeAll(swapping: &mail)
         for request in mail {

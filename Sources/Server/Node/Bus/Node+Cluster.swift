@@ -1,4 +1,4 @@
-// Requests from the cluster's thread to the workers: adopt a slot map, delete keys, pause writes.
+// Creates the cluster's thread, and does on a worker what that thread must not do: find and delete keys, pause writes.
 
 internal import Cluster
 internal import Commands
@@ -44,8 +44,8 @@ extension Node {
         )
     }
 
-    /// Tells the cluster's thread which slots have keys after loading. It may assign some to this node, and asks to
-    /// delete the keys of others.
+    /// Tells the cluster's thread which slots have keys after loading. That thread may assign some of these slots to
+    /// this node, and has the keys deleted in slots that other nodes own.
     func reportLoadedSlots() {
         guard let cluster else { return }
         onFirstWorker { executor in

@@ -30,7 +30,7 @@ extension Worker {
     func subscribeToTopology(_ client: Client, knowing known: UInt64) {
         client.wantsTopology = true
         topologySubscribers.insert(client.id)
-        // Changes after the worker adopted the map were sent to the clients that were subscribed then.
+        // The topology may have changed since the reply was written, and the client may have missed that notice.
         if let map = core.conditions.current.slotMap, map.topologyHash != known {
             let id = client.id
             core.post(.perform { $0.worker.tellTopology(map, to: id) }, to: index)

@@ -154,8 +154,8 @@ final class MigrationThread: @unchecked Sendable {
         order.done()
     }
 
-    /// Closes the connection, and ends its transfer with the answers so far. A kept connection may have been closed by
-    /// the target long ago: then the transfer is tried once more.
+    /// Closes the connection, and ends its transfer with the answers so far. If a reused connection breaks before the
+    /// first answer, the transfer is retried once, because the target may have closed the connection while it was idle.
     private func fail(_ connection: TargetConnection, _ failure: Transfer.Failure, isTimeout: Bool = true) {
         discard(connection)
         guard let job = connection.job else { return }
@@ -184,7 +184,7 @@ final class MigrationThread: @unchecked Sendable {
         }
         if readiness.contains(.readable) || readiness.contains(.peerClosed) || readiness.contains(.failed) {
             receive(connection)
-            // Commands may have waited for the end of the handshake.
+            // Commands may have waited for the end of the TLS handshake.
             if connection.isEncrypted, connections[connection.token] != nil { continueTransfer(connection) }
         }
     }

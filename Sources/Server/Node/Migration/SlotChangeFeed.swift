@@ -56,7 +56,7 @@ final class SlotChangeFeed: Sendable {
     func add(_ export: SlotExport) { state.withLock { $0.exports.append(export) } }
     func remove(_ export: SlotExport) { state.withLock { $0.exports.removeAll { $0 === export } } }
 
-    /// Returns whether all keys were deleted.
+    /// Posts each change to the export of its slot. Returns whether a change was a flush such as FLUSHALL.
     func record(_ effects: Effects) -> Bool {
         state.withLock { state in
             var isFlushed = false

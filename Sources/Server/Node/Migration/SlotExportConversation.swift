@@ -15,7 +15,7 @@ final class SlotExportConversation {
     private let node: Node
     private let configuration: Configuration
     private var snapshot: SnapshotThread?
-    /// Whether changes are sent now. Before, they wait for the end of the snapshot.
+    /// Whether changes are sent now. Until the snapshot ends, they are kept in `waitingChanges`.
     private var isStreaming = false
     private var waitingChanges: [[UInt8]] = []
     private var waitingByteCount = 0
@@ -26,7 +26,7 @@ final class SlotExportConversation {
     /// When the pause ends, in Unix milliseconds.
     private var pauseEnd = Int64.max
     private var lastAcknowledgement: Int64 = 0
-    /// When writes were paused, in nanoseconds.
+    /// When writes were paused, in monotonic nanoseconds.
     private var pauseStart: Int64 = 0
 
     private var migration: SlotMigration { export.migration }
@@ -57,7 +57,7 @@ final class SlotExportConversation {
         }
     }
 
-    /// Undoes what the migration has changed on this node.
+    /// Ends the write pause, the grant, the snapshot and the recording of changes, after success or failure.
     func end() {
         let (export, node) = (export, node)
         let resume: @Sendable () -> Void = { node.endPause(for: .migration(export.migration.name)) }
@@ -97,7 +97,8 @@ final class SlotExportConversation {
             )
         }
         if progress.state == .isGranted {
-            // The target closes the connection when it has taken the slots. If it has failed, its claim never comes.
+            // The target closes the connection when it has taken the slots. But the target may also have crashed, so
+            // the wait for its claim on the cluster bus is limited.
             if connection.isClosed { pauseEnd = min(pauseEnd, now + Self.longestClaim) }
             return
         }
@@ -161,7 +162,7 @@ final class SlotExportConversation {
         export.events.post(.writesArePaused(until: end))
     }
 
-    /// The time in which the target's claim arrives after it has closed the connection, in milliseconds.
+    /// How long to wait for the target to claim the slots after the connection has closed, in milliseconds.
     private static let longestClaim: Int64 = 2000
 
     /// Allows the target to take the slots. The pause then lasts at least two more seconds.

@@ -1,7 +1,7 @@
 // The target's part in a slot migration. `SlotMigration` has all steps.
 //
-// The source is a client of a worker. Its commands run like those of other clients, but only on the slots that it moves. It
-// gets messages instead of replies.
+// The source is a client of a worker. Its commands run like those of other clients, but only on the slots that it
+// moves. Replies are discarded; the source gets only `SlotMigrationMessage`s.
 
 internal import Cluster
 internal import Commands
@@ -64,7 +64,7 @@ extension Worker {
         return current.migration.hasEnded ? (input.count, .closes) : result
     }
 
-    /// Handles a message of the source. It is one of the commands that are running.
+    /// Handles a CLUSTER SYNCSLOTS message of the source. Called while `runImport` runs that command.
     func receive(_ word: String, from client: Client) {
         guard let current = client.slotImport, word != "CAPA" else { return }
         let migration = current.migration
@@ -90,10 +90,12 @@ extension Worker {
     /// The maximum time for processing the changes that have arrived during the snapshot, in milliseconds. After it, the
     /// source is asked to pause writes even if some changes were not processed yet.
     private static let longestCatchUp: Int64 = 5000
-    /// After this time, the source may have ended its pause, so this node must not take the slots any more.
+    /// This many milliseconds after the ownership request, the source may have ended its pause, so this node must not
+    /// take the slots any more.
     private static let longestTaking: Int64 = 1000
 
-    /// Asks the source to pause writes, when everything that it has sent was processed. So the pause is short.
+    /// Asks the source to pause writes, when all its commands were processed or at the time `limit`. Catching up first
+    /// keeps the pause short.
     private func requestPause(_ id: Int64, at limit: Int64) {
         guard let client = clients[id], client.slotImport?.migration.current == .receivesChanges else { return }
         guard !client.isReadable || executor.now >= limit else {
@@ -110,8 +112,8 @@ extension Worker {
         }
     }
 
-    /// Calls `next` when the replicas and the append-only file of this node have all imported keys, or after a time in
-    /// milliseconds. So the keys are not lost if the node fails after it has taken the slots.
+    /// Calls `next` when the replicas and the append-only file of this node have all imported keys, or after `limit`
+    /// milliseconds. The wait protects the keys in case this node fails after it has taken the slots.
     private func afterConfirmation(
         of client: Client,
         within limit: Int64,
@@ -178,8 +180,8 @@ extension Node {
         }
     }
 
-    /// Ends a migration to this node, and deletes the keys that it has brought. Does nothing if it has ended already, or if
-    /// this node may own the slots already. Thread: any.
+    /// Ends a migration to this node, and deletes the keys that it has brought. Does nothing if the migration has not
+    /// begun or has ended, or if the source has granted the slots and `evenIfGranted` is false. Thread: any.
     func abandonImport(_ migration: SlotMigration, _ failure: SlotMigrationFailure, evenIfGranted: Bool = false) {
         guard let importer = migration.abandon(failure.message, evenIfGranted: evenIfGranted) else { return }
         // The source's commands must not run any more while the keys are deleted.
@@ -196,7 +198,7 @@ extension Node {
         )
     }
 
-    /// Ends the special treatment of the slots, and tells the replicas the result.
+    /// Stops hiding the slots, and tells the replicas the result.
     private func conclude(_ migration: SlotMigration, _ executor: Executor) {
         executor.withPartitions(core.partitions.all) {
             for slot in migration.slots { executor.call.keyspace(ofSlot: slot).reveal(slot) }

@@ -29,9 +29,9 @@ final class SlotMigration: Sendable {
         var updatedAt: Int64
         /// When the other node was last heard from.
         var heardAt: Int64
-        /// The worker that has the connection to the source; nil before it has begun.
+        /// The worker that has the connection to the source; nil before the import has begun.
         var importer: Int?
-        /// The greatest memory of the copies for the snapshot, in bytes.
+        /// The peak memory of the copies for the snapshot, in bytes.
         var copiedByteCount = 0
         /// The size of the changes that were not sent yet.
         var unsentByteCount = 0
@@ -40,7 +40,7 @@ final class SlotMigration: Sendable {
     let name: NodeID
     let isExport: Bool
     let ranges: SlotRanges
-    /// Nil if this node is not the target itself, but follows it.
+    /// `source` and `target` are nil on a replica of the target.
     let source: NodeID?
     let target: NodeID?
     let createdAt = Clock.unixMilliseconds()
@@ -84,7 +84,8 @@ final class SlotMigration: Sendable {
         }
     }
 
-    /// Notes a failure on the target, unless the migration has ended already, or this node may own the slots already.
+    /// Notes a failure on the target, unless the import has not begun or has ended, or the source has granted the slots
+    /// and `evenIfGranted` is false.
     ///
     /// - Returns: the worker that must clean up; nil if nothing was changed.
     func abandon(_ message: String, evenIfGranted: Bool) -> Int? {

@@ -19,7 +19,7 @@ final class SlotMigrations: Sendable {
     }
 
     private let state = Mutex(State())
-    /// Each export has a thread and several descriptors.
+    /// The limit for concurrent exports. Each export needs a thread and several descriptors.
     private static let greatestExportCount = 8
 
     /// All migrations, newest first.
@@ -40,7 +40,7 @@ final class SlotMigrations: Sendable {
         guard slots(isExport: true).isEmpty else { throw .exportIsRunning }
     }
 
-    /// Adds a new migration. Old ones that have ended are removed from the log beyond `limit`.
+    /// Adds a new migration. Of the migrations that have ended, the log keeps the newest `limit`.
     func add(_ migration: SlotMigration, limit: Int) {
         state.withLock { state in
             state.log.insert(migration, at: 0)
@@ -65,7 +65,7 @@ final class SlotMigrations: Sendable {
         }
     }
 
-    /// The migrations whose keys are hidden here, as an RDB file names them.
+    /// The migrations whose keys are hidden here, as values of auxiliary fields for an RDB file.
     var facts: [String] {
         all.filter { !$0.isExport && !$0.current.isFinal && $0.current != .waitsForSource }.map(\.fact)
     }
@@ -94,7 +94,7 @@ final class SlotMigrations: Sendable {
         }
     }
 
-    /// Ends all exports, except those whose target may already own the slots. Returns their number.
+    /// Ends all exports, except those whose target may already own the slots. Returns the number of cancelled exports.
     func cancelExports() -> Int {
         let exports = all.filter { $0.isExport && !$0.current.isFinal && $0.current != .isGranted }
         for migration in exports { end(migration, .cancelled) }

@@ -37,7 +37,7 @@ extension Node {
                 for slot in migration.slots { executor.call.keyspace(ofSlot: slot).reveal(slot) }
             }
         }
-        // A slot that this node or its primary owns keeps its keys.
+        // `dropKeys` skips slots that this node or its primary owns.
         if result == .succeeded { reveal(executor) } else { dropKeys(of: migration.slots, then: reveal) }
     }
 
@@ -50,12 +50,12 @@ extension Node {
 }
 
 extension SlotMigration {
-    /// A migration to the primary of this node, which names it in its stream.
+    /// A migration to the primary of this node, as announced in the replication stream.
     convenience init(tracking name: NodeID, _ ranges: SlotRanges) {
         self.init(name: name, isExport: false, ranges, from: nil, to: nil, .followsPrimary)
     }
 
-    /// The migration as an RDB file for replicas names it: `name 0-10 20-30`.
+    /// The migration as the value of an auxiliary field in an RDB file: `name 0-10 20-30`.
     var fact: String { "\(name) \(ranges)" }
 
     convenience init?(fact: String) {

@@ -45,7 +45,7 @@ struct TransferConversation {
         if expected.isEmpty { sendKeys(at: now) }
     }
 
-    /// Returns the next block to send.
+    /// Removes and returns all blocks that wait to be sent.
     mutating func takeOutput() -> [[UInt8]] {
         defer { output = [] }
         return output
@@ -91,7 +91,7 @@ struct TransferConversation {
         for (index, keyCopy) in transfer.keyCopies.enumerated() {
             var lifetime: Int64 = 0
             if let expiry = keyCopy.expiry {
-                // A key that has expired in the meantime is not sent: a lifetime of 0 would mean no expiry.
+                // A key that has expired in the meantime is not sent. The TTL is at least 1, because 0 means no expiry.
                 guard expiry >= now else { continue }
                 lifetime = max(1, expiry - now)
             }

@@ -23,9 +23,9 @@ struct DiskState {
     var lastSync: Int64 = 0
     /// How long a sync usually takes, in nanoseconds. A single slow one hardly changes it.
     var usualDuration: Int64 = 0
-    /// How long the expected changes may delay the next sync, in nanoseconds.
+    /// How long to wait for more changes before the next sync, in nanoseconds. See `gatherChanges`.
     var gatheringTime: Int64 = 0
-    /// The number of changes that were taken last.
+    /// The number of changes in the last result of `takeSteps`.
     var changeCount = 0
     /// Whether a sync was left out because of a rewrite (`no-appendfsync-on-rewrite`).
     var owesSync = false
@@ -89,7 +89,7 @@ extension AppendOnlyFile {
             writtenCounter.store(logOffset, ordering: .releasing)
         case .startPart(let isFirst):
             if isFirst { setWaitsForBase(true) }
-            // The old part must be complete on the disk before the new one counts.
+            // The old part must be complete on the disk before the manifest lists the new one.
             if disk.file >= 0, fsync(disk.file) != 0 { noteFailedSync() }
             try Files.makeFolder(folder)
             let part = disk.openingPart ?? manifest.withLock { $0.addIncrement(for: fileName) }
@@ -143,7 +143,8 @@ extension AppendOnlyFile {
         disk.owesSync =
             policy != .never && skipsSyncDuringRewrite.load(ordering: .relaxed)
             && node.isSnapshotRunning.load(ordering: .relaxed)
-        // With `always`, replies wait for this offset. They must not wait for the whole rewrite.
+        // With `always`, replies wait for `syncedOffset`. It advances without a sync, so that the replies do not wait
+        // for the whole rewrite.
         if disk.owesSync, policy != .always { return }
         if policy != .never, !disk.owesSync, !syncData(since: now) { return }
         disk.usualDuration = min(Clock.monotonicNanoseconds() - now, disk.usualDuration * 9 / 8 + 1000)

@@ -57,8 +57,8 @@ extension AppendOnlyFile {
 
     /// Whether the disk has room for a new base. A rewrite that fills the disk would stop all writes.
     ///
-    /// A base takes less room than the keys take in memory, and than the present files. A tenth is left for the changes
-    /// during the rewrite.
+    /// The size of the base is estimated as the memory of the keys or the size of the present files, whichever is
+    /// smaller. A tenth is added for the changes during the rewrite.
     private var hasRoom: Bool {
         let size = status.withLock { $0.size }
         let keys = node.keyByteCount.load(ordering: .relaxed)
@@ -102,7 +102,8 @@ extension AppendOnlyFile {
         updateHoldsReplies()
     }
 
-    /// Rewrites the file if it has grown enough, or if a rewrite was scheduled. Called several times per second.
+    /// Rewrites the file if it has no base, has grown enough or cannot be written, or if a rewrite was scheduled.
+    /// Called several times per second.
     func rewriteIfDue(_ configuration: Configuration, now: Int64) {
         let status = status.withLock { $0 }
         guard status.rewriteStart == nil, !node.isSnapshotRunning.load(ordering: .relaxed) else { return }

@@ -99,7 +99,8 @@ final class AppendOnlyFile: @unchecked Sendable {
 
     /// The offset after the last change.
     var endOffset: Int64 { endCounter.load(ordering: .acquiring) }
-    /// All changes before this offset were synced. With `appendfsync no` they were only written.
+    /// All changes before this offset were synced. With `appendfsync no`, or while `no-appendfsync-on-rewrite` applies,
+    /// they may only have been written.
     var syncedOffset: Int64 { syncedCounter.load(ordering: .acquiring) }
     /// The size of the changes that the disk thread has not taken yet.
     var bufferedByteCount: Int { pending.withLock { $0.encoder.byteCount } }
@@ -115,7 +116,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// Whether changes were recorded that are not safe on the disk yet.
     var hasUnsyncedChanges: Bool { endOffset > syncedOffset }
 
-    /// Whether a reply must wait for the disk now. It may depend on any change before it.
+    /// Whether a reply must wait for the disk now. A reply may depend on any earlier change, also of another client.
     var holdsReplies: Bool { holdsRepliesFlag.load(ordering: .relaxed) && endOffset > syncedOffset }
 
     /// Decides whether replies wait for the disk: with `appendfsync always`, as soon as the log has a base.
@@ -255,7 +256,7 @@ struct AppendOnlyStatus: Sendable {
     /// Whether the log is on, but must begin with a rewrite that could not start yet.
     var needsFirstBase = false
     var rewriteCount = 0
-    /// The number of automatic rewrites that have failed in a row.
+    /// The number of rewrites that have failed in a row.
     var failureCount = 0
     var nextAutomaticRewrite: Int64 = 0
     var writeError: String?

@@ -1,4 +1,4 @@
-// Writes an RDB file with all keys of a node.
+// Encodes the keys of a node as an RDB file, or as commands that create them again.
 
 internal import Commands
 internal import Configuration
@@ -7,11 +7,11 @@ internal import Keyspace
 internal import Persistence
 internal import Protocol
 
-/// The facts for the beginning of an RDB file. They are collected when the snapshot begins.
+/// The auxiliary fields (`facts`) and other metadata of an RDB file. They are collected when the snapshot begins.
 struct DumpHeader: Sendable {
     struct Sizes { let keyCount, volatileCount: Int }
 
-    /// The name of the facts that tell replicas which keys to hide.
+    /// The name of the auxiliary fields that tell replicas which keys to hide.
     static let slotImport = "slot-import"
 
     let facts: [(name: String, value: String)]

@@ -31,12 +31,12 @@ final class KeyLoader {
 
     /// A worker stores a batch of this size in less than a millisecond, and then serves clients.
     private static let batchByteCount = 64 << 10
-    /// The memory of a key in a batch.
+    /// The estimated overhead of each key in a batch.
     private static let keyByteCount = 64
 
     /// - Parameters:
-    ///   - keepsExpired: whether expired keys are stored, too. The commands of a log may use them.
-    ///   - isStaged: whether the keys are stored in the staged databases.
+    ///   - keepsExpired: whether expired keys are stored, too. The commands of an append-only file may use them.
+    ///   - isStaged: whether the keys are stored in the staged databases, which clients do not see yet.
     init(_ node: Node, keepsExpired: Bool, isStaged: Bool = false) {
         self.node = node
         (self.keepsExpired, self.isStaged) = (keepsExpired, isStaged)

@@ -17,7 +17,7 @@ struct LoadingStatus: Sendable {
     /// The replication ID in the file, and its offset; nil if it has none.
     var history: String?
     var historyOffset: Int64 = 0
-    /// The database that the history had selected.
+    /// The database that the replication stream had selected.
     var streamDatabase = 0
     /// The slots that the primary is importing (`SlotMigration.fact`).
     var slotImports: [String] = []

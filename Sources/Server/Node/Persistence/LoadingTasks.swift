@@ -1,4 +1,4 @@
-// Lets workers store what another thread reads from a file.
+// A bounded queue of tasks from the thread that reads a file to the workers that store its data.
 
 internal import Engine
 internal import Synchronization

@@ -148,8 +148,8 @@ extension Node {
         }
     }
 
-    /// Lets replicas continue at the position that the RDB file has. They still have the keys that expired meanwhile, and
-    /// learn that these are gone.
+    /// Restores the replication ID and offset from the loaded files, so that replicas can resynchronize partially. Logs
+    /// a DEL for each expired key that was not loaded, because the replicas still have these keys.
     private func restoreHistory() {
         let status = loading.withLock { $0 }
         let removals = loading.withLock { $0.takeRemovals() }

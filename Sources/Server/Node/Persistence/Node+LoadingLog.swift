@@ -1,4 +1,4 @@
-// Loads the append-only file when the server starts, or creates it.
+// Loads the append-only file at the start or for DEBUG LOADAOF. Creates the file at the start if there is none.
 
 internal import Commands
 internal import Configuration
@@ -51,9 +51,10 @@ extension Node {
         }
     }
 
-    /// Makes the single file of an old server the base. It is linked into the folder, so that it exists at every moment.
+    /// Adopts a single append-only file from before Redis 7 as the base. The file is hard-linked into the folder, so
+    /// that it exists at every moment.
     ///
-    /// - Returns: whether there is such a file outside the folder.
+    /// - Returns: whether a file was linked. The caller then removes its old path.
     private func adoptOldFile(_ configuration: Configuration) throws(LoadingFailure) -> Bool {
         let (log, name) = (appendOnlyFile, configuration.appendFileName)
         let (oldPath, newPath) = ("\(configuration.directory)/\(name)", "\(log.folder)/\(name)")
@@ -77,7 +78,8 @@ extension Node {
         return true
     }
 
-    /// Loads all data again from the append-only file. They must have been removed, and changes must not be recorded.
+    /// Loads all data again from the append-only file. The old data must have been removed, and changes must not be
+    /// recorded.
     func reloadAppendOnlyFile(_ configuration: Configuration) throws(LoadingFailure) {
         let log = appendOnlyFile
         defer { if log.status.withLock({ $0.isOn }) { recordToFile() } }
@@ -162,8 +164,8 @@ extension Node {
     ///
     /// - Parameters:
     ///   - isLast: whether an incomplete end may be cut off, as after a crash.
-    ///   - position: the position in the replication history at its end; nil if it is not known.
-    /// - Returns: the offset in the change log at its end.
+    ///   - position: the position in the replication history at the end of the part; nil if it is not known.
+    /// - Returns: the last log offset that the part notes; 0 if it notes none.
     private func load(
         _ path: String,
         isLast: Bool,

@@ -1,4 +1,5 @@
-// Saves the data to the RDB file: when a `save` point is reached, on request, and before the server ends.
+// Saves the data to the RDB file: when a `save` point is reached, on request, and before the server ends. Also decides
+// whether the node refuses writes (MISCONF, NOREPLICAS).
 
 internal import Commands
 internal import Configuration
@@ -77,7 +78,7 @@ final class Saver: Sendable {
     /// Starts to save in the background.
     ///
     /// - Parameter atEnd: a function that gets whether the save succeeded. It runs on another thread.
-    /// - Returns: false if a save is running already.
+    /// - Returns: false if any snapshot is running already.
     func start(
         _ node: Node,
         _ configuration: Configuration,
@@ -164,8 +165,8 @@ extension Node {
     func reserveSnapshot() -> Bool { !isSnapshotRunning.exchange(true, ordering: .acquiring) }
     func releaseSnapshot() { isSnapshotRunning.store(false, ordering: .releasing) }
 
-    /// Refuses writes while the append-only file cannot be written, and after a failed save if
-    /// `stop-writes-on-bgsave-error` is on.
+    /// Refuses writes while the append-only file cannot be written, after a failed save if
+    /// `stop-writes-on-bgsave-error` is on, and while a primary has too few replicas.
     func updateWriteRefusal(_ configuration: Configuration) {
         if let error = appendOnlyFile.status.withLock({ $0.isOn ? $0.writeError : nil }) {
             return setWriteRefusal("MISCONF Errors writing to the AOF file: \(error)")

@@ -71,7 +71,8 @@ final class SnapshotThread: Sendable {
         if !isStarted { atEnd(.failure(SystemError("snapshot", code: EAGAIN))) }
     }
 
-    /// Waits for some time. The wait ends early if the snapshot is cancelled, or if CONFIG SET changes this time.
+    /// Sleeps for `microseconds()`. The wait ends early if the snapshot is cancelled, or if CONFIG SET changes this
+    /// time.
     private func pause(_ snapshot: Snapshot, microseconds: () -> Int) {
         let delay = microseconds()
         var left = delay

@@ -12,7 +12,8 @@ internal import Persistence
 internal import Protocol
 internal import Synchronization
 
-/// The ids of a sequence of changes. Nodes with the same id have the same bytes at the same offsets.
+/// The replication IDs of a history, which is a sequence of changes. Nodes with the same id have the same bytes at the
+/// same offsets.
 struct ReplicationHistory: Equatable, Sendable {
     /// 40 hexadecimal digits.
     var id = randomID()
@@ -21,8 +22,8 @@ struct ReplicationHistory: Equatable, Sendable {
     /// Both histories are equal up to this offset.
     var previousEnd: Int64 = 0
 
-    /// Whether a node with the first `offset` bytes of the history `id` can continue with this one. The caller checks that
-    /// this one has at least `offset` bytes.
+    /// Whether a node with the first `offset` bytes of the history `id` can continue with `self`. The caller checks
+    /// that the log has at least `offset` bytes.
     func continues(_ id: String, from offset: Int64) -> Bool {
         id.lowercased() == self.id || id.lowercased() == previousID && offset <= previousEnd
     }
@@ -65,7 +66,7 @@ final class ChangeBlock: @unchecked Sendable {
     }
 }
 
-/// Thread: any. Its lock is always taken last.
+/// Thread: any. Its lock is taken after those of partitions, and before that of the append-only file's buffer.
 final class ChangeLog: ChangeRecorder, Sendable {
     private struct State {
         var history = ReplicationHistory()
@@ -87,7 +88,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
         /// The offset that each replica needs next, by the number of its client.
         var readers: [Int64: Int64] = [:]
         var backlogByteCount = 1 << 20
-        /// When more bytes than this are kept for a slow replica, it is given up.
+        /// When more bytes than this are kept for a slow replica, the replica is disconnected.
         var limit = 256 << 20
 
         /// Whether anything needs the changes.
@@ -150,7 +151,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
         }
     }
 
-    /// The part of its limit that the slowest replica has used: at 1, it loses its place.
+    /// The lag of the slowest replica as a fraction of `State.limit`. Above 1, the replica is disconnected.
     var pressure: Double {
         state.withLock { Double($0.end - ($0.readers.values.min() ?? $0.end)) / Double($0.limit) }
     }
@@ -232,7 +233,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
 
     private func freeOldBlocks(_ state: inout State) {
         let (end, backlogStart) = (state.end, state.end - Int64(state.backlogByteCount))
-        // A replica that is too far behind loses its place. Its worker then closes the connection.
+        // A replica that is too far behind is removed from the readers. Its worker then closes the connection.
         state.readers = state.readers.filter { end - $0.value <= Int64(state.limit) }
         let needed = min(backlogStart, state.readers.values.min() ?? .max)
         let old = state.blocks.prefix { $0.end <= needed }.count
@@ -288,7 +289,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     func keep(_ executor: Executor) {
         let isFirst = state.withLock { state in
             defer { state.isKept = true }
-            // Changes before this moment were not counted, so the old name must not be used again.
+            // Changes before this moment were not counted, so the old replication ID must not be used again.
             if !state.isKept, !state.followsPrimary { state.history = ReplicationHistory() }
             return !state.isKept
         }
@@ -334,7 +335,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
         executor.record(to: self)
     }
 
-    /// Continues at the position that a loaded RDB file has. All partitions must be locked.
+    /// Continues at the replication ID and offset of a loaded file. All partitions must be locked.
     func restore(_ id: String, at offset: Int64, selected database: Int, _ executor: Executor) {
         state.withLock { state in
             state.history = ReplicationHistory(id: id).branched(at: offset)
@@ -346,7 +347,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
         executor.record(to: self)
     }
 
-    /// Begins a history of its own, because this node has become a primary. All partitions must be locked.
+    /// Switches to a new replication ID, because this node has become a primary. All partitions must be locked.
     func lead() {
         state.withLock { state in
             guard state.followsPrimary else { return }

@@ -1,5 +1,4 @@
-// Clients that wait until replicas or the disk have confirmed changes: those of WAIT and WAITAOF, and the sources of slot
-// migrations.
+// Waits until replicas or the disk have confirmed changes: for WAIT, WAITAOF, slot imports and the shutdown.
 
 internal import Commands
 internal import Engine

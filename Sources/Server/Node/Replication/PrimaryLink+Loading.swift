@@ -124,8 +124,8 @@ extension PrimaryLink {
 
     // MARK: Both
 
-    /// Calls `replace`, which replaces all data, while nothing else uses them. This node has nothing of the former history
-    /// afterwards.
+    /// Calls `replace`, which replaces all data, while nothing else uses them. Then discards the backlog and the
+    /// replication ID, restarts the append-only file, and disconnects the replicas.
     private func replaceData(_ replace: @escaping @Sendable (Executor) -> Void) throws(PrimaryLinkError) {
         try whenAllValuesAreHere { [node] executor in
             executor.abortSnapshot()

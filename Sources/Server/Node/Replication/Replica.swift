@@ -11,8 +11,8 @@ final class Replica {
         /// Another thread will send the snapshot on this connection, so the worker must not write to it.
         case waitsForSnapshot
         case receivesSnapshot
-        /// The replica loads the snapshot. Changes must not be sent now, because it would take them for a part of the
-        /// snapshot.
+        /// The replica loads the snapshot. Changes must not be sent now, because the replica could mistake them for a
+        /// part of the snapshot.
         case loads
         case online
     }

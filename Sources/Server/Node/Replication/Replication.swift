@@ -41,7 +41,7 @@ final class Replication: Sendable {
         /// When writes were first slowed down for the present slow replica, in Unix milliseconds.
         var slowdownStart: Int64?
         var replicas: [Int64: ReplicaReport] = [:]
-        /// When the last replica left, in Unix milliseconds; nil if no backlog is kept for it.
+        /// When the last replica left, in Unix milliseconds; nil if no backlog is waiting to expire.
         var aloneSince: Int64?
         /// Replicas that wait for a snapshot, and when the first one came.
         var receivers: [SnapshotReceiver] = []
@@ -104,7 +104,7 @@ final class Replication: Sendable {
         return offsets.count < count ? nil : offsets.sorted(by: >)[count - 1]
     }
 
-    /// Whether every connected replica has confirmed `offset`.
+    /// Whether every online replica has confirmed `offset`.
     func haveAllConfirmed(_ offset: Int64) -> Bool {
         state.withLock { $0.replicas.values.allSatisfy { $0.phase != .online || $0.offset >= offset } }
     }
@@ -189,8 +189,8 @@ final class Replication: Sendable {
         executor.withPartitions(executor.core.partitions.all) { node.changeLog.forget(executor) }
     }
 
-    /// Pauses writes half of the time while a replica is about to lose its place in the change log. If it does not catch
-    /// up, writes go on after some seconds, and the replica is given up.
+    /// Pauses writes half of the time while a replica lags by more than half of its output buffer limit. The slowdown
+    /// ends after five seconds, even if the replica has not caught up.
     private func slowDownWrites(_ executor: Executor) {
         let (node, now) = (executor.worker.node, executor.now)
         let pressure = node.changeLog.pressure

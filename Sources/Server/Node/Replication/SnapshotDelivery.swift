@@ -31,7 +31,7 @@ final class SnapshotReceiver: Sendable {
 
     deinit { if transport.file >= 0 { close(transport.file) } }
 
-    /// Sends an empty line, unless the snapshot has begun. The replica would otherwise give up after a minute.
+    /// Sends an empty line, unless the snapshot has begun. The replica would otherwise give up after `repl-timeout`.
     func keepAlive() {
         isTaken.withLock { if !$0 { transport.offer("\n") } }
     }
@@ -48,8 +48,8 @@ final class SnapshotReceiver: Sendable {
     }
 }
 
-/// One snapshot for one or several replicas. They get it while it is made. But if one of them must know its size first,
-/// or with `repl-diskless-sync no`, it is written to a file, and all get it from there.
+/// One snapshot for one or several replicas. The snapshot is usually streamed to their sockets. If a replica must know
+/// the size in advance, or with `repl-diskless-sync no`, the snapshot is written to a file first.
 final class SnapshotDelivery: Sendable {
     private struct Position {
         let history: String
@@ -125,7 +125,7 @@ final class ReplicaOutput: SnapshotDestination {
     private let timeoutSeconds: Int
     /// 40 random characters, which stand after the RDB file if its size was not known at the beginning.
     private let endMark = Array(randomID().utf8)
-    /// The file that contains the snapshot before it is sent, if `usesFile`. It has no name.
+    /// The file that contains the snapshot before it is sent, if `usesFile`. The file is unlinked at once.
     private var file: Int32 = -1
     private let usesFile: Bool
     private var hasBegun = false
@@ -185,7 +185,7 @@ final class ReplicaOutput: SnapshotDestination {
 
     private func send(_ text: String) { Array(text.utf8).withBytes { send($0) } }
 
-    /// Sends to all replicas that still read. The others are given up.
+    /// Sends to all replicas, and drops those whose connection fails or times out.
     private func send(_ bytes: Bytes) {
         for receiver in receivers { receiver.send(bytes, seconds: timeoutSeconds) }
         receivers.removeAll { $0.isLost.load(ordering: .relaxed) }

@@ -126,7 +126,8 @@ extension Worker {
         client.unloggedChanges.removeAll(keepingCapacity: true)
     }
 
-    /// Tells the primary which offset this node has. Called once per second, and when the primary asks.
+    /// Sends REPLCONF ACK to the primary, or closes the connection after `repl-timeout` of silence. Called once per
+    /// second, and when the primary asks.
     func confirmToPrimary() {
         guard let primary, !primary.isClosed, let link = primary.primaryLink else { return }
         let (now, contact) = (executor.now, primary.lastInteraction)

@@ -1,4 +1,4 @@
-// Sends the change log to the replicas of a worker.
+// Serves the replicas of a worker: registers them, sends them the change log, and handles their ACKs and timeouts.
 
 internal import Configuration
 internal import Engine

@@ -48,7 +48,8 @@ extension TLSSettings {
 /// The credentials for new connections. Thread: any.
 final class CredentialStore: Sendable {
     private struct State {
-        /// They stay when TLS is switched off, because other threads may still use the old configuration.
+        /// The credentials are kept when TLS is switched off, because other threads may still use the old
+        /// configuration.
         var credentials: Credentials?
         var isReloading = false
         /// When the files were last compared, in monotonic milliseconds.

@@ -4,8 +4,8 @@ internal import Configuration
 internal import Engine
 
 extension Worker {
-    /// A client without such a user keeps the default user. ACL LOG then shows the last of the certificate's names, as
-    /// in Valkey 9.1.
+    /// If the certificate names no enabled user, the client keeps the default user. ACL LOG then shows the last of the
+    /// certificate's names, as in Valkey 9.1.
     func authenticate(_ client: Client, byCertificateOf tls: TLSConnection) {
         let names: [[UInt8]] =
             switch configuration.tls.userField {

@@ -32,7 +32,7 @@ final class Client: Session {
     var held: HeldReplies?
     /// Whether messages of channels wait for the next batch.
     var hasPushes = false
-    /// The only such message. Several are in `pending`.
+    /// The waiting message, if there is only one. Several messages are copied to `pending`.
     var onlyPush: PushedFrame?
     /// When the pending output first passed the soft limit, in Unix milliseconds.
     var softLimitSince: Int64?
@@ -139,7 +139,7 @@ final class Client: Session {
         unsafe isEncrypted ? transport.send(bytes) : Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL))
     }
 
-    /// Takes all bytes out of `reply` and keeps them until the socket takes more. Many bytes are not copied.
+    /// Adds the bytes of `reply` to `pending`. If nothing is pending, a large reply is moved instead of copied.
     func keep(allOf reply: ReplyBuffer) {
         guard pending == nil, reply.count > 64 * 1024 else { return keep(reply.unsent) }
         let buffer = ReplyBuffer(capacity: 64)

@@ -30,7 +30,7 @@ extension Client {
 }
 
 extension Worker {
-    /// Updates the memory of a client. Called wherever that may have changed.
+    /// Recounts the memory of a client, and may evict clients. Call this wherever the memory may have changed.
     @inline(__always)
     func noteMemory(of client: Client) {
         if client.memoryByteCount != client.countedByteCount, !client.isClosed { recountMemory(of: client) }

@@ -22,7 +22,7 @@ protocol ClusterContext: AnyObject {
 
 /// Work for the cluster's thread.
 struct ClusterRequest: Sendable {
-    /// The place of the reply; nil if none is wanted.
+    /// Identifies the client that waits for the reply; nil if none is wanted.
     let ticket: Ticket?
     /// The version of RESP for the reply.
     let version: UInt8

@@ -1,4 +1,5 @@
-// Decides when a worker defragments, and how much of its time it uses. It uses more time when more memory is lost.
+// Decides when a worker defragments, and how much of its time it uses. It uses more time when more memory is lost to
+// fragmentation.
 //
 // The rules are those of Redis's active-defrag directives. The work is done in short slices, so that clients are served
 // between them.
@@ -33,7 +34,7 @@ extension DefragmentationPolicy {
         isOn = configuration.isActiveDefragmentationOn
         ignoredBytes = configuration.defragmentationIgnoreBytes / workerCount
         let (lower, least) = (configuration.defragmentationThresholdLower, configuration.defragmentationCycleMin)
-        // An upper bound below the lower one means an empty range.
+        // An upper bound below the lower one is raised to the lower one.
         thresholds = lower...max(lower, configuration.defragmentationThresholdUpper)
         efforts = least...max(least, configuration.defragmentationCycleMax)
         sliceNanoseconds = Int64(configuration.defragmentationCycleMicroseconds) * 1000

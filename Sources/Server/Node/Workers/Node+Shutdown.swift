@@ -23,7 +23,7 @@ struct PlannedShutdown: Sendable {
 }
 
 extension Node {
-    /// Ends the process as soon as no value is lent to another thread.
+    /// Ends the process as soon as no long command is running.
     func shutDownWhenPossible(_ options: ShutdownOptions, _ executor: Executor) {
         whenAllValuesAreHere(executor) { $0.shutDown(options, for: nil, $1) }
     }
@@ -61,7 +61,8 @@ extension Node {
     /// Waits until the replicas have all changes, or until the deadline. All partitions must be locked.
     private func waitForReplicas(_ plan: PlannedShutdown, _ executor: Executor) {
         guard !areReplicasCurrent, executor.now < plan.deadline else { return finish(plan, executor) }
-        // A long command that had begun before the pause may have changed data in the meantime, so this looks again.
+        // A long command that had begun before the pause may have changed data in the meantime, so the replicas are
+        // checked again after the wait.
         wait(plan, until: plan.deadline, for: { $0.areReplicasCurrent }, executor) { $0.waitForReplicas(plan, $1) }
     }
 
@@ -98,7 +99,7 @@ extension Node {
         return true
     }
 
-    /// The number in `ConfirmationWaits` that belongs to no client.
+    /// The client id under which the shutdown waits in `ConfirmationWaits`. No real client has it.
     private static let shutdownWait: Int64 = -1
 
     /// Whether all replicas have confirmed the last change.
@@ -107,7 +108,7 @@ extension Node {
         return replication.primary != nil || replication.replicas.allSatisfy { $0.offset >= end }
     }
 
-    /// Runs `body` with all partitions locked, when no value is lent to another thread.
+    /// Runs `body` with all partitions locked, as soon as no long command is running.
     private func whenAllValuesAreHere(_ executor: Executor, _ body: @escaping @Sendable (Node, Executor) -> Void) {
         guard !executor.withAllValues({ body(self, executor) }) else { return }
         executor.worker.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, body) }
@@ -137,12 +138,12 @@ extension Node {
         wait(plan, until: executor.now + 1000, for: hasHeard, executor) { node, _ in node.endProcess(configuration) }
     }
 
-    /// Asks a replica with all changes to take over this node's slots. Returns its name, or nil if there is none.
+    /// Asks a replica with all changes to take over this node's slots. Returns its node ID, or nil if there is none.
     private func appointSuccessor() -> NodeID? {
         guard cluster != nil, replication.primary == nil else { return nil }
         let (end, replicas) = (changeLog.lastChangeOffset, replication.replicas)
         let successor = replicas.first { $0.nodeID != nil && $0.phase == .online && $0.offset >= end }
-        // All replicas get the command, and those without a name do not know it.
+        // All replicas get the command, and a replica that has not sent its node ID would not understand the command.
         guard let id = successor?.nodeID, replicas.allSatisfy({ $0.nodeID != nil }) else {
             log.warning("Unable to find a replica to perform the auto failover on shutdown.")
             return nil
@@ -180,7 +181,7 @@ extension Node {
     /// Returns whether everything that must be saved is on the disk.
     private func save(_ options: ShutdownOptions, _ configuration: Configuration, _ executor: Executor) -> Bool {
         var isSaved = true
-        // While data are loaded, the files have everything.
+        // Nothing is saved during loading, because incomplete data would replace a complete file.
         let saves = options.contains(.save) || !options.contains(.noSave) && !configuration.savePoints.isEmpty
         if saves, !isLoading {
             log.notice("Saving the final RDB snapshot before exiting.")

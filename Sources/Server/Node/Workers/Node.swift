@@ -53,7 +53,7 @@ final class Node: @unchecked Sendable {
     let confirmationWaits = ConfirmationWaits()
     let writeQuorum = WriteQuorum()
     let slotMigrations = SlotMigrations()
-    /// The port of the cluster's thread; nil without cluster mode.
+    /// The channel for requests to the cluster's thread; nil without cluster mode.
     var cluster: ClusterPort?
 
     /// The configuration in force. Each worker has a copy.
@@ -141,7 +141,7 @@ final class Node: @unchecked Sendable {
         cluster?.configurationDidChange(configuration)
         saveDelay.store(configuration.saveDelayMicroseconds, ordering: .relaxed)
         loadDelay.store(configuration.loadDelayMicroseconds, ordering: .relaxed)
-        // The end of loading calls this, too.
+        // During loading, this call is left to `endLoading`.
         if !isLoading { appendOnlyFile.adopt(configuration, executor) }
         updateWriteRefusal(configuration)
         updateRole(configuration)

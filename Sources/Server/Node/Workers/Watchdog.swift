@@ -19,7 +19,7 @@ struct Watchdog {
 
     private let pulses: [Pulse]
     private var isAlive = true
-    /// When this check ran last. If the whole process was stopped, no worker is stuck.
+    /// When this check ran last. A long gap means that the whole process was stopped, so no worker counts as stuck.
     private var lastCheck: Int64?
 
     init(workers: [Pulse]) { pulses = workers }

@@ -26,7 +26,7 @@ extension Worker {
                 return node.log.warning("Accepting client connection: \(error.reason)")
             }
         }
-        // More may wait, and the poller reports them only once.
+        // More connections may wait, and the poller reports them only once.
         busyListeners.insert(token)
         core.post(.performWithoutKeys { $0.worker.continueAccepting(from: token) }, to: index)
     }

@@ -1,5 +1,5 @@
-// Replies that must not leave yet: the disk (`appendfsync always`) or enough replicas (`replica-write-quorum`) must first
-// have all changes that they may depend on.
+// Holds replies back until the disk (`appendfsync always`) or enough replicas (`replica-write-quorum`) have all changes
+// that the replies may depend on.
 
 internal import Configuration
 internal import Engine
@@ -22,8 +22,8 @@ struct HeldReplies {
 extension Worker {
     /// Whether replies must wait now.
     ///
-    /// - Parameter usesData: whether one of them is that of a command on keys. Others, such as that of PING, do not wait
-    ///   for replicas: a replica could not connect otherwise.
+    /// - Parameter usesData: whether any of the replies answers a command on keys. Other replies, such as that of PING,
+    ///   do not wait for replicas: a replica could not connect otherwise.
     func mustHoldReplies(usesData: Bool) -> Bool {
         guard mayHoldReplies else { return false }
         let waitsForDisk = !isDiskFailing && node.appendOnlyFile.holdsReplies
@@ -96,7 +96,7 @@ extension Worker {
         )
     }
 
-    /// Learns whether the append-only file can be written. If not, the clients that wait for the disk are disconnected,
+    /// Learns whether the append-only file can be written. If not, all clients with held replies are disconnected,
     /// since nobody knows whether their changes will be saved.
     func diskStateDidChange() {
         isDiskFailing = node.appendOnlyFile.status.withLock { $0.writeError != nil }

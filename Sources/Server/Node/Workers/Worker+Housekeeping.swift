@@ -1,4 +1,5 @@
-// Periodic work of a worker. At each tick, it maintains its share of the partitions. In idle turns it continues with
+// Periodic work of a worker. At each tick, it maintains its share of the partitions, and checks timeouts and memory.
+// The first worker also starts saves and does the periodic work of replication. In idle turns a worker continues with
 // unfinished work. It locks one partition at a time, for about 50 µs.
 
 internal import CSystem
@@ -156,10 +157,10 @@ extension Worker {
 
     // MARK: Memory
 
-    /// Measures the memory that neither partitions nor clients have counted. The process uses it in any case.
+    /// Measures the memory that neither partitions nor clients have counted. This is the base overhead of the process.
     ///
-    /// Changes that wait for replicas or for the append-only file do not count. Each eviction adds one, so they would
-    /// cause more evictions.
+    /// Changes that wait for replicas or for the append-only file do not count. Each eviction adds such a change, so
+    /// counting them would cause more evictions.
     private func measureMemory() {
         let (log, file) = (node.changeLog.memory, node.appendOnlyFile.bufferedByteCount)
         var (counted, keys) = (core.memory.clientBytes + log.backlog + log.slowReplicas + file, 0)

@@ -10,7 +10,8 @@ extension Worker {
             if sleeps { usleep(20) }
             return
         }
-        // The arguments of the stalled command may lie in the read buffer, and its client must not run another command.
+        // The arguments of the stalled command may point into the read buffer, and its client must not run another
+        // command.
         let (buffer, client) = unsafe (readBuffer, executor.stalledSession as? Client)
         let wasPostponed = client?.isPostponed ?? false
         unsafe readBuffer = .allocate(byteCount: Self.readByteCount, alignment: 64)

@@ -1,7 +1,7 @@
 // A worker: a thread with an event loop and its own clients.
 //
-// A worker reads, runs and answers the commands of its clients itself. Other threads do not touch them, but send
-// messages.
+// A worker reads, runs and answers the commands of its clients itself. Other threads do not touch these clients, but
+// send messages to the worker.
 
 internal import Commands
 internal import Configuration
@@ -35,7 +35,7 @@ final class Worker: @unchecked Sendable {
     private var afterTick: [@Sendable (Executor) -> Void] = []
     /// Whether replies may have to wait for the disk (`appendfsync always`) or for replicas (`replica-write-quorum`).
     var mayHoldReplies = false
-    /// Whether the append-only file cannot be written. No write runs then, so replies do not wait.
+    /// Whether the append-only file cannot be written. New writes are refused then, so replies do not wait.
     var isDiskFailing = false
     /// Clients whose replies wait for the disk or for replicas.
     var heldClients: [Client] = []
