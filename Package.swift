@@ -7,6 +7,8 @@ let rules: [SwiftSetting] = [
     .swiftLanguageMode(.v6), .strictMemorySafety(), .treatAllWarnings(as: .error),
     .enableUpcomingFeature("MemberImportVisibility"), .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("ExistentialAny"),
+    // A single call such as `String.replacing` would link Swift's regular expressions, and cost a megabyte of memory.
+    .unsafeFlags(["-Xfrontend", "-disable-implicit-string-processing-module-import"], .when(configuration: .release)),
     // Release builds do not check exclusive access to variables, because the checks cost instructions in each command.
     // Debug builds check it, and all unit tests run in them. The second flag lets the compiler inline functions of other
     // targets.

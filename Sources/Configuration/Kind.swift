@@ -228,7 +228,10 @@ extension Kind where Value == String {
         let variables = ["title", "config-file", "port", "tls-port", "unixsocket", "listen-addr", "server-mode"]
         return text(whenEmpty: .value) { text in
             // "{{" stands for a literal "{".
-            let parts = text.replacing("{{", with: "").split(separator: "{", omittingEmptySubsequences: false)
+            let unescaped = text.reduce(into: "") {
+                if $1 == "{", $0.last == "{" { $0.removeLast() } else { $0.append($1) }
+            }
+            let parts = unescaped.split(separator: "{", omittingEmptySubsequences: false)
             let isFormed = parts.dropFirst().allSatisfy { part in variables.contains { part.hasPrefix($0 + "}") } }
             let isBlank = text.allSatisfy(\.isWhitespace)
             return isFormed && !isBlank ? nil : "template format is invalid or contains unknown variables"
