@@ -23,11 +23,19 @@ public enum LZFError: Error, Equatable {
 ///
 /// - Complexity: O(*n*).
 public func compressLZF(_ bytes: Bytes, limit: Int) -> [UInt8]? {
-    guard bytes.count >= 4, limit > 0 else { return nil }
-    return unsafe [UInt8](unsafeUninitializedCapacity: min(limit, bytes.count)) { buffer, count in
-        var output = unsafe BoundedOutput(base: buffer.baseAddress.unsafelyUnwrapped, capacity: buffer.count)
-        count = compress(bytes, into: &output) ? output.count : 0
-    }.nonEmpty
+    var block: [UInt8]?
+    withCompressedLZF(bytes, limit: limit) { block = $0?.array }
+    return block
+}
+
+/// Like `compressLZF`, but lends the result to `body`. A short input needs no heap allocation.
+public func withCompressedLZF(_ bytes: Bytes, limit: Int, _ body: (Bytes?) -> Void) {
+    guard bytes.count >= 4, limit > 0 else { return body(nil) }
+    unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: min(limit, bytes.count)) { buffer in
+        let base = unsafe buffer.baseAddress.unsafelyUnwrapped
+        var output = unsafe BoundedOutput(base: base, capacity: buffer.count)
+        unsafe body(compress(bytes, into: &output) ? Bytes(base: base, count: output.count) : nil)
+    }
 }
 
 /// Decompresses `block`, which must expand to exactly `byteCount` bytes.
@@ -99,6 +107,11 @@ private func matchLength(in bytes: Bytes, _ candidate: Int, _ offset: Int) -> In
     guard candidate < offset, offset - candidate <= farthest else { return 0 }
     let most = min(longestReference, bytes.count - offset)
     var length = 0
+    while length + 8 <= most {
+        let difference = bytes.word64(at: candidate + length) ^ bytes.word64(at: offset + length)
+        if difference != 0 { return length + difference.trailingZeroBitCount / 8 }
+        length += 8
+    }
     while length < most, bytes[candidate + length] == bytes[offset + length] { length += 1 }
     return length
 }
@@ -195,8 +208,4 @@ private struct BoundedOutput {
         if short >= 7, !put(UInt8(short - 7)) { return false }
         return put(UInt8(back & 0xFF))
     }
-}
-
-extension Array {
-    fileprivate var nonEmpty: Self? { isEmpty ? nil : self }
 }

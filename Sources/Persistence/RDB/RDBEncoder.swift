@@ -88,14 +88,17 @@ public struct RDBEncoder {
     /// is.
     public mutating func write(string: Bytes) {
         if string.count <= RDBEncoder.longestInteger, let number = parseInteger(string), write(small: number) { return }
-        if compresses, string.count >= RDBEncoder.compressedFrom,
-            let block = compressLZF(string, limit: string.count - RDBEncoder.leastSaving)
-        {
+        guard compresses, string.count >= RDBEncoder.compressedFrom else { return write(uncompressed: string) }
+        withCompressedLZF(string, limit: string.count - RDBEncoder.leastSaving) { block in
+            guard let block else { return write(uncompressed: string) }
             write(form: .compressed)
             write(length: UInt64(block.count))
             write(length: UInt64(string.count))
-            return block.withBytes { write(raw: $0) }
+            write(raw: block)
         }
+    }
+
+    private mutating func write(uncompressed string: Bytes) {
         write(length: UInt64(string.count))
         write(raw: string)
     }
@@ -103,10 +106,7 @@ public struct RDBEncoder {
     /// Writes `integer` as a string.
     public mutating func write(string integer: Int64) {
         if write(small: integer) { return }
-        withIntegerText(integer) { text in
-            write(length: UInt64(text.count))
-            write(raw: text)
-        }
+        withIntegerText(integer) { write(uncompressed: $0) }
     }
 
     /// Writes a little-endian number of fixed width: a time, a version or a checksum.
