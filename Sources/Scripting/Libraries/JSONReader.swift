@@ -69,7 +69,7 @@ struct JSONReader {
         for index in 1... {
             try completeValue(token, depth: depth + 1)
             stack.setElement(index)
-            token = try next()
+            token = try nextSeparator()
             if case .arrayEnd = token { return }
             guard case .comma = token else { throw mismatch(token, "comma or array end") }
             token = try next()
@@ -82,11 +82,11 @@ struct JSONReader {
         if case .objectEnd = token { return }
         while true {
             guard case .string = token else { throw mismatch(token, "object key string") }
-            token = try next()
+            token = try nextSeparator()
             guard case .colon = token else { throw mismatch(token, "colon") }
             try completeValue(next(), depth: depth + 1)
-            try stack.setPair()
-            token = try next()
+            stack.setPairWithValidKey()
+            token = try nextSeparator()
             if case .objectEnd = token { return }
             guard case .comma = token else { throw mismatch(token, "comma or object end") }
             token = try next()
@@ -101,6 +101,13 @@ struct JSONReader {
 
     /// The byte at a distance from the present offset; zero after the end.
     private subscript(distance: Int) -> UInt8 { offset &+ distance < text.count ? text[offset &+ distance] : 0 }
+
+    /// Like `next`, but faster for a comma or a colon.
+    @inline(__always)
+    private mutating func nextSeparator() throws(LuaError) -> Token {
+        tokenOffset = offset
+        return self[0] == "," ? skip(1, .comma) : self[0] == ":" ? skip(1, .colon) : try next()
+    }
 
     private mutating func next() throws(LuaError) -> Token {
         while self[0] == " " || self[0] == "\t" || self[0].isLineEnd { offset += 1 }
@@ -180,10 +187,11 @@ struct JSONReader {
     }
 
     private mutating func readPlainBytes() -> Bytes {
-        var length = 0
-        while !(self[length] == "\"" || self[length] == "\\" || self[length] == 0) { length += 1 }
-        offset += length
-        return text[offset - length..<offset]
+        let (text, start) = (text, offset)
+        var end = start
+        while end < text.count, !(text[end] == "\"" || text[end] == "\\" || text[end] == 0) { end &+= 1 }
+        offset = end
+        return text[start..<end]
     }
 
     /// Returns nil, and stays at the backslash, if the escape is invalid.

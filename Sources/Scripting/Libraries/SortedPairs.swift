@@ -24,10 +24,23 @@ extension ReplyBuffer {
             return true
         }
         guard pairs.count > 1 else { return }
-        bytes(since: start).array.withBytes { unsorted in
-            pairs.sort { unsorted[$0].order(unsorted[$1]) < 0 }
+        let written = bytes(since: start)
+        pairs.sort { written[$0].precedes(written[$1]) }
+        unsafe withUnsafeTemporaryAllocation(byteCount: written.count, alignment: 1) { buffer in
+            let base = unsafe buffer.baseAddress.unsafelyUnwrapped
+            unsafe written.copy(to: base)
+            let unsorted = unsafe Bytes(base: base, count: written.count)
             rewind(to: start)
             for pair in pairs { append(unsorted[pair]) }
         }
+    }
+}
+
+extension Bytes {
+    /// Like `order(other) < 0`, but needs no call if the first bytes differ, as they do for most names of fields.
+    @inline(__always)
+    fileprivate func precedes(_ other: Bytes) -> Bool {
+        guard count >= 4, other.count >= 4, word32(at: 0) != other.word32(at: 0) else { return order(other) < 0 }
+        return word32(at: 0).byteSwapped < other.word32(at: 0).byteSwapped
     }
 }

@@ -19,8 +19,9 @@ extension UInt8 {
 
 extension Bytes {
     /// Whether `text` begins at `offset`.
-    func has(_ text: String, at offset: Int) -> Bool {
-        text.utf8.count <= count - offset && zip(offset..., text.utf8).allSatisfy { self[$0] == $1 }
+    func has(_ text: StaticString, at offset: Int) -> Bool {
+        let text = unsafe Bytes(base: text.utf8Start, count: text.utf8CodeUnitCount)
+        return text.count <= count - offset && self[offset..<offset + text.count].order(text) == 0
     }
 
     /// Returns the offset of the first `character` from `start` on.

@@ -111,9 +111,12 @@ struct LuaStack {
         switch kind(at: -2) {
         case .nil: throw .text("table index is nil")
         case .number where number(at: -2)?.isNaN == true: throw .text("table index is NaN")
-        default: unsafe lua_rawset(state, -3)
+        default: setPairWithValidKey()
         }
     }
+
+    /// Like `setPair`. The key must be neither nil nor NaN.
+    func setPairWithValidKey() { unsafe lua_rawset(state, -3) }
 
     /// Replaces the top value by a table with this value as its only field.
     func wrap(inField name: StaticString) {

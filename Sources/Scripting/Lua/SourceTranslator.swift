@@ -13,7 +13,9 @@ struct SourceTranslator {
     private var output = [UInt8(ascii: " ")]
 
     /// Calls that often fail, and have exactly one result. `nil or` would drop further results.
-    private static let callsWithLineNumbers = [" redis.call(", " server.call(", " cjson.encode(", " cjson.decode("]
+    private static let callsWithLineNumbers: [StaticString] = [
+        " redis.call(", " server.call(", " cjson.encode(", " cjson.decode(",
+    ]
 
     static func translate(_ source: Bytes) -> [UInt8] {
         var translator = SourceTranslator(source: source)
@@ -76,7 +78,7 @@ struct SourceTranslator {
         return end < source.count && source[end] == bracket ? end - offset - 1 : nil
     }
 
-    private func continues(with text: String) -> Bool { source.has(text, at: offset) }
+    private func continues(with text: StaticString) -> Bool { source.has(text, at: offset) }
 
     private mutating func copy(_ count: Int) {
         let end = min(source.count, offset + count)
