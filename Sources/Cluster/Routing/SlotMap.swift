@@ -46,15 +46,19 @@ public final class SlotMap: Sendable {
         allowsShardPubSubWhenDown = state.configuration.allowsShardPubSubWhenDown
         preferredEndpoint = state.configuration.preferredEndpoint
         topologyHash = state.topologyHash
-        owners = (0..<slotCount).map { state.slots.owner(of: $0)?.rawValue ?? .max }
+        owners = state.slots.owners
         migrating = state.slots.migrating.mapValues(\.rawValue)
         importing = state.slots.importing.mapValues(\.rawValue)
 
         var dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
         if state.health == .ok {
-            for slot in state.myself.slots where state.slots.migrating[slot] == nil {
-                dispositions[slot] = Disposition.served.rawValue
+            for range in state.myself.slots.ranges {
+                dispositions.replaceSubrange(
+                    range,
+                    with: Array(repeating: Disposition.served.rawValue, count: range.count)
+                )
             }
+            for slot in migrating.keys { dispositions[slot] = Disposition.undecided.rawValue }
         }
         self.dispositions = dispositions
     }

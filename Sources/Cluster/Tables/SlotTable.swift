@@ -8,7 +8,8 @@ import Protocol
 struct SlotTable: Sendable {
     private static let noOwner = UInt16.max
 
-    private var owners = [UInt16](repeating: noOwner, count: slotCount)
+    /// The raw `NodeIndex` of each slot's owner, or `UInt16.max`.
+    private(set) var owners = [UInt16](repeating: noOwner, count: slotCount)
     private(set) var assignedCount = 0
     /// The slots that are being moved away from this node, each with its target.
     var migrating: [Int: NodeIndex] = [:]
