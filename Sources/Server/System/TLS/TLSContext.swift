@@ -124,6 +124,8 @@ final class TLSContext: @unchecked Sendable {
             unsafe SSL_CTX_set_num_tickets(handle, 0)
             return add(APUS_NO_TICKETS)
         }
+        // The default is two tickets. For each one, OpenSSL 3.0 parses the client's certificate again, which is slow.
+        unsafe SSL_CTX_set_num_tickets(handle, 1)
         set(SSL_CTRL_SET_SESS_CACHE_SIZE, to: settings.sessionCacheCapacity)
         unsafe SSL_CTX_set_timeout(handle, settings.sessionSeconds)
     }
