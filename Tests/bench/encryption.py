@@ -29,11 +29,17 @@ class Encryption(Benchmark):
                 for node in nodes.values():
                     workload.prepare(node)
                 arguments = options + workload.arguments()
-                cpu[workload.title] = self.measure(nodes, arguments, requests, workload.clients, workload.pipeline)
+                cpu[workload.title] = self.commands(nodes, arguments, requests, workload)
             cpu["PING on a new connection"] = self.measure(nodes, options + ["-k", "0", "PING"], CONNECTIONS, 1, 1)
         finally:
             end(nodes.values())
         self.report.compared("Server CPU per command with TLS, µs", "load", cpu, ".2f")
+
+    def commands(self, nodes, arguments, requests, workload):
+        """Like `measure`, but subtracts the handshakes: the CPU of a run in which each client sends only one batch."""
+        few = workload.clients * workload.pipeline
+        short, long = (self.measure(nodes, arguments, count, workload.clients, workload.pipeline) for count in (few, requests + few))
+        return {name: (long[name] * (requests + few) - short[name] * few) / requests for name in nodes}
 
     def measure(self, nodes, arguments, requests, clients, pipeline):
         """Returns the median CPU time per request of each server, in microseconds."""

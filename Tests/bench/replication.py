@@ -37,6 +37,20 @@ def synchronizing(replica, primary):
     return load.repeated(synchronize)
 
 
+def reshard(source, target, slots):
+    subprocess.run(
+        ["redis-cli", "--cluster", "reshard", f"127.0.0.1:{source.port}", "--cluster-from", source.id,
+         "--cluster-to", target.id, "--cluster-slots", str(slots), "--cluster-yes", "--cluster-pipeline", "100"],
+        check=True, stdout=subprocess.DEVNULL, timeout=600,
+    )
+
+
+def migrate_atomically(source, target, slots):
+    with source.wire() as wire:
+        assert wire.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, slots - 1, "NODE", target.id) == "OK"
+        wait_for(lambda: b"success" in wire.call("CLUSTER", "GETSLOTMIGRATIONS")[0], 300, 0.002, "the slots have moved")
+
+
 class Replication(Benchmark):
     def replication(self):
         self.failover()
@@ -127,33 +141,30 @@ class Replication(Benchmark):
         self.report.compared(f"Time of a full synchronization, s ({title})", "what", duration, ".1f")
 
     def moving_slots(self):
-        """Measures how fast redis-cli moves slots with MIGRATE."""
+        """Measures both ways to move slots. Redis 7.0 has no atomic migration, so it uses redis-cli in both tables."""
         keys, slots = (200_000, 2000) if self.quick else (1_000_000, 4000)
-        found = {}
-        for server in self.single_worker():
-            nodes = self.start_cluster_nodes(server, 3)
-            try:
-                join(nodes)
-                self.fill_cluster(nodes, keys)
-                before = nodes[1].client().dbsize()
-                started = time.perf_counter()
-                subprocess.run(
-                    ["redis-cli", "--cluster", "reshard", f"127.0.0.1:{nodes[0].port}", "--cluster-from", nodes[0].id,
-                     "--cluster-to", nodes[1].id, "--cluster-slots", str(slots), "--cluster-yes", "--cluster-pipeline", "100"],
-                    check=True, stdout=subprocess.DEVNULL, timeout=600,
-                )
-                seconds = time.perf_counter() - started
-                moved = nodes[1].client().dbsize() - before
-            finally:
-                end(nodes)
-            found.setdefault("slots", {})[server.name] = slots / seconds
-            found.setdefault("keys", {})[server.name] = moved / seconds
-        self.report.compared("Moved per second by redis-cli --cluster reshard", "what", found, ",.0f", lower_is_better=False)
+        for title, move in (("redis-cli --cluster reshard", reshard), ("CLUSTER MIGRATESLOTS", migrate_atomically)):
+            found = {}
+            for server in self.single_worker():
+                nodes = self.start_cluster_nodes(server, 3)
+                try:
+                    join(nodes)
+                    self.fill_cluster(nodes, keys)
+                    before = nodes[1].client().dbsize()
+                    started = time.perf_counter()
+                    (reshard if server.kind == "redis" else move)(nodes[0], nodes[1], slots)
+                    seconds = time.perf_counter() - started
+                    moved = nodes[1].client().dbsize() - before
+                finally:
+                    end(nodes)
+                found.setdefault("slots", {})[server.name] = slots / seconds
+                found.setdefault("keys", {})[server.name] = moved / seconds
+            self.report.compared(f"Moved per second by {title}", "what", found, ",.0f", lower_is_better=False)
 
     def fill_cluster(self, nodes, keys):
-        """Sets keys on all nodes. Their tags are the numbers of redis-benchmark's table of tags for each slot."""
-        subprocess.run(
-            ["redis-benchmark", "--cluster", "-p", str(nodes[0].port), "-n", str(keys), "-r", str(keys), "-P", "32", "-q",
-             "SET", "{tag}:__rand_int__", "x" * 100],
-            check=True, stdout=subprocess.DEVNULL, timeout=600,
-        )
+        """Offers the same keys to each node, which accepts those of its slots."""
+        for start in range(0, keys, 10_000):
+            batch = [("SET", load.key(number), b"x" * 100) for number in range(start, start + 10_000)]
+            for node in nodes:
+                with node.wire() as wire:
+                    wire.pipeline(batch)

@@ -44,7 +44,7 @@ LOADS = {
 
 class Scripts(Benchmark):
     def scripts(self):
-        rounds, requests = (3, 64_000) if self.quick else (5, 160_000)
+        rounds, requests = (11, 32_000) if self.quick else (31, 48_000)
         nodes, medians = self.start_all(self.servers), {}
         try:
             for node in nodes.values():
