@@ -101,3 +101,14 @@ def test_a_client_that_exceeds_the_soft_limit_is_closed_after_its_seconds(start,
 
         # Redis counts whole seconds, and checks each client once a second.
         assert 1.9 < time.monotonic() - began < 6
+
+
+@pytest.mark.apus_only
+def test_a_short_request_cannot_ask_for_terabytes_of_random_members(start):
+    node = start("apus")
+    node.call("SADD", "set", "x" * 100_000)
+    with node.wire(timeout=60) as wire:
+        wire.send(command("SRANDMEMBER", "set", -60_000_000))
+
+        assert wire.until_closed() == b""
+    assert node.call("PING") == "PONG"

@@ -95,3 +95,11 @@ def test_random_commands_have_the_same_replies_as_in_valkey(limited, valkey, ver
     for node in (limited, valkey):
         node.call("FLUSHALL")
     compare(limited, valkey, COMMANDS, KEYS, version=version, same=same, epilogue=reads_of)
+
+
+@pytest.mark.parametrize("length", [45, 100, 1000])
+def test_a_value_can_be_replaced_by_one_that_is_exactly_65536_bytes_longer(compare, length):
+    """An entry stores the length of a short value in 16 bits."""
+    for value in ("a" * length, "b" * (length + 65536), "c" * length):
+        compare("SET", "key", value)
+        compare("GET", "key")

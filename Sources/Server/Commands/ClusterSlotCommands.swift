@@ -40,7 +40,8 @@ enum ClusterSlotCommands {
         for index in stride(from: 2, to: call.arguments.count, by: 2) {
             let (start, end) = (try call.slot(index), try call.slot(index + 1))
             guard start <= end else { throw .reversedRange(start: start, end: end) }
-            slots += start...end
+            // A longer list contains a slot twice, which is an error anyway.
+            if slots.count <= slotCount { slots += start...end }
         }
         return slots
     }

@@ -51,9 +51,10 @@ enum MigrateCommand {
         let options = try MigrateOptions(call)
         var keys: [Key] = []
         var keyCopies: [KeyCopy] = []
+        var seen: Set<[UInt8]> = []
         for position in options.keyPositions {
             let key = call.key(position)
-            guard let entry = call.read(key) else { continue }
+            guard seen.insert(key.bytes.array).inserted, let entry = call.read(key) else { continue }
             keys.append(key)
             let payload = DumpPayload.encode(entry, in: call.keyspace(of: key))
             keyCopies.append(KeyCopy(key: key.bytes.array, expiry: entry.expiry, payload: payload))

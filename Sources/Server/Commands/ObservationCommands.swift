@@ -207,7 +207,8 @@ enum ObservationCommands {
         syntax: "[<command>...]"
     ) { call throws(CommandError) in
         let table = call.executor.core.table
-        let asked = call.arguments.from(2).arrays.map { $0.text.lowercased() }
+        var seen: Set<String> = []
+        let asked = call.arguments.from(2).arrays.map { $0.text.lowercased() }.filter { seen.insert($0).inserted }
         let chosen =
             asked.isEmpty
             ? table.all

@@ -197,16 +197,16 @@ private struct TrackingRequest: Sendable {
 
     /// Returns the error if a key could begin with two of the prefixes.
     private func overlap(with present: [[UInt8]]) -> String? {
-        func meet(_ one: [UInt8], _ other: [UInt8]) -> Bool { one.starts(with: other) || other.starts(with: one) }
-        let end = "Prefixes for a single client must not overlap."
-        for (index, prefix) in prefixes.enumerated() {
-            if let other = present.first(where: { meet($0, prefix) }) {
-                return "Prefix '\(prefix.text)' overlaps with an existing prefix '\(other.text)'. \(end)"
-            }
-            if let other = prefixes[(index + 1)...].first(where: { meet($0, prefix) }) {
-                return "Prefix '\(prefix.text)' overlaps with another provided prefix '\(other.text)'. \(end)"
-            }
+        // After sorting, a prefix is directly followed by those that begin with it.
+        let sorted = (prefixes + present).enumerated().sorted { $0.element.lexicographicallyPrecedes($1.element) }
+        guard let pair = zip(sorted, sorted.dropFirst()).first(where: { $1.element.starts(with: $0.element) }) else {
+            return nil
         }
-        return nil
+        let (prefix, other) = pair.0.offset < pair.1.offset ? pair : (pair.1, pair.0)
+        // BCAST without PREFIX adds the empty prefix, which may overlap with existing ones.
+        guard prefix.offset < prefixes.count else { return prefixes.isEmpty ? nil : overlap(with: [prefix.element]) }
+        let kind = other.offset < prefixes.count ? "another provided" : "an existing"
+        return "Prefix '\(prefix.element.text)' overlaps with \(kind) prefix '\(other.element.text)'. "
+            + "Prefixes for a single client must not overlap."
     }
 }

@@ -5,8 +5,11 @@ internal import Protocol
 /// The lists of one client. They are deleted when the connection ends, and by RESET.
 struct Fieldsets {
     private var fieldsByName: [[UInt8]: [[UInt8]]] = [:]
-    /// The number of bytes of all names and fields.
+    /// The memory of all names and fields, in bytes.
     private(set) var byteCount = 0
+
+    /// The header of an array and the pointer to it.
+    private static let arrayOverhead = 40
 
     var count: Int { fieldsByName.count }
 
@@ -29,6 +32,6 @@ struct Fieldsets {
     }
 
     private static func byteCount(of fields: [[UInt8]], under name: Bytes) -> Int {
-        fields.reduce(name.count) { $0 + $1.count }
+        fields.reduce(name.count + arrayOverhead) { $0 + $1.count + arrayOverhead }
     }
 }
