@@ -43,10 +43,12 @@ import Testing
     @Test func `of nodes is locked for one process, even after it was replaced`() throws {
         let path = "/tmp/apus-nodes-test-\(UInt64.random(in: .min ... .max))"
         defer { Files.remove(path) }
-        let first = try #require(try NodesFile(path: path))
+        let first = try #require(try NodesFile(path: path, Log()))
 
-        #expect(try NodesFile(path: path) == nil)
-        try first.write(Array("x".utf8), durably: true)
-        #expect(try NodesFile(path: path) == nil)
+        #expect(try NodesFile(path: path, Log()) == nil)
+        _ = try first.load()
+        first.write(Array("x".utf8))
+        first.sync()
+        #expect(try NodesFile(path: path, Log()) == nil)
     }
 }

@@ -162,9 +162,10 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
 
     private func carryOut(_ effect: ClusterEffect) {
         switch effect {
-        case .saveNodesConfiguration(let durably): save(durably: durably)
-        case .syncNodesConfiguration:
-            file.syncInBackground { [log = node.log] in log.warning("Can't sync the cluster config file: \($0)") }
+        case .saveNodesConfiguration(let durably):
+            file.write(Array(state.nodesConfiguration.utf8))
+            if durably { file.sync() }
+        case .syncNodesConfiguration: file.syncInBackground()
         case .publishSlotMap: node.publish(state.slotMap)
         case .openLink(let link, let ip, let port): open(link, ip, Int(port))
         case .resolve(let seed): resolve(seed)
@@ -181,16 +182,6 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .resumeWrites: node.resumeWrites()
         case .renewLease(let end): node.core.conditions.leaseEnd = end.map { $0.milliseconds - clockOffset } ?? .max
         case .log(let level, let text): node.log.write(Log.Level(level)) { text }
-        }
-    }
-
-    private func save(durably: Bool) {
-        do throws(SystemError) {
-            try file.write(Array(state.nodesConfiguration.utf8), durably: durably)
-        } catch {
-            // The node must not announce a vote or an epoch that is not on disk.
-            node.log.warning("Fatal: can't update cluster config file: \(error)")
-            exit(1)
         }
     }
 

@@ -60,6 +60,7 @@ extension Node {
         core.post(
             .perform { executor in
                 executor.withPartitions(executor.core.partitions.all) {
+                    executor.abortSnapshot()
                     executor.databaseDidChange(nil)
                     for keyspace in executor.call.keyspaces { keyspace.flushAll(lazily: true) }
                 }
@@ -109,7 +110,7 @@ extension Node {
         let offset = wallClock - Clock.bootMilliseconds()
         let now = Instant(milliseconds: wallClock)
         do {
-            guard let file = try NodesFile(path: path) else {
+            guard let file = try NodesFile(path: path, log) else {
                 log.warning(
                     "Sorry, the cluster configuration file \(path) is already used by a different Redis Cluster node. "
                         + "Please make sure that different nodes use different cluster configuration files."
@@ -118,7 +119,9 @@ extension Node {
             }
             let random = SeededGenerator(seed: seed)
             var state: ClusterState
-            if let bytes = file.bytes, !bytes.isEmpty {
+            nodesFile = file
+            let bytes = try file.load()
+            if !bytes.isEmpty {
                 let saved = try NodesConfiguration(parsing: bytes, busUsesTLS: clusterConfiguration.usesTLS)
                 state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
                 log.notice("Node configuration loaded, I'm \(state.myself.id)")

@@ -55,6 +55,7 @@ final class Node: @unchecked Sendable {
     let slotMigrations = SlotMigrations()
     /// The channel for requests to the cluster's thread; nil without cluster mode.
     var cluster: ClusterPort?
+    var nodesFile: NodesFile?
 
     /// The configuration in force. Each worker has a copy.
     let configuration: Mutex<Configuration>
