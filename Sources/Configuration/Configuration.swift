@@ -238,6 +238,7 @@ public struct Configuration: Sendable {
     public var replicaIgnoresMaxMemory = true
     public var replicaIgnoresDiskErrors = false
     public var replicaFlushesLazily = true
+    public var deletesSyncFiles = false
     public var replicatesMultipath = false
     public var delaysReplicationPackets = false
     public var propagationErrorBehavior = PropagationErrorBehavior.ignore

@@ -32,7 +32,6 @@ extension Directive {
             "min-string-size-avoid-copy-reply-threaded":
             "values are always copied into replies, because other workers may change them"
         case "prefetch-batch-max-size": "the keys of up to 32 requests are always prefetched"
-        case "rdb-del-sync-files": "the files of a synchronization are always deleted"
         case "rdma-bind", "rdma-completion-vector", "rdma-port", "rdma-rx-size": "Apus does not support RDMA"
         case "sanitize-dump-payload": "each value is always checked completely"
         default: nil

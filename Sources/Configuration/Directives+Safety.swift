@@ -52,7 +52,7 @@ extension Directive {
         Directive("snapshot-memory-limit", \.snapshotMemoryLimit, .memory(1 << 20...Int.max, stored: Longest.size)),
         Directive("rdbcompression", \.compressesDumps, .boolean),
         Directive("rdbchecksum", \.hasDumpChecksum, .boolean, .immutable),
-        .ignored("rdb-del-sync-files", .boolean, false),
+        Directive("rdb-del-sync-files", \.deletesSyncFiles, .boolean),
         .ignored("rdb-save-incremental-fsync", .boolean, true),
         Directive("rdb-version-check", \.dumpVersionCheck, .choice),
         .ignored("sanitize-dump-payload", .word("no", "yes", "clients"), "no"),

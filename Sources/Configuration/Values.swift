@@ -83,9 +83,9 @@ public enum DumpVersionCheck: String, Choice {
 
 /// How a replica replaces its data by a snapshot of its primary.
 public enum SnapshotLoading: String, Choice {
-    /// The present data are removed first.
+    /// The snapshot is stored in a file. Then the present data are removed, and the file is loaded.
     case afterRemoval = "disabled"
-    /// The same as `afterRemoval`. In Redis, an empty replica then loads the snapshot without storing it in a file.
+    /// An empty replica loads the snapshot while it arrives. Otherwise the same as `afterRemoval`.
     case withoutFileIfEmpty = "on-empty-db"
     /// The snapshot is loaded beside the present data, and then replaces them in one step.
     case besideOldData = "swapdb"

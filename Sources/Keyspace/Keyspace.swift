@@ -24,7 +24,7 @@ public final class Keyspace {
     private let tables: TableArray
     private let databaseBase: UnsafeMutablePointer<Database>
     public let databaseCount: Int
-    /// The number of databases, including the staged ones.
+    /// The number of databases, including the staged and the retired ones.
     let totalDatabaseCount: Int
 
     /// The current time in Unix milliseconds. It is set when the partition is locked, and stays the same until it is
@@ -395,6 +395,7 @@ public final class Keyspace {
     @discardableResult
     public func flush(_ database: Int, lazily: Bool) -> Int {
         let count = self[database].keyCount
+        if retire(database) { return count }
         unlistAllHashes(of: database, lazily: lazily)
         var start = 0
         while let slot = self[database].slotWithKeys(from: start, includingHidden: true) {

@@ -183,3 +183,62 @@ def test_a_redirection_applies_to_the_next_command_of_its_transaction(server):
         server.call("SET", "a", 1)
 
         assert target.read() == [b"message", b"__redis__:invalidate", [b"a"]]
+
+
+def tracker(server, *options):
+    wire = server.wire()
+    wire.call("HELLO", 3)
+    assert wire.call("CLIENT", "TRACKING", "ON", *options) == "OK"
+    return wire
+
+
+@pytest.mark.apus_only
+def test_an_expired_field_invalidates_its_hash(server):
+    server.call("HSET", "hash", "a", 1, "b", 2)
+    with tracker(server) as wire:
+        wire.pipeline([("HPEXPIRE", "hash", 200, "FIELDS", 1, "a"), ("HGETALL", "hash")])
+
+        assert wire.read() == [b"invalidate", [b"hash"]]
+
+
+def test_an_invalidation_does_not_overtake_a_reply_that_waits_for_other_workers(server):
+    with tracker(server) as wire:
+        replies = wire.pipeline([("MULTI",), ("GET", "k"), ("SET", "k", 1), ("CLIENT", "LIST"), ("EXEC",)])
+
+        assert not any(isinstance(reply, Push) for reply in replies)
+        assert wire.read() == [b"invalidate", [b"k"]]
+
+
+def test_bcast_covers_the_next_command_of_the_same_pipeline(server):
+    with server.wire() as wire:
+        wire.pipeline([("HELLO", 3), ("CLIENT", "TRACKING", "ON", "BCAST"), ("SET", "k", 1)])
+
+        assert wire.read() == [b"invalidate", [b"k"]]
+
+
+@pytest.mark.apus_only
+def test_noloop_reports_the_change_of_a_blocked_client_that_the_tracker_has_served(server):
+    with tracker(server, "NOLOOP") as wire, server.wire() as mover:
+        mover.send(command("BLMOVE", "source", "target", "LEFT", "LEFT", 0))
+        wait_for(lambda: server.client().info("clients")["blocked_clients"])
+        wire.pipeline([("LLEN", "target"), ("LPUSH", "source", "a")])
+
+        assert wire.read() == [b"invalidate", [b"target"]]
+
+
+@pytest.mark.apus_only
+def test_a_blocked_read_is_tracked_after_it_was_served(server):
+    with tracker(server) as wire:
+        wire.send(command("XREAD", "BLOCK", 0, "STREAMS", "stream", "$"))
+        wait_for(lambda: server.client().info("clients")["blocked_clients"])
+        server.call("XADD", "stream", "*", "a", 1)
+        while isinstance(wire.read(), Push):
+            pass
+        server.call("XADD", "stream", "*", "a", 2)
+
+        assert wire.read() == [b"invalidate", [b"stream"]]
+
+
+@pytest.mark.apus_only
+def test_many_prefixes_are_checked_quickly(server):
+    tracker(server, "BCAST", *(word for number in range(100_000) for word in ("PREFIX", f"{number:06}"))).close()

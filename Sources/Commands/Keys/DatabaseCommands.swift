@@ -162,6 +162,7 @@ extension KeyCommands {
         syntax: "[flush-type(ASYNC@4.0.0 | SYNC@6.2.0)]"
     ) { call throws(CommandError) in
         let isLazy = try isFlushLazy(call)
+        call.host.willFlushAll()
         call.didChangeDatabase(nil, count: call.keyspaces.reduce(0) { $0 + $1.totalCount })
         for keyspace in call.keyspaces { keyspace.flushAll(lazily: isLazy) }
         call.reply.ok()

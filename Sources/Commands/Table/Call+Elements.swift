@@ -50,7 +50,7 @@ struct RandomDraw {
     private static let mostRepeated = 1 << 26
     /// The limit for the bytes of such a reply, because the elements may be large.
     private static let largestReply = 1 << 30
-    private static let portion = 1024
+    private static let portion = 4096
 
     init(_ call: Call, at index: Int) throws(CommandError) {
         let number = try call.integer(index)

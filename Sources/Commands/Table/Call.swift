@@ -14,6 +14,8 @@ public protocol CallHost: AnyObject {
     func keyMayServe(_ key: Key, database: Int)
     /// All keys of a database were removed or exchanged; those of all databases if `database` is nil.
     func databaseDidChange(_ database: Int?)
+    /// FLUSHALL is about to remove all keys.
+    func willFlushAll()
     /// Whether the node runs in cluster mode.
     var isClusterEnabled: Bool { get }
     /// Whether the user's ACL rules let the command read every key, as SORT with BY or GET requires.
@@ -366,4 +368,8 @@ private final class UnconnectedHost: CallHost, Sendable {
     func keyEvent(_ event: KeyEvent, of key: Key, database: Int) {}
     func keyMayServe(_ key: Key, database: Int) {}
     func databaseDidChange(_ database: Int?) {}
+}
+
+extension CallHost {
+    public func willFlushAll() {}
 }

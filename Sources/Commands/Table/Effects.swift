@@ -51,6 +51,12 @@ public final class Effects {
     /// Whether all readers get the same commands.
     public var areForAll: Bool { effects.allSatisfy { $0.readers == .all } }
 
+    /// The only command, if there is exactly one and all readers get it. This is the usual case.
+    public var singleCommand: (database: Int, bytes: Bytes)? {
+        guard effects.count == 1, effects[0].readers == .all else { return nil }
+        return (effects[0].database, text.bytes(since: 0)[effects[0].bytes])
+    }
+
     /// Calls `body` with each command as a RESP array, and with its database.
     ///
     /// - Parameter readers: leaves out the commands that one of these readers must not get.
@@ -121,10 +127,10 @@ public final class Effects {
     /// Ends the running command. Records `arguments` as its effect if it has changed the data but recorded nothing.
     func conclude(_ arguments: Arguments, in database: Int) {
         if isChanged, !areRecorded {
-            let start = text.openArray()
-            wordCount = 0
-            for index in 0..<arguments.count { add(arguments[index]) }
-            end(start, in: database)
+            let start = text.mark
+            text.array(arguments.count)
+            for index in 0..<arguments.count { text.bulk(arguments[index]) }
+            effects.append(Effect(database: database, bytes: start..<text.mark, readers: readers))
         }
         (isChanged, areRecorded) = (false, false)
     }

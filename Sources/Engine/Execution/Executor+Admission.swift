@@ -18,9 +18,7 @@ extension Executor {
         settle()
         let mark = reply.mark
         useSkip(session)
-        // The command table returns a container command, such as CONFIG, only if that command has no subcommand with
-        // this name.
-        if arguments.count > 1, command.subcommands.contains(where: { !$0.isHidden }) {
+        if command.lacksSubcommand(for: arguments) {
             return refuse(session) { Call.refuseSubcommand(in: arguments, of: command, $0) }
         }
         if let refusal = refusal(of: command, session, obstacles) { return refuse(command, session, refusal) }
@@ -302,5 +300,13 @@ extension Executor {
         }
         let name = arguments[0][0..<min(arguments[0].count, 128)].text
         return refuse(session, "ERR unknown command '\(name)', with args beginning with: \(shown)")
+    }
+}
+
+extension Command {
+    /// Whether `arguments` name an unknown subcommand. The command table then returns the container, such as CLIENT.
+    @inline(__always)
+    func lacksSubcommand(for arguments: Arguments) -> Bool {
+        arguments.count > 1 && !subcommands.isEmpty && subcommands.contains { !$0.isHidden }
     }
 }

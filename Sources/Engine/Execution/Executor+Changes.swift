@@ -57,6 +57,12 @@ extension Executor: CallHost {
         if isBroadcasting || core.trackingTotals.keyCount > 0 { invalidateEverything() }
     }
 
+    /// As in Redis, FLUSHALL ends a running snapshot, which would keep the removed keys in memory.
+    public func willFlushAll() {
+        abortSnapshot()
+        host.willFlushAll()
+    }
+
     /// Removes all keys of a slot in all databases. Its partition must be locked. Transactions that watch one of the
     /// keys fail.
     ///
@@ -77,9 +83,11 @@ extension Executor: CallHost {
         var count = 0
         for database in 0..<call.databaseCount {
             call.database = database
-            if call.isRecorded {
+            if call.isRecorded || isBroadcasting || isInSnapshot {
                 keyspace.forEachKey(inSlot: slot, of: database) { entry in
                     call.propagate("DEL", entry.key)
+                    preserve(keyspace.key(entry.key), in: database)
+                    if isBroadcasting { changedKeys.append(ChangedKey(bytes: entry.key.array, changer: nil)) }
                     return true
                 }
             }

@@ -200,8 +200,8 @@ extension Executor {
 
     /// Unlocks the partitions, and wakes the workers that have new messages.
     func release() {
+        if isBroadcasting { broadcastChanges() }
         if !call.hold.set.isEmpty {
-            if isBroadcasting { broadcastChanges() }
             if recorder != nil { recordEffects() }
             if settings.isMemoryLimited { publishMemory() }
             if seesExpiredKeys {

@@ -38,6 +38,8 @@ extension Executor {
                 redirect(queued.command, session, refusal)
                 continue
             }
+            // A snapshot may have begun during the pause.
+            if start > 0 { _ = preserveKeys(of: queued.command, queued.arguments.arguments, nil) }
             performInside(queued.command, queued.arguments.arguments, session)
             if isTransactionPaused {
                 isTransactionPaused = false
@@ -101,8 +103,8 @@ extension Executor {
             (call.database, reply.version, call.notesAccess) = (session.database, session.version, !session.isNoTouch)
             replyStart = reply.mark
             if isThere { late.write(to: reply) }
-            for key in rest.keys { key.withBytes { preserve(core.partitions.key($0), in: session.database) } }
             runQueue(rest.transaction, from: rest.next, session)
+            if !isThere { abandon(session) }  // The commands may have subscribed to channels.
             self.session = nil
             resumeDeferred()
         }

@@ -55,6 +55,8 @@ public protocol ExecutorHost: AnyObject {
     func publishOnBus(_ publication: Publication, sharded: Bool)
     /// Runs `body` on a new thread.
     func startThread(_ body: @escaping @Sendable () -> Void)
+    /// FLUSHALL is about to remove all keys.
+    func willFlushAll()
     /// Writes a line to the log.
     func log(_ text: String, isWarning: Bool)
     /// - Parameter level: from 0 for debug to 3 for warning.
@@ -73,6 +75,8 @@ public final class Executor {
     /// The worker's number.
     public let index: Int
     @safe public private(set) unowned(unsafe) var host: any ExecutorHost
+    /// The client whose blocked command is being run again; nil while other commands run.
+    var retriedSessionID: Int64?
     public let reply = ReplyBuffer(capacity: 128 * 1024)
     /// Keeps the content of `reply` while a reply to another session is written there.
     let otherReply = ReplyBuffer()
@@ -510,6 +514,7 @@ private final class NoHost: ExecutorHost, Sendable {
     func startThread(_ body: @escaping @Sendable () -> Void) { body() }
     func log(_ text: String, isWarning: Bool) {}
     func logForScript(_ text: String, level: Int) {}
+    func willFlushAll() {}
     func serveWhileStalled(includingClients: Bool, sleeps: Bool) {}
 }
 

@@ -122,9 +122,10 @@ extension Executor {
         // During a pause the data must not change. Redis loads all data, even if they exceed the limit.
         guard pauses.allSatisfy({ $0.end <= now }), !obstacles.contains(.loading) else { return .enough }
         var (room, fruitless, steps) = (Room.enough, 0, 0)
+        var wasBusy = false
         while core.memory.room < 0 {
             // No key is evicted while removed values can still be freed.
-            let partition = core.memory.partitionToFree ?? evictionPartition
+            let partition = wasBusy ? evictionPartition : core.memory.partitionToFree ?? evictionPartition
             if partition == evictionPartition { evictionPartition = (partition + 1) % core.partitions.count }
             var hasFreed = false
             let isFree = tryWithPartitions(.only(partition)) {
@@ -135,6 +136,8 @@ extension Executor {
                     steps += 1
                 } while hasFreed && core.partitions.count == 1 && core.memory.room < 0 && steps % 8 != 0
             }
+            // A slow script may keep the partition with the removed values for a long time.
+            wasBusy = !isFree && !slowScripts.isEmpty
             if isFree { fruitless = hasFreed ? 0 : fruitless + 1 }
             if fruitless >= core.partitions.count {
                 room = .exhausted

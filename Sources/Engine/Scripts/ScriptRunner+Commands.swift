@@ -42,9 +42,7 @@ extension ScriptRunner: ScriptHost {
     private var session: Session { executor.call.session }
 
     private func command(for arguments: Arguments) -> Command? {
-        guard let command = executor.core.table.command(for: arguments) else { return nil }
-        // The table returns a container command, such as CONFIG, only if that command has no subcommand with this name.
-        return arguments.count > 1 && !command.subcommands.isEmpty && !command.shownSubcommands.isEmpty ? nil : command
+        executor.core.table.command(for: arguments).flatMap { $0.lacksSubcommand(for: arguments) ? nil : $0 }
     }
 
     private func refuse(_ text: String) -> Bytes {

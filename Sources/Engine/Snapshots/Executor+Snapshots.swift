@@ -11,6 +11,7 @@ extension Executor {
     /// - Returns: false if long commands or MIGRATE are using some keys. Then the call must be repeated.
     public func begin(_ snapshot: Snapshot, _ body: () -> Void) -> Bool {
         withAllValues {
+            abortSnapshot()  // The workers may not have cleaned up after a cancelled snapshot yet.
             for keyspace in call.keyspaces { keyspace.beginSnapshot(of: snapshot.slots) }
             core.conditions.change { $0.snapshot = snapshot }
             confirmConditions()
@@ -101,18 +102,13 @@ extension Executor {
 
     // MARK: Preserving
 
-    /// Copies the keys that a command may change, unless the running snapshot has them already. A command such as
-    /// FLUSHALL aborts the snapshot instead.
+    /// Copies the keys that a command may change, unless the running snapshot has them already.
     ///
     /// - Parameter session: nil if the command must not be delayed, because it was blocked or is part of a script.
     /// - Returns: why the command must wait; nil if it may run now.
     func preserveKeys(of command: Command, _ arguments: Arguments, _ session: Session?) -> Postponement? {
         guard let snapshot else { return nil }
         let commands = writes(of: command, arguments, session)
-        if commands.contains(where: { if case .allValues = $0.command.scope { true } else { false } }) {
-            abortSnapshot()
-            return nil
-        }
         if let session, snapshot.slowsCommands(at: now), mustSlowDown(commands, session) { return .busy }
         forEachChangedKey(of: commands) { preserve($0, in: $1) }
         return nil

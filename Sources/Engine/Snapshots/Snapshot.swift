@@ -109,8 +109,14 @@ public final class Snapshot: SnapshotOutput {
     ///
     /// - Parameter part: tells the writing thread why.
     func abandon(_ part: SnapshotPart) {
-        if isOpen { isIncomplete.store(true, ordering: .relaxed) }
+        isIncomplete.store(true, ordering: .relaxed)
         close(part)
+    }
+
+    /// Ends the snapshot from any thread. The workers clean up soon afterwards.
+    public func cancel() {
+        abandon(.aborted)
+        core.alertWorkers()
     }
 
     private func count(_ byteCount: Int) {

@@ -25,6 +25,8 @@ extension Executor {
         let isOn = core.broadcasts.prefixCount > 0
         if core.conditions.current.isBroadcasting != isOn {
             core.conditions.change { [broadcasts = core.broadcasts] in $0.isBroadcasting = broadcasts.prefixCount > 0 }
+            // Also the next commands under the present locks.
+            if isOn { (isBroadcasting, call.isObserved) = (true, true) }
         }
     }
 
@@ -37,22 +39,25 @@ extension Executor {
     func rememberKeys(of command: Command, _ arguments: Arguments, _ session: Session) {
         guard let tracking = session.tracking else { return }
         if tracking.remembersKeys, command.flags.contains(.readonly), !command.flags.contains(.runsScript) {
-            let address = session.sessionAddress
             // If a script reads anything, Redis 7.0 remembers its declared keys.
             let script = isInScript && followsRedis70 ? scriptRunner.run : nil
             let (command, arguments) = (script?.command ?? command, script?.arguments ?? arguments)
-            for index in command.allKeyPositions(in: arguments) {
-                let key = core.partitions.key(arguments[index])
-                let observers = observers(of: key)
-                let isFirst = observers.tracked.isEmpty
-                let name = HashableBytes(key.bytes)
-                observers.tracked.insert(name, for: address, core.trackingTotals)
-                if isFirst { observersDidChange(of: observers.partition) }
-                limitTracking(in: observers, to: settings.trackedKeyLimit, sparing: name)
-            }
+            rememberKeys(of: command, arguments, for: session.sessionAddress)
         }
         if session.transaction == nil, !isInTransaction, command.containerName != "client" {
             session.tracking?.isCachingGiven = false
+        }
+    }
+
+    func rememberKeys(of command: Command, _ arguments: Arguments, for client: SessionAddress) {
+        for index in command.allKeyPositions(in: arguments) {
+            let key = core.partitions.key(arguments[index])
+            let observers = observers(of: key)
+            let isFirst = observers.tracked.isEmpty
+            let name = HashableBytes(key.bytes)
+            observers.tracked.insert(name, for: client, core.trackingTotals)
+            if isFirst { observersDidChange(of: observers.partition) }
+            limitTracking(in: observers, to: settings.trackedKeyLimit, sparing: name)
         }
     }
 
@@ -82,8 +87,9 @@ extension Executor {
 
     /// Tells clients that `key` has changed. Its partition is locked.
     func trackChange(of key: Key, _ observers: KeyObservers) {
-        if !observers.tracked.isEmpty { invalidate(HashableBytes(key.bytes), observers, changer: session?.id) }
-        if isBroadcasting { changedKeys.append(ChangedKey(bytes: key.bytes.array, changer: session?.id)) }
+        let changer = retriedSessionID ?? session?.id
+        if !observers.tracked.isEmpty { invalidate(HashableBytes(key.bytes), observers, changer: changer) }
+        if isBroadcasting { changedKeys.append(ChangedKey(bytes: key.bytes.array, changer: changer)) }
     }
 
     private func invalidate(_ key: HashableBytes, _ observers: KeyObservers, changer: Int64?) {
@@ -99,7 +105,10 @@ extension Executor {
         let keys = changedKeys.enumerated().filter { last[$1.bytes] == $0 }.map(\.element)
         changedKeys.removeAll(keepingCapacity: true)
         core.broadcasts.tell(keys) { invalidation, client in
-            post(.perform { $0.push(invalidation, toTracker: client.id, isBroadcast: true) }, to: client.worker)
+            post(
+                .performWithoutKeys { $0.push(invalidation, toTracker: client.id, isBroadcast: true) },
+                to: client.worker
+            )
         }
     }
 
@@ -109,7 +118,7 @@ extension Executor {
         changedKeys.removeAll()
         let invalidation = Invalidation(nil)
         for worker in 0..<core.workerCount {
-            post(.perform { $0.pushToAllTrackers(invalidation) }, to: worker)
+            post(.performWithoutKeys { $0.pushToAllTrackers(invalidation) }, to: worker)
         }
     }
 
@@ -140,7 +149,7 @@ extension Executor {
         }
         let origin = session.sessionAddress
         guard target.worker != index else { return redirect(invalidation, to: target.id, from: origin) }
-        core.post(.perform { $0.redirect(invalidation, to: target.id, from: origin) }, to: target.worker)
+        core.post(.performWithoutKeys { $0.redirect(invalidation, to: target.id, from: origin) }, to: target.worker)
     }
 
     private func redirect(_ invalidation: Invalidation, to id: Int64, from origin: SessionAddress) {
@@ -153,7 +162,7 @@ extension Executor {
         } else if origin.worker == index {
             noteLostTarget(of: origin.id)
         } else {
-            core.post(.perform { $0.noteLostTarget(of: origin.id) }, to: origin.worker)
+            core.post(.performWithoutKeys { $0.noteLostTarget(of: origin.id) }, to: origin.worker)
         }
     }
 
@@ -184,7 +193,7 @@ extension Core {
         let invalidation = Invalidation([key.bytes])
         for client in clients {
             post(
-                .perform { executor in
+                .performWithoutKeys { executor in
                     let isOwn = client.id == changer
                     if isOwn, executor.ignoresOwnChanges(client.id) { return }
                     executor.push(invalidation, toTracker: client.id, isBroadcast: false)
@@ -194,12 +203,15 @@ extension Core {
         }
     }
 
-    /// Tells clients that a key has expired or was evicted. Its partition is locked.
-    func keyIsGone(_ key: Bytes, _ observers: KeyObservers) {
+    /// Tells clients that a key was evicted, or that the key or some of its fields have expired. Its partition is locked.
+    func trackRemoval(_ key: Bytes, _ observers: KeyObservers) {
         if !observers.tracked.isEmpty { invalidate(HashableBytes(key), observers, changer: nil) { post($0, to: $1) } }
         guard broadcasts.prefixCount > 0 else { return }
         broadcasts.tell([ChangedKey(bytes: key.array, changer: nil)]) { invalidation, client in
-            post(.perform { $0.push(invalidation, toTracker: client.id, isBroadcast: true) }, to: client.worker)
+            post(
+                .performWithoutKeys { $0.push(invalidation, toTracker: client.id, isBroadcast: true) },
+                to: client.worker
+            )
         }
     }
 }

@@ -115,7 +115,8 @@ extension Executor {
             return false
         }
         guard wait.beginTrying() else { return false }
-        call.notesAccess = wait.notesAccess
+        (call.notesAccess, retriedSessionID) = (wait.notesAccess, wait.session.id)
+        defer { retriedSessionID = nil }
         let start = apus_ticks()
         let bytes = writingApart(version: wait.version) {
             if isGone, followsRedis70 { return Array("-UNBLOCKED the stream key no longer exists\r\n".utf8) }
@@ -134,6 +135,7 @@ extension Executor {
         }
         wait.endTrying(isServed: true)
         post(.served(wait, reply: bytes, ticks: ticks), to: wait.session.worker)
+        if wait.tracksKeys { rememberKeys(of: wait.command, wait.arguments, for: wait.session.sessionAddress) }
         unlist(.wait(wait))
         return true
     }

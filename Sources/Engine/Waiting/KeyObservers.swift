@@ -35,7 +35,7 @@ final class KeyObservers: @unchecked Sendable {
     /// here, because EXEC finds them itself.
     func listen(to keyspace: Keyspace, of core: Core) {
         keyspace.onExpired = { [unowned self, unowned keyspace, unowned core] database, key in
-            core.keyIsGone(key, self)
+            core.trackRemoval(key, self)
             if !waits.isEmpty { mayServe(keyspace.key(key), database: database) }
             if !events.isEmpty { executor?.publish(.expired, of: key, database: database, events) }
             if isRecorded { executor?.call.propagateRemoval(of: key, in: database) }
@@ -43,13 +43,14 @@ final class KeyObservers: @unchecked Sendable {
         keyspace.onFieldExpired = { [unowned self] database, key, field in
             if isRecorded { executor?.call.propagateRemoval(of: field, from: key, in: database) }
         }
-        keyspace.onFieldsExpired = { [unowned self] database, key, isEmpty in
+        keyspace.onFieldsExpired = { [unowned self, unowned core] database, key, isEmpty in
+            core.trackRemoval(key, self)
             guard !events.isEmpty else { return }
             executor?.publish(.hash("hexpired"), of: key, database: database, events)
             if isEmpty { executor?.publish(.deleted, of: key, database: database, events) }
         }
         keyspace.onEvicted = { [unowned self, unowned keyspace, unowned core] database, key in
-            core.keyIsGone(key, self)
+            core.trackRemoval(key, self)
             executor?.preserve(keyspace.key(key), in: database)
             if areNeeded { keyDidChange(keyspace.key(key), database: database) }
             if !events.isEmpty { executor?.publish(.evicted, of: key, database: database, events) }

@@ -48,6 +48,7 @@ public final class Wait: Timed, @unchecked Sendable {
     let database: Int
     let version: UInt8
     let notesAccess: Bool
+    let tracksKeys: Bool
 
     /// When the command must run again even if no key has changed; nil for never.
     var retryTime: Int64?
@@ -89,6 +90,7 @@ public final class Wait: Timed, @unchecked Sendable {
         (end, retryTime) = (request.deadline, request.retryTime)
         self.ticks = ticks
         (database, version, notesAccess) = (session.database, session.version, !session.isNoTouch)
+        tracksKeys = session.tracking?.remembersKeys == true && command.flags.contains(.readonly)
     }
 
     var arguments: Arguments { owned.arguments }

@@ -1,7 +1,7 @@
 // One contiguous array with the tables of all partitions. Scattered tables would take longer to find than to lock.
 
 /// A table for each slot of each database, in the order of the slots. After them come the tables of the staged
-/// databases (`Keyspace.staged`).
+/// databases (`Keyspace.staged`), and those of flushed databases that a snapshot still needs (`Keyspace.retired`).
 ///
 /// Memory: owns the array. The blocks that the tables point to belong to their keyspaces. Thread: a table is guarded by
 /// the lock of its partition.
@@ -10,7 +10,7 @@ final class TableArray {
     private let base: UnsafeMutablePointer<Table>
     private let byteCount: Int
     let databaseCount: Int
-    /// The number of databases, including the staged ones.
+    /// The number of databases, including the staged and the retired ones.
     let totalCount: Int
     /// The number of slots minus one.
     let slotMask: Int
@@ -20,7 +20,7 @@ final class TableArray {
         precondition(databaseCount > 0, "a keyspace needs at least one database")
         self.databaseCount = databaseCount
         slotMask = slotCount - 1
-        totalCount = 2 * databaseCount
+        totalCount = 3 * databaseCount
         byteCount = totalCount * slotCount * MemoryLayout<Table>.stride
         // Fresh pages are zero, and a zero table is empty. So the array uses no memory until a slot is used.
         unsafe base = Pages.map(byteCount).assumingMemoryBound(to: Table.self)

@@ -37,6 +37,7 @@ struct SnapshotWalk {
 
     /// For each database, the number that it had at the beginning. SWAPDB exchanges these numbers. All other properties
     /// of the walk refer to databases by their original numbers.
+    /// The number −1 marks a database whose keys do not belong to the snapshot, so they count as passed.
     var originals: [Int]
     /// Everything before this position was passed.
     var database = 0
@@ -96,13 +97,33 @@ extension Keyspace {
     /// - Parameter slots: for each hash slot, whether the snapshot contains it. Nil: it contains all keys.
     public func beginSnapshot(greatestWhole: Int = 64 << 10, of slots: [Bool]? = nil) {
         snapshotWalk = SnapshotWalk(
-            originals: Array(0..<databaseCount),
+            originals: (0..<totalDatabaseCount).map { $0 < databaseCount ? $0 : -1 },
             greatestWhole: greatestWhole,
             slots: slots
         )
     }
 
-    public func endSnapshot() { snapshotWalk = nil }
+    public func endSnapshot() {
+        snapshotWalk = nil
+        for database in 0..<databaseCount { flush(retired(database), lazily: true) }
+    }
+
+    /// The number of the database that keeps the flushed keys of the database `original` until the snapshot ends.
+    func retired(_ original: Int) -> Int { 2 * databaseCount + original }
+
+    /// If the snapshot still needs keys of `database`, empties it by moving its tables to a retired database, where the
+    /// walk continues. Returns whether it did so.
+    func retire(_ database: Int) -> Bool {
+        guard let walk = snapshotWalk, database < databaseCount, walk.originals[database] >= walk.database else {
+            return false
+        }
+        let target = retired(walk.originals[database])
+        swap(database, target)
+        for slot in self[database].slots where self[database][slot].isHidden != self[target][slot].isHidden {
+            self[database][slot].isHidden.toggle()
+        }
+        return true
+    }
 
     /// Copies `key` if the snapshot has not seen it yet. Must be called before a key is changed or created.
     public func preserve(_ key: Key, in database: Int, for output: any SnapshotOutput) {

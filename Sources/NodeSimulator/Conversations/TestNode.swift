@@ -44,6 +44,7 @@ public final class TestNode {
 
         var whileStalled: () -> Void = {}
 
+        func willFlushAll() {}
         func serveWhileStalled(includingClients: Bool, sleeps: Bool) { whileStalled() }
     }
 

@@ -73,7 +73,12 @@ public struct AOFEncoder {
     /// Completes the block and returns all bytes for the file. They must be written together.
     public mutating func take() -> [UInt8] {
         closeBlock()
-        defer { bytes = [] }
+        defer {
+            // The next block probably has a similar size.
+            let capacity = min(2 * bytes.count, 256 << 10)
+            bytes = []
+            bytes.reserveCapacity(capacity)
+        }
         return bytes
     }
 

@@ -113,7 +113,12 @@ enum AtomicMigrationCommands {
             let migration = SlotMigration(tracking: request.name, request.ranges)
             node.core.post(.perform { node.track(migration, $0) }, to: call.worker.index)
         } else if word == "FINISH", let result = SlotMigrationResult(words) {
-            node.core.post(.perform { node.endTracking(result, $0) }, to: call.worker.index)
+            // The stream waits until the keys of a failed import are deleted, because a new attempt may follow.
+            let ticket = call.executor.mayWait ? call.leaveGap() : nil
+            let resume: @Sendable () -> Void = {
+                if let ticket { node.core.post(.answer(ticket, []), to: ticket.worker) }
+            }
+            node.core.post(.perform { node.endTracking(result, $0, then: resume) }, to: call.worker.index)
         }
     }
 

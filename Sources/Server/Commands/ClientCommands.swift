@@ -202,6 +202,7 @@ enum ClientCommands {
         syntax: "action(ON | OFF | SKIP)"
     ) { call throws(CommandError) in
         let (word, client) = (call.arguments[2], call.client)
+        guard !client.isSynchronized else { return }
         if word.isWord("ON") {
             client.replyMode = .on
             client.obstacles.remove(.repliesOff)

@@ -206,6 +206,9 @@ enum ConnectionCommands {
         scope: .nothing
     ) { call throws(CommandError) in
         let client = call.client
+        guard !client.isSynchronized, !client.sendsChanges else {
+            throw .text("ERR can only reset normal client connections")
+        }
         call.executor.endTransaction(client)
         call.executor.endSubscriptions(of: client)
         if client.tracking != nil { call.executor.setTracking(nil, for: client) }
@@ -222,6 +225,7 @@ enum ConnectionCommands {
         call.worker.unsubscribeFromTopology(client)
         client.isNoEvict = false
         client.isNoTouch = false
+        call.notesAccess = true
         client.replyMode = .on
         call.reply.simple("RESET")
     }

@@ -15,7 +15,8 @@ struct DataDigest {
         absorb(entry.key)
         absorb(UInt64(database))
         if let expiry = entry.expiry { absorb(UInt64(bitPattern: expiry)) }
-        add(DataDigest(ofValue: entry, in: keyspace))
+        let value = DataDigest(ofValue: entry, in: keyspace).words
+        for word in [value.0, value.1, value.2] { absorb(word) }
     }
 
     init(ofValue entry: Entry, in keyspace: Keyspace) {

@@ -73,6 +73,7 @@ extension DebugCommands {
         _ body: @escaping @Sendable (Node) throws(LoadingFailure) -> Void
     ) {
         let (node, ticket) = (call.node, call.leaveGap())
+        call.executor.abortSnapshot()
         node.beginLoading(call.executor)
         if flushes {
             for keyspace in call.keyspaces { keyspace.flushAll(lazily: false) }

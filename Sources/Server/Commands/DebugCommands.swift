@@ -26,7 +26,7 @@ enum DebugCommands {
             sleep, error, object, setActiveExpire, log, protocols, stringMatchLength, populate, changeReplicationID,
             digest, digestValue, segfault, reload, loadLog, skipChecksums, allowInScripts, flushSleep, rewriteAll,
             losePackets,
-            closeLinks, pauseTicks, packedThreshold, allocatorFigure, allocatorAction,
+            closeLinks, replicate, pauseTicks, packedThreshold, allocatorFigure, allocatorAction,
         ]
     )
 
@@ -58,6 +58,21 @@ enum DebugCommands {
         syntax: "<string>"
     ) { call throws(CommandError) in
         call.reply.error("", quoting: call.arguments[2])
+    }
+
+    static let replicate = Command(
+        "debug replicate",
+        "Sends a command to the replicas without running it.",
+        arity: .atLeast(3),
+        flags: flags,
+        group: .server,
+        since: "7.0.0",
+        scope: .nothing,
+        syntax: "<string>..."
+    ) { call throws(CommandError) in
+        call.node.changeLog.append(words: call.arguments.from(2).arrays.map(\.text))
+        call.node.core.wake(workers: call.node.changeLog.readingWorkers)
+        call.reply.ok()
     }
 
     static let object = Command(

@@ -236,13 +236,13 @@ struct InfoReport {
         let (status, now) = (node.saver.status, Clock.unixMilliseconds())
         let (loading, isLoading, isStaging) = (node.loading.withLock { $0 }, node.isLoading, node.isStaging)
         let log = node.appendOnlyFile.status.withLock { $0 }
-        let isSaving = status.startTime != nil
+        let isSaving = status.startTime != nil || node.replication.isSendingSnapshot
         // An append-only file that was just switched on is rewritten at the next tick, or after the running save.
         let startsSoon = log.needsFirstBase && now >= log.nextAutomaticRewrite
         var fields: Fields = [
             ("loading", isLoading ? "1" : "0"), ("async_loading", isStaging ? "1" : "0"),
             ("rdb_changes_since_last_save", "\(node.core.changeCount - status.savedChangeCount)"),
-            ("rdb_bgsave_in_progress", status.startTime == nil ? "0" : "1"),
+            ("rdb_bgsave_in_progress", isSaving ? "1" : "0"),
             ("rdb_last_save_time", "\(status.lastSaveTime / 1000)"),
             ("rdb_last_bgsave_status", status.hasFailed ? "err" : "ok"),
             ("rdb_last_bgsave_time_sec", "\(status.lastDuration.map { $0 / 1000 } ?? -1)"),
@@ -304,8 +304,12 @@ struct InfoReport {
             ("instantaneous_ops_per_sec", "\(Int(rate(\.commands)))"),
             ("total_net_input_bytes", "\(sum(\.counters.receivedBytes))"),
             ("total_net_output_bytes", "\(sum(\.counters.sentBytes))"),
+            ("total_net_repl_input_bytes", "\(node.replication.receivedBytes.load(ordering: .relaxed))"),
+            ("total_net_repl_output_bytes", "\(node.replication.sentBytes.load(ordering: .relaxed))"),
             ("instantaneous_input_kbps", decimal(rate(\.received) / 1024)),
             ("instantaneous_output_kbps", decimal(rate(\.sent) / 1024)),
+            ("instantaneous_input_repl_kbps", decimal(node.replication.rates.received.perSecond / 1024)),
+            ("instantaneous_output_repl_kbps", decimal(node.replication.rates.sent.perSecond / 1024)),
             ("rejected_connections", "\(sum(\.counters.refused))"), ("sync_full", "\(synchronizations.full)"),
             ("sync_partial_ok", "\(synchronizations.partial)"),
             ("sync_partial_err", "\(synchronizations.refusedPartial)"), ("expired_keys", "\(data.expired)"),

@@ -150,10 +150,8 @@ enum ReplicationCommands {
         let name = call.arguments[1].text
         if next > 0, let history = log.addReader(id, continuing: name, from: next - 1, worker: worker) {
             call.node.replication.count(\.partial)
-            call.reply.simple("CONTINUE \(history)")
             call.node.log.notice("Partial resynchronization request from \(call.client.address) accepted.")
-            // The changes are sent after this reply.
-            return call.node.core.post(.perform { $0.worker.beginFeeding(id, from: next - 1) }, to: worker)
+            return confirm(history, from: next - 1, to: id, call.leaveGap(), call.node)
         }
         if name != "?" { call.node.replication.count(\.refusedPartial) }
         requestSnapshot(for: call, wantsPosition: true)
@@ -179,9 +177,19 @@ enum ReplicationCommands {
                 return node.core.post(.perform { $0.worker.requestSnapshot(for: id, wantsPosition: true) }, to: worker)
             }
             node.replication.count(\.partial)
-            node.core.post(.answer(ticket, Array("+CONTINUE \(history)\r\n".utf8)), to: worker)
-            node.core.post(.perform { $0.worker.beginFeeding(id, from: next - 1) }, to: worker)
+            confirm(history, from: next - 1, to: id, ticket, node)
         }
+    }
+
+    /// Replies +CONTINUE, and makes the client a replica before its next command runs.
+    private static func confirm(_ history: String, from offset: Int64, to id: Int64, _ ticket: Ticket, _ node: Node) {
+        node.core.post(
+            .perform { executor in
+                executor.handle(.answer(ticket, Array("+CONTINUE \(history)\r\n".utf8)))
+                executor.worker.beginFeeding(id, from: offset)
+            },
+            to: ticket.worker
+        )
     }
 
     static let sync = Command(
@@ -201,7 +209,7 @@ enum ReplicationCommands {
     /// to synchronize.
     private static func becomeReplica(_ call: Call) throws(CommandError) -> Bool {
         let (client, replication) = (call.client, call.node.replication)
-        if let replica = client.replica, replica.phase != .introducing { return false }
+        guard !client.isSynchronized else { return false }
         if replication.primary != nil && replication.status.phase != .connected || call.node.writeQuorum.isYielding {
             throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }

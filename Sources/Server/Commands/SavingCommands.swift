@@ -44,7 +44,7 @@ enum SavingCommands {
         guard schedules || call.arguments.count == 1 else { throw .syntax }
         if call.node.saver.start(call.node, call.configuration, now: call.now) {
             call.reply.simple("Background saving started")
-        } else if call.node.saver.status.startTime != nil {
+        } else if call.node.saver.status.startTime != nil || call.node.replication.isSendingSnapshot && !schedules {
             throw .text("ERR Background save already in progress")
         } else if schedules {
             call.node.saver.schedule()
@@ -120,9 +120,9 @@ enum SavingCommands {
         guard !wantsLocal || log.status.withLock({ $0.isOn }) else { throw .text(refusal) }
         let (fileOffset, offset) = (log.endOffset, call.changeOffset)
         let reply: ConfirmationWaits.Reply = { isLate in
-            let isOn = log.status.withLock { $0.isOn }
+            let (isOn, hasBase) = log.status.withLock { ($0.isOn, $0.hasBase) }
             guard isOn || !wantsLocal else { return Array("-\(refusal)\r\n".utf8) }
-            let isLocal = isOn && log.syncedOffset >= fileOffset
+            let isLocal = isOn && hasBase && log.syncedOffset >= fileOffset
             let count = node.replication.countConfirmed(offset, isSynced: true)
             guard isLate || (isLocal || !wantsLocal) && count >= replicaCount else { return nil }
             return Array("*2\r\n:\(isLocal ? 1 : 0)\r\n:\(count)\r\n".utf8)

@@ -65,7 +65,8 @@ extension Node {
             if isEnding.exchange(true, ordering: .relaxed) {
                 guard received == SIGINT else { continue }
                 log.warning("You insist... exiting now.")
-                exit(1)
+                ReplacementFile.removeIncomplete()
+                _exit(1)
             }
             log.warning("Received \(received == SIGINT ? "SIGINT" : "SIGTERM") scheduling shutdown...")
             let configuration = configuration.withLock { $0 }

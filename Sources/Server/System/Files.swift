@@ -71,6 +71,13 @@ enum Files {
         guard unsafe chown(path, .max, group) == 0 else { throw SystemError("chown \(path)") }
     }
 
+    /// Whether two paths are links to the same file.
+    static func areSame(_ first: String, _ second: String) -> Bool {
+        var (one, other) = (stat(), stat())
+        guard unsafe stat(first, &one) == 0, unsafe stat(second, &other) == 0 else { return false }
+        return (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
+    }
+
     /// Returns the size of a file; 0 if it does not exist.
     static func size(_ path: String) -> Int {
         var status = stat()

@@ -47,12 +47,12 @@ extension Worker {
     fileprivate func tellTopology(_ map: SlotMap, since previous: SlotMap) {
         guard !topologySubscribers.isEmpty else { return }
         let changes = map.changes(since: previous)
-        var notices: [Bool: [UInt8]] = [:]
+        var notices: [ClientView: [UInt8]] = [:]
         for id in topologySubscribers.sorted() {
             guard let client = clients[id] else { continue }
             let view = client.view
-            let notice = notices[view.isIPv6] ?? Self.notice(map, changes, for: view)
-            notices[view.isIPv6] = notice
+            let notice = notices[view] ?? Self.notice(map, changes, for: view)
+            notices[view] = notice
             deliver(notice, to: id)
         }
     }

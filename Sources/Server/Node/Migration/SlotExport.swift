@@ -38,9 +38,11 @@ final class SlotExport: Sendable {
         events = Mailbox { poller.wake() }
     }
 
-    func start() {
+    /// Returns false, and fails the migration, if no thread can be started.
+    func start() -> Bool {
         let isStarted = Thread.tryStart("slot-export") { [self] in run() }
-        if !isStarted { events.post(.ended) }
+        if !isStarted { migration.move(to: .failed, "Unable to start a thread") }
+        return isStarted
     }
 
     private func run() {

@@ -97,7 +97,7 @@ final class SlotExportConnection {
 }
 
 /// Sends the snapshot of the slots. Thread: that of the snapshot. The thread of the export sends nothing meanwhile.
-final class SlotSnapshotOutput: SnapshotDestination {
+final class SlotSnapshotOutput: SnapshotDestination, @unchecked Sendable {
     private let transport: Transport
     private let timeoutMilliseconds: Int32
     private(set) var byteCount = 0

@@ -123,9 +123,8 @@ final class SlotExportConversation {
     private func sendSnapshot() {
         let (export, node, transport) = (export, node, connection.transport)
         let timeout = configuration.replicationTimeoutSeconds
-        let thread = SnapshotThread(node, configuration, slots: migration.slots) {
-            SlotSnapshotOutput(transport, timeoutSeconds: timeout)
-        }
+        let output = SlotSnapshotOutput(transport, timeoutSeconds: timeout)
+        let thread = SnapshotThread(node, configuration, slots: migration.slots) { output }
         snapshot = thread
         thread.start(
             atStart: { executor in

@@ -88,8 +88,7 @@ final class SlotMigrations: Sendable {
                 let (migration, request) = state.waiting.removeFirst()
                 guard !migration.current.isFinal else { continue }
                 let export = SlotExport(migration, request, node)
-                state.exports.append(export)
-                export.start()
+                if export.start() { state.exports.append(export) }
             }
         }
     }

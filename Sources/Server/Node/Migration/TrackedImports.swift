@@ -19,9 +19,9 @@ extension Node {
         }
     }
 
-    func endTracking(_ result: SlotMigrationResult, _ executor: Executor) {
-        guard let migration = slotMigrations.tracked(result.name) else { return }
-        endTracking(migration, result.state, result.message, executor)
+    func endTracking(_ result: SlotMigrationResult, _ executor: Executor, then next: @escaping @Sendable () -> Void) {
+        guard let migration = slotMigrations.tracked(result.name) else { return next() }
+        endTracking(migration, result.state, result.message, executor, then: next)
     }
 
     /// Ends a migration to the primary. If it has failed, the keys are deleted.
@@ -29,13 +29,15 @@ extension Node {
         _ migration: SlotMigration,
         _ result: SlotMigrationState,
         _ message: String,
-        _ executor: Executor
+        _ executor: Executor,
+        then next: @escaping @Sendable () -> Void = {}
     ) {
-        guard migration.move(to: result, message) else { return }
+        guard migration.move(to: result, message) else { return next() }
         let reveal: @Sendable (Executor) -> Void = { executor in
             executor.withPartitions(executor.core.partitions.all) {
                 for slot in migration.slots { executor.call.keyspace(ofSlot: slot).reveal(slot) }
             }
+            next()
         }
         // `dropKeys` skips slots that this node or its primary owns.
         if result == .succeeded { reveal(executor) } else { dropKeys(of: migration.slots, then: reveal) }

@@ -188,7 +188,7 @@ extension AppendOnlyFile {
 
     private func setWaitsForBase(_ waits: Bool) {
         disk.waitsForBase = waits
-        status.withLock { $0.hasBase = !waits }
+        status.withLock { $0.hasBase = !waits && !$0.needsFirstBase }
         updateHoldsReplies()
     }
 

@@ -130,20 +130,17 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// Adds changes. `ChangeLog` calls this with its lock, so that the file has the order of the log.
     ///
     /// - Parameter position: the position in the replication history after the changes; nil if it is not known.
-    func record(_ group: ChangeGroup, endingAt position: AOFPosition?) {
-        let seconds = Clock.unixMilliseconds() / 1000
+    func record(_ changes: Changes, endingAt position: AOFPosition?) {
         let isAwaited = pending.withLock { pending in
-            pending.logOffset += Int64(group.bytes.count)
-            group.bytes.withBytes { bytes in
-                pending.encoder.append(
-                    bytes,
-                    in: group.firstDatabase,
-                    endingIn: group.lastDatabase,
-                    at: seconds,
-                    logOffset: pending.logOffset,
-                    position: position
-                )
-            }
+            pending.logOffset += Int64(changes.bytes.count)
+            pending.encoder.append(
+                changes.bytes,
+                in: changes.firstDatabase,
+                endingIn: changes.lastDatabase,
+                at: pending.encoder.hasTimestamps ? Clock.unixMilliseconds() / 1000 : 0,
+                logOffset: pending.logOffset,
+                position: position
+            )
             endCounter.store(pending.logOffset, ordering: .releasing)
             pending.changeCount += 1
             return pending.changeCount >= pending.awaitedCount

@@ -8,7 +8,7 @@ internal import Protocol
 /// Thread: the one that reads the file, which must not be a worker. `run` belongs to the first worker.
 final class LogReplay: @unchecked Sendable {
     private let core: Core
-    private let session: Session
+    private let session: Client
     /// The name of the file, for errors.
     private let file: String
     private let commands = ReplyBuffer()
@@ -19,7 +19,19 @@ final class LogReplay: @unchecked Sendable {
     init(_ core: Core, file: String) {
         (self.core, self.file) = (core, file)
         tasks = LoadingTasks(core, limit: 4)
-        session = Session(id: 0, worker: 0, now: Clock.unixMilliseconds())
+        // The bodies of server commands expect a `Client`, and a damaged file may contain any command.
+        let nowhere = SocketAddress(host: "", port: 0)
+        session = Client(
+            id: 0,
+            worker: 0,
+            transport: Transport(file: -1),
+            peer: nowhere,
+            local: nowhere,
+            isUnixSocket: false,
+            now: Clock.unixMilliseconds(),
+            isAuthenticated: true
+        )
+        session.isClosed = true
     }
 
     func add(_ arguments: Arguments) throws(LoadingFailure) {
@@ -35,7 +47,7 @@ final class LogReplay: @unchecked Sendable {
     /// Waits until all commands have run, and discards an incomplete transaction.
     func finish() throws(LoadingFailure) {
         try pass()
-        try tasks.run(on: 0) { [self] in $0.endTransaction(session) }
+        try tasks.run(on: 0) { [self] in $0.abandon(session) }
         try tasks.finish()
     }
 

@@ -104,48 +104,9 @@ extension Node {
         // At the start, the first worker may still have to adopt this node's role in the cluster.
         onFirstWorker { _ in }
         let isReplica = configuration.primary != nil || core.conditions.current.isReplica
-        try loadDump(at: configuration.dumpPath, configuration, keepsExpired: isReplica)
-    }
-
-    /// Loads an RDB file if it exists. Thread: any, except for a worker's.
-    ///
-    /// - Parameters:
-    ///   - keepsExpired: whether expired keys are stored, too. On a replica, the primary decides when they are removed.
-    ///   - isStaged: whether the keys are stored in the staged databases.
-    ///   - progress: called after each part of the file. It may end the loading with an error.
-    func loadDump(
-        at path: String,
-        _ configuration: Configuration,
-        keepsExpired: Bool = false,
-        isStaged: Bool = false,
-        _ progress: () throws(LoadingFailure) -> Void = {}
-    ) throws(LoadingFailure) {
-        let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else {
-            if errno == ENOENT { return }
-            throw .system(SystemError("open \(path)"))
-        }
-        defer { close(file) }
-        loading.withLock { $0.totalBytes = Files.size(path) }
-        let reader = RDBFileReader(readingRules(configuration))
-        let keys = KeyLoader(self, keepsExpired: keepsExpired, isStaged: isStaged)
-        defer { keys.waitForWorkers() }
-        while true {
-            let count = unsafe reader.fill(atMost: 256 << 10) { unsafe Glibc.read(file, $0, $1) }
-            guard count >= 0 || errno == EINTR else { throw .system(SystemError("read \(path)")) }
-            do throws(RDBFileError) {
-                while let item = try reader.next() { try keys.add(item) }
-                if count == 0 {
-                    try reader.finish()
-                    try keys.finish()
-                    return reportLoadedKeys()
-                }
-            } catch {
-                throw .text("\(path): \(error)")
-            }
-            noteLoaded(byteCount: max(0, count))
-            try progress()
-        }
+        // On a replica, the primary decides when expired keys are removed.
+        let keys = KeyLoader(self, keepsExpired: isReplica)
+        try DumpLoader(configuration.dumpPath, into: keys, self, configuration).loadFile()
     }
 
     /// Restores the replication ID and offset from the loaded files, so that replicas can resynchronize partially. Logs
@@ -169,7 +130,7 @@ extension Node {
         }
     }
 
-    private func reportLoadedKeys() {
+    func reportLoadedKeys() {
         let status = loading.withLock { $0 }
         let keys = status.keys
         log.notice(

@@ -59,10 +59,14 @@ extension Node {
         let (log, name) = (appendOnlyFile, configuration.appendFileName)
         let (oldPath, newPath) = ("\(configuration.directory)/\(name)", "\(log.folder)/\(name)")
         let manifest = log.manifest.withLock { $0 }
-        guard unsafe access(oldPath, F_OK) == 0, manifest.base == nil || manifest.base?.name == name,
-            unsafe access(newPath, F_OK) != 0
-        else { return false }
-        guard unsafe link(oldPath, newPath) == 0 else { throw .system(SystemError("link \(newPath)")) }
+        guard unsafe access(oldPath, F_OK) == 0, manifest.base == nil || manifest.base?.name == name else {
+            return false
+        }
+        // The link exists already if an earlier start has crashed here.
+        if !Files.areSame(oldPath, newPath) {
+            guard unsafe access(newPath, F_OK) != 0 else { return false }
+            guard unsafe link(oldPath, newPath) == 0 else { throw .system(SystemError("link \(newPath)")) }
+        }
         self.log.notice("Successfully migrated an old-style AOF into the AOF directory")
         if manifest.base == nil {
             log.manifest.withLock { manifest in

@@ -2,11 +2,12 @@
 
 internal import Glibc
 internal import Protocol
+internal import Synchronization
 
 /// Memory: owns its descriptor. Thread: one at a time.
 final class ReplacementFile: SnapshotDestination {
     let path: String
-    private let temporaryPath: String
+    let temporaryPath: String
     private var file: Int32
     private(set) var byteCount = 0
     /// The size up to which the file was synced.
@@ -18,16 +19,30 @@ final class ReplacementFile: SnapshotDestination {
     /// disk do not wait long for it.
     private static let syncInterval = 32 << 20
 
+    /// The paths of all incomplete files of this process.
+    private static let incomplete = Mutex<Set<String>>([])
+
+    /// Deletes incomplete files, so that they cannot replace anything any more. Thread: any.
+    ///
+    /// - Parameter name: their temporary name; nil for all.
+    static func removeIncomplete(named name: String? = nil) {
+        for path in incomplete.withLock({ $0 }) where name.map(path.hasSuffix) ?? true { Files.remove(path) }
+    }
+
     /// - Parameter temporaryName: the name of the incomplete file, in the same folder.
     init(_ path: String, temporaryName: String) {
         self.path = path
         let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
         temporaryPath = folder + temporaryName
+        Self.incomplete.withLock { _ = $0.insert(folder + temporaryName) }
         file = unsafe open(temporaryPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         if file < 0 { failure = SystemError("open \(temporaryPath)") }
     }
 
-    deinit { discard() }
+    deinit {
+        discard()
+        Self.incomplete.withLock { _ = $0.remove(temporaryPath) }
+    }
 
     func write(_ bytes: Bytes) {
         guard failure == nil else { return }

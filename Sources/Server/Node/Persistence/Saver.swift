@@ -38,6 +38,8 @@ final class Saver: Sendable {
     /// After a failure, `save` points are ignored for this time, in milliseconds.
     private static let retryPause: Int64 = 5000
 
+    private static var temporaryName: String { "temp-\(getpid()).rdb" }
+
     init(now: Int64) { state = Mutex(SavingStatus(now: now)) }
 
     var status: SavingStatus { state.withLock { $0 } }
@@ -72,6 +74,13 @@ final class Saver: Sendable {
         }
     }
 
+    /// Cancels the current save. From now on, it cannot replace the RDB file with its older data.
+    func discardRunningSave() {
+        guard let thread = thread.withLock({ $0 }) else { return }
+        thread.cancel()
+        ReplacementFile.removeIncomplete(named: Self.temporaryName)
+    }
+
     /// Notes that a save is to follow the current one.
     func schedule() { state.withLock { $0.isScheduled = true } }
 
@@ -90,14 +99,13 @@ final class Saver: Sendable {
         node.log.notice("Background saving started by pid \(getpid())")
         let changeCount = Atomic<Int>(0)
         let thread = SnapshotThread(node, configuration) {
-            ReplacementFile(configuration.dumpPath, temporaryName: "temp-\(getpid()).rdb")
+            ReplacementFile(configuration.dumpPath, temporaryName: Self.temporaryName)
         }
         self.thread.withLock { $0 = thread }
         thread.start(
             atStart: { _ in changeCount.store(node.core.changeCount, ordering: .relaxed) },
             atEnd: { [self] result in
                 self.thread.withLock { $0 = nil }
-                node.releaseSnapshot()
                 end(result, changeCount: changeCount.load(ordering: .relaxed), node)
                 if case .success = result { atEnd?(true) } else { atEnd?(false) }
             }
@@ -118,6 +126,7 @@ final class Saver: Sendable {
             node.log.warning("Background saving error")
         }
         state.withLock { state in
+            node.releaseSnapshot()  // Under the lock, so that the next save cannot set its start time before this one ends.
             state.lastDuration = now - (state.startTime ?? now)
             state.startTime = nil
             state.wasGivenUp = false
@@ -133,6 +142,7 @@ final class Saver: Sendable {
 
     /// Saves the data on this thread. All partitions must be locked, so all other commands wait.
     func saveNow(_ node: Node, _ configuration: Configuration, _ executor: Executor) throws(SystemError) {
+        discardRunningSave()
         // Like a snapshot, the file also gets the keys that have expired. They are ignored when it is loaded.
         for keyspace in executor.call.keyspaces { keyspace.lazyExpiry = .ignore }
         defer { node.applyExpiryMode(executor.call.keyspaces) }

@@ -31,6 +31,8 @@ final class SnapshotThread: Sendable {
     private let slots: SlotSet?
     private let isCancelled = Atomic<Bool>(false)
     private let header = Mutex<DumpHeader?>(nil)
+    /// The snapshot of the present attempt.
+    private let current = Mutex<Snapshot?>(nil)
 
     /// The maximum number of attempts. A base begins again if FLUSHALL or a similar command replaces all data. Other
     /// saves end then, as in Redis.
@@ -87,21 +89,23 @@ final class SnapshotThread: Sendable {
     /// Ends the snapshot soon, without a file.
     func cancel() {
         isCancelled.store(true, ordering: .relaxed)
-        node.core.post(
-            .perform { executor in executor.withPartitions(executor.core.partitions.all) { executor.abortSnapshot() } },
-            to: 0
-        )
+        current.withLock { $0 }?.cancel()
     }
 
     /// Begins the snapshot on a worker. If long commands have borrowed the values of some keys, tries again soon.
     private func begin(_ snapshot: Snapshot, _ executor: Executor, _ atStart: @escaping @Sendable (Executor) -> Void) {
         guard !isCancelled.load(ordering: .relaxed) else { return snapshot.parts.post(.aborted) }
-        let hasBegun = executor.begin(snapshot) {
-            let facts = DumpHeader(executor.call, configuration, isBase: isBase)
-            header.withLock { $0 = facts }
-            if slots == nil { node.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } } }
-            atStart(executor)
-        }
+        // DEBUG RELOAD or a full resynchronization may have removed the data since `start`.
+        let hasBegun =
+            !node.isLoading
+            && executor.begin(snapshot) {
+                let facts = DumpHeader(executor.call, configuration, isBase: isBase)
+                header.withLock { $0 = facts }
+                if slots == nil {
+                    node.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } }
+                }
+                atStart(executor)
+            }
         if !hasBegun { executor.worker.afterNextTick { [self] in begin(snapshot, $0, atStart) } }
     }
 
@@ -116,6 +120,7 @@ final class SnapshotThread: Sendable {
         let limit = configuration.snapshotMemoryLimit
         let flags = slots.map { slots in (0..<slotCount).map { slots.contains($0) } }
         let snapshot = Snapshot(of: node.core, slots: flags, byteLimit: limit) { poller.wake() }
+        current.withLock { $0 = snapshot }
         node.core.post(.perform { [self] in begin(snapshot, $0, atStart) }, to: 0)
 
         let file = makeDestination()
@@ -125,9 +130,10 @@ final class SnapshotThread: Sendable {
         while true {
             snapshot.parts.takeAll(swapping: &parts)
             for part in parts {
+                if snapshot.wasAbandoned, case .complete = part { return nil }
                 // The header was stored before the first part was sent.
                 if writer == nil, let header = header.withLock({ $0 }) {
-                    writer = SnapshotWriter(of: snapshot, to: file, makeWriter(header, file))
+                    writer = SnapshotWriter(of: snapshot, makeWriter(header, file))
                 }
                 switch part {
                 case .aborted: return nil
@@ -144,9 +150,13 @@ final class SnapshotThread: Sendable {
                         try file.complete()
                         return .success(file.byteCount)
                     } catch {
-                        return .failure(error)
+                        return isCancelled.load(ordering: .relaxed) ? nil : .failure(error)
                     }
                 default: write(part, of: snapshot, with: &writer, to: file)
+                }
+                if let failure = file.failure {
+                    snapshot.cancel()
+                    return .failure(failure)
                 }
             }
             parts.removeAll(keepingCapacity: true)
@@ -184,12 +194,11 @@ final class SnapshotThread: Sendable {
 /// Writes the parts of a snapshot to a file.
 private struct SnapshotWriter {
     private let snapshot: Snapshot
-    private let file: any SnapshotDestination
     private var output: any DataWriter
     private var large: LargeValueQueue
 
-    init(of snapshot: Snapshot, to file: any SnapshotDestination, _ output: any DataWriter) {
-        (self.snapshot, self.file, self.output) = (snapshot, file, output)
+    init(of snapshot: Snapshot, _ output: any DataWriter) {
+        (self.snapshot, self.output) = (snapshot, output)
         large = LargeValueQueue(of: snapshot)
     }
 
@@ -197,12 +206,9 @@ private struct SnapshotWriter {
     mutating func write(_ part: SnapshotPart, _ afterKey: () -> Void) {
         switch part {
         case .entries(let batch):
-            // After an error, the batches are still taken, so that the workers can complete the snapshot.
-            if file.failure == nil {
-                batch.forEach { database, entry, keyspace in
-                    output.write(entry, in: keyspace, of: database)
-                    afterKey()
-                }
+            batch.forEach { database, entry, keyspace in
+                output.write(entry, in: keyspace, of: database)
+                afterKey()
             }
             snapshot.recycle(batch)
         case .value(let copy): large.add(copy)

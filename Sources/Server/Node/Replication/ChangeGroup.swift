@@ -30,6 +30,10 @@ struct ChangeGroup {
         if effects.areAtomic { bytes += Self.exec }
     }
 
+    func withChanges(_ body: (Changes) -> Void) {
+        bytes.withBytes { body(Changes(bytes: $0, firstDatabase: firstDatabase, lastDatabase: lastDatabase)) }
+    }
+
     /// Adds the removal of a key that has expired.
     mutating func addRemoval(of key: Bytes, in database: Int) {
         if bytes.isEmpty { (firstDatabase, lastDatabase) = (database, database) }
@@ -54,4 +58,13 @@ struct ChangeGroup {
         for word in words { bytes += Array("$\(word.count)\r\n".utf8) + word + Array("\r\n".utf8) }
         return bytes
     }
+}
+
+/// Like a `ChangeGroup`, but with borrowed bytes, so that recording a single command allocates no memory.
+///
+/// Memory: valid only during the call to which it is passed.
+struct Changes: @unchecked Sendable {
+    let bytes: Bytes
+    let firstDatabase: Int
+    let lastDatabase: Int
 }

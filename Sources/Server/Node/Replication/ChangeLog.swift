@@ -70,6 +70,7 @@ final class ChangeBlock: @unchecked Sendable {
 final class ChangeLog: ChangeRecorder, Sendable {
     private struct State {
         var history = ReplicationHistory()
+        /// All blocks have the same capacity, and all but the last are full.
         var blocks: [ChangeBlock] = []
         /// The number of bytes that were ever appended.
         var end: Int64 = 0
@@ -175,22 +176,29 @@ final class ChangeLog: ChangeRecorder, Sendable {
         if isMigrating.load(ordering: .relaxed), slotChanges.record(effects) {
             node.slotMigrations.dataWereFlushed(node)
         }
-        record(ChangeGroup(effects, for: .replicas), inFile: effects.areForAll ? nil : ChangeGroup(effects, for: .file))
+        if let (database, bytes) = effects.singleCommand {
+            let change = Changes(bytes: bytes, firstDatabase: database, lastDatabase: database)
+            return record(change, inFile: change)
+        }
+        let group = ChangeGroup(effects, for: .replicas)
+        guard !effects.areForAll else { return record(group) }
+        group.withChanges { changes in ChangeGroup(effects, for: .file).withChanges { record(changes, inFile: $0) } }
     }
 
-    /// - Parameter changes: what the append-only file gets instead of `group`; nil for the same.
-    func record(_ group: ChangeGroup, inFile changes: ChangeGroup? = nil) {
+    func record(_ group: ChangeGroup) { group.withChanges { record($0, inFile: $0) } }
+
+    /// Appends `replicated` for the replicas, and `saved` to the append-only file.
+    private func record(_ replicated: Changes, inFile saved: Changes) {
         state.withLock { state in
-            if state.isKept, !state.followsPrimary, !group.bytes.isEmpty {
-                if state.mustSelect || state.database != group.firstDatabase {
-                    append(ChangeGroup.select(group.firstDatabase), to: &state)
+            if state.isKept, !state.followsPrimary, !replicated.bytes.isEmpty {
+                if state.mustSelect || state.database != replicated.firstDatabase {
+                    append(ChangeGroup.select(replicated.firstDatabase), to: &state)
                 }
-                append(group.bytes, to: &state)
-                (state.database, state.mustSelect) = (group.lastDatabase, false)
+                append(replicated.bytes, to: &state)
+                (state.database, state.mustSelect) = (replicated.lastDatabase, false)
                 lastChange.store(state.end, ordering: .releasing)
             }
-            let changes = changes ?? group
-            if state.isFileOn, !changes.bytes.isEmpty { file.record(changes, endingAt: state.position) }
+            if state.isFileOn, !saved.bytes.isEmpty { file.record(saved, endingAt: state.position) }
         }
     }
 
@@ -218,16 +226,19 @@ final class ChangeLog: ChangeRecorder, Sendable {
     private func append(_ bytes: [UInt8], to state: inout State) { bytes.withBytes { append($0, to: &state) } }
 
     private func append(_ bytes: Bytes, to state: inout State) {
-        guard !bytes.isEmpty else { return }
-        if state.isKept {
-            let last = state.blocks.last
-            if last == nil || (last?.capacity ?? 0) - (last?.count ?? 0) < bytes.count {
-                state.blocks.append(ChangeBlock(at: state.end, byteCount: max(Self.blockByteCount, bytes.count)))
+        var rest = bytes
+        while state.isKept, !rest.isEmpty {
+            guard let block = state.blocks.last, block.count < block.capacity else {
                 freeOldBlocks(&state)
+                state.blocks.append(ChangeBlock(at: state.end, byteCount: Self.blockByteCount))
+                continue
             }
-            state.blocks[state.blocks.count - 1].append(bytes)
+            let count = min(rest.count, block.capacity - block.count)
+            block.append(rest[0..<count])
+            state.end += Int64(count)
+            rest = rest[count..<rest.count]
         }
-        state.end += Int64(bytes.count)
+        state.end += Int64(rest.count)
         endCounter.store(state.end, ordering: .releasing)
     }
 
@@ -278,7 +289,8 @@ final class ChangeLog: ChangeRecorder, Sendable {
                 state.readers[id] = nil
                 return .lost
             }
-            guard let block = state.blocks.last(where: { $0.start <= offset }) else { return .lost }
+            guard let first = state.blocks.first, (first.start..<state.end).contains(offset) else { return .lost }
+            let block = state.blocks[Int(offset - first.start) / first.capacity]
             return .part(block, Int(offset - block.start)..<block.count)
         }
     }
@@ -339,7 +351,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     func restore(_ id: String, at offset: Int64, selected database: Int, _ executor: Executor) {
         state.withLock { state in
             state.history = ReplicationHistory(id: id).branched(at: offset)
-            (state.end, state.isKept, state.database) = (offset, true, database)
+            (state.blocks, state.end, state.isKept, state.database) = ([], offset, true, database)
             state.mustSelect = true
         }
         endCounter.store(offset, ordering: .releasing)
@@ -382,6 +394,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
             state.backlogByteCount = backlogByteCount
             // A replica is never given up while the backlog still has what it needs.
             state.limit = replicaLimit == 0 ? .max : max(replicaLimit, backlogByteCount)
+            freeOldBlocks(&state)
         }
     }
 }

@@ -13,6 +13,8 @@ final class PrimaryConnection {
     /// Received bytes that were not used yet.
     private var received: [UInt8] = []
     private var lastKeepAlive: Int64 = 0
+    /// Asked ten times per second during a wait, which ends with `stopped` if the result is false.
+    var isWanted = { true }
 
     init(_ address: SocketAddress, _ connector: Connector, timeoutSeconds: Int) throws(PrimaryLinkError) {
         timeoutMilliseconds = Int32(clamping: timeoutSeconds * 1000)
@@ -47,11 +49,15 @@ final class PrimaryConnection {
     }
 
     private func wait(for event: Int32) throws(PrimaryLinkError) {
-        do throws(SystemError) {
-            try Socket.wait(for: event, of: transport.file, milliseconds: timeoutMilliseconds)
-        } catch {
-            throw PrimaryLinkError(error)
+        for _ in 0..<max(1, timeoutMilliseconds / 100) {
+            do throws(SystemError) {
+                return try Socket.wait(for: event, of: transport.file, milliseconds: 100)
+            } catch {
+                guard error.code == ETIMEDOUT else { throw .system(error) }
+                guard isWanted() else { throw .stopped }
+            }
         }
+        throw .timeout
     }
 
     /// Sends an empty line once per second, so that the primary does not close the connection during a long loading.
@@ -133,9 +139,8 @@ final class PrimaryConnection {
 
     private func pass(_ count: Int, to body: (Bytes) throws(PrimaryLinkError) -> Void) throws(PrimaryLinkError) {
         guard count > 0 else { return }
-        let part = Array(received[..<count])
-        received.removeFirst(count)
-        try part.withBytes { (bytes) throws(PrimaryLinkError) in try body(bytes) }
+        defer { received.removeFirst(count) }
+        try received.withBytes { (bytes) throws(PrimaryLinkError) in try body(bytes[0..<count]) }
     }
 }
 

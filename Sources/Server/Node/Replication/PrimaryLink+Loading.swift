@@ -8,40 +8,45 @@ internal import Keyspace
 internal import Synchronization
 
 extension PrimaryLink {
-    /// Replaces all data by those of an RDB file, and deletes the file.
+    /// Replaces all data in the way that `repl-diskless-load` selects.
     ///
     /// - Parameter continuesHistory: whether the present data are an older state of those of the primary.
-    func load(
-        _ path: String,
-        _ connection: PrimaryConnection,
-        _ configuration: Configuration,
-        continuesHistory: Bool
-    ) throws(PrimaryLinkError) {
-        defer { Files.remove(path) }
+    func load(_ snapshot: IncomingSnapshot, _ configuration: Configuration, continuesHistory: Bool)
+        throws(PrimaryLinkError)
+    {
+        let mode = configuration.snapshotLoading
+        let needsFile = mode == .withoutFileIfEmpty ? try hasData() : mode == .afterRemoval
+        let file = needsFile ? try snapshot.store() : nil
         node.log.notice("MASTER <-> REPLICA sync: Loading DB in memory")
-        switch configuration.snapshotLoading {
-        case .afterRemoval, .withoutFileIfEmpty: try loadAfterRemoval(path, connection, configuration)
-        case .besideOldData:
-            try loadBesideOldData(path, connection, configuration, servesOldData: continuesHistory)
+        if mode == .besideOldData {
+            try loadBesideOldData(snapshot, servesOldData: continuesHistory)
+        } else {
+            try loadAfterRemoval(snapshot, storedIn: file)
         }
+    }
+
+    private func hasData() throws(PrimaryLinkError) -> Bool {
+        let hasKeys = Atomic<Bool>(false)
+        try whenAllValuesAreHere { hasKeys.store($0.call.keyspaces.contains { $0.totalCount > 0 }, ordering: .relaxed) }
+        return hasKeys.load(ordering: .relaxed) || !node.core.scripts.librarySources.isEmpty
     }
 
     // MARK: Removing the old data first
 
-    private func loadAfterRemoval(
-        _ path: String,
-        _ connection: PrimaryConnection,
-        _ configuration: Configuration
-    ) throws(PrimaryLinkError) {
+    private func loadAfterRemoval(_ snapshot: IncomingSnapshot, storedIn file: ReplacementFile?)
+        throws(PrimaryLinkError)
+    {
         withdrawFromElections()
-        try removeData()
+        try replaceData { [self] in removeData($0) }
         defer { node.endLoading() }
-        do throws(LoadingFailure) {
-            try node.loadDump(at: path, configuration, keepsExpired: true) { connection.keepAlive() }
+        do throws(PrimaryLinkError) {
+            if let file { try snapshot.load(file) } else { try snapshot.load(isStaged: false) }
         } catch {
             // Clients must not see a part of the data.
-            try removeData()
-            throw .loading(error)
+            node.onFirstWorker { [self] executor in
+                executor.withPartitions(node.core.partitions.all) { removeData(executor) }
+            }
+            throw error
         }
     }
 
@@ -58,34 +63,27 @@ extension PrimaryLink {
     }
 
     /// Removes all data, and refuses clients until `endLoading`.
-    private func removeData() throws(PrimaryLinkError) {
-        try replaceData { [node] executor in
-            node.beginLoading(executor)
-            node.core.scripts.removeLibraries()
-            for keyspace in executor.call.keyspaces {
-                keyspace.flushAll(lazily: executor.worker.configuration.replicaFlushesLazily)
-                keyspace.revealAll()
-            }
+    private func removeData(_ executor: Executor) {
+        node.beginLoading(executor)
+        node.core.scripts.removeLibraries()
+        for keyspace in executor.call.keyspaces {
+            keyspace.flushAll(lazily: executor.worker.configuration.replicaFlushesLazily)
+            keyspace.revealAll()
         }
     }
 
     // MARK: Exchanging the data at the end
 
-    /// Loads the file beside the old data, and exchanges both in one step. If anything fails before, the old data and their
+    /// Loads the snapshot beside the old data, and exchanges both in one step. If anything fails before, the old data and their
     /// history stay. So this node can replace its primary meanwhile, as if only the connection were broken.
     ///
     /// - Parameter servesOldData: whether clients can use the old data until the end.
-    private func loadBesideOldData(
-        _ path: String,
-        _ connection: PrimaryConnection,
-        _ configuration: Configuration,
-        servesOldData: Bool
-    ) throws(PrimaryLinkError) {
+    private func loadBesideOldData(_ snapshot: IncomingSnapshot, servesOldData: Bool) throws(PrimaryLinkError) {
         try whenAllValuesAreHere { [node] in node.beginLoading($0, servesPresentData: servesOldData) }
         var hasNewData = false
         defer { node.endLoading(hasNewData: hasNewData) }
         do throws(PrimaryLinkError) {
-            try loadStagedData(path, connection, configuration)
+            try snapshot.load(isStaged: true)
             try replaceData { executor in
                 for keyspace in executor.call.keyspaces { keyspace.adoptStaged() }
                 executor.core.scripts.adoptStaged()
@@ -105,23 +103,6 @@ extension PrimaryLink {
         }
     }
 
-    private func loadStagedData(
-        _ path: String,
-        _ connection: PrimaryConnection,
-        _ configuration: Configuration
-    ) throws(PrimaryLinkError) {
-        do throws(LoadingFailure) {
-            try node.loadDump(at: path, configuration, keepsExpired: true, isStaged: true) {
-                () throws(LoadingFailure) in
-                connection.keepAlive()
-                // A node that has become a primary needs no snapshot.
-                guard isCurrent else { throw .text("this node does not follow the primary any more") }
-            }
-        } catch {
-            throw .loading(error)
-        }
-    }
-
     // MARK: Both
 
     /// Calls `replace`, which replaces all data, while nothing else uses them. Then discards the backlog and the
@@ -129,6 +110,7 @@ extension PrimaryLink {
     private func replaceData(_ replace: @escaping @Sendable (Executor) -> Void) throws(PrimaryLinkError) {
         try whenAllValuesAreHere { [node] executor in
             executor.abortSnapshot()
+            node.saver.discardRunningSave()
             executor.databaseDidChange(nil)
             replace(executor)
             node.slotMigrations.forgetTracked()

@@ -104,6 +104,7 @@ final class PrimaryLink: Sendable {
             node.replicationConnector(configuration),
             timeoutSeconds: configuration.replicationTimeoutSeconds
         )
+        connection.isWanted = { self.isCurrent }
         node.replication.changeStatus(self) { $0.phase = .handshake }
         try introduce(on: connection, configuration)
         // Long commands that began before this node became a replica may still add changes. No other node has these
@@ -133,8 +134,11 @@ final class PrimaryLink: Sendable {
         }
         node.log.notice("Full resync from master: \(words[1]):\(start)")
         node.replication.changeStatus(self) { $0.phase = .sync }
-        let snapshot = try receiveSnapshot(on: connection, configuration)
-        try load(snapshot, connection, configuration, continuesHistory: words[1] == history)
+        try load(
+            IncomingSnapshot(on: connection, self, configuration),
+            configuration,
+            continuesHistory: words[1] == history
+        )
         handOver(connection, history: words[1], at: start, isNew: true)
     }
 
@@ -179,36 +183,6 @@ final class PrimaryLink: Sendable {
         if let id = node.core.conditions.current.slotMap?.ownID {
             _ = try connection.ask("REPLCONF", "set-cluster-node-id", id.description)
         }
-    }
-
-    /// Receives an RDB file and returns its path.
-    private func receiveSnapshot(
-        on connection: PrimaryConnection,
-        _ configuration: Configuration
-    ) throws(PrimaryLinkError) -> String {
-        let header = try connection.line()
-        guard header.hasPrefix("$") else { throw .unexpected(header) }
-        let size = Int(header.dropFirst())
-        let endMark = header.hasPrefix("$EOF:") ? Array(header.dropFirst(5).utf8) : []
-        guard size != nil && size! >= 0 || endMark.count == 40 else { throw .unexpected(header) }
-
-        let name = "temp-\(getpid()).\(Clock.unixMilliseconds()).rdb"
-        let path = "\(configuration.directory)/\(name)"
-        let file = ReplacementFile(path, temporaryName: name + ".part")
-        defer { file.discard() }
-        node.replication.changeStatus(self) { ($0.snapshotByteCount, $0.receivedByteCount) = (size ?? -1, 0) }
-        try connection.receive(size, endMark: endMark) { (bytes) throws(PrimaryLinkError) in
-            file.write(bytes)
-            if let failure = file.failure { throw .system(failure) }
-            guard isCurrent else { throw .stopped }
-            let now = Clock.unixMilliseconds()
-            node.replication.changeStatus(self) { status in
-                status.receivedByteCount += bytes.count
-                status.lastContact = now
-            }
-        }
-        do throws(SystemError) { try file.complete() } catch { throw .system(error) }
-        return path
     }
 
     /// Lets the first worker continue with the connection.

@@ -46,6 +46,8 @@ final class Replication: Sendable {
         /// Replicas that wait for a snapshot, and when the first one came.
         var receivers: [SnapshotReceiver] = []
         var firstRequest: Int64 = 0
+        var isSendingSnapshot = false
+        var rates = (received: Rate(), sent: Rate())
         var primary: SocketAddress?
         var link: PrimaryLink?
         var status = PrimaryLinkStatus()
@@ -56,6 +58,11 @@ final class Replication: Sendable {
     private let state = Mutex(State())
     /// The offset up to which the primary's stream was received. Not all of it was applied yet.
     let receivedOffset = Atomic<Int64>(0)
+    /// The bytes of snapshots and changes that came from the primary, and that went to replicas.
+    let receivedBytes = Atomic<Int>(0)
+    let sentBytes = Atomic<Int>(0)
+
+    var rates: (received: Rate, sent: Rate) { state.withLock { $0.rates } }
 
     // MARK: Replicas
 
@@ -63,7 +70,12 @@ final class Replication: Sendable {
     var replicas: [ReplicaReport] { state.withLock { $0.replicas.sorted { $0.key < $1.key }.map(\.value) } }
 
     var synchronizations: Synchronizations { state.withLock { $0.synchronizations } }
-    func resetStatistics() { state.withLock { $0.synchronizations = Synchronizations() } }
+    func resetStatistics() {
+        state.withLock { ($0.synchronizations, $0.rates) = (Synchronizations(), (Rate(), Rate())) }
+        receivedBytes.store(0, ordering: .relaxed)
+        sentBytes.store(0, ordering: .relaxed)
+    }
+
     func count(_ kind: WritableKeyPath<Synchronizations, Int>) {
         state.withLock { $0.synchronizations[keyPath: kind] += 1 }
     }
@@ -116,6 +128,11 @@ final class Replication: Sendable {
 
     // MARK: Snapshots for replicas
 
+    var isSendingSnapshot: Bool {
+        get { state.withLock { $0.isSendingSnapshot } }
+        set { state.withLock { $0.isSendingSnapshot = newValue } }
+    }
+
     func add(_ receiver: SnapshotReceiver, now: Int64) {
         state.withLock { state in
             if state.receivers.isEmpty { state.firstRequest = now }
@@ -167,6 +184,10 @@ final class Replication: Sendable {
     /// Called several times per second on the first worker.
     func tick(_ executor: Executor, _ configuration: Configuration) {
         let (node, now) = (executor.worker.node, executor.now)
+        state.withLock { state in
+            state.rates.received.note(Int64(receivedBytes.load(ordering: .relaxed)), at: now)
+            state.rates.sent.note(Int64(sentBytes.load(ordering: .relaxed)), at: now)
+        }
         serveReceivers(node, configuration, now: now)
         continueFailover(executor)
         slowDownWrites(executor)

@@ -20,7 +20,7 @@ final class SnapshotReceiver: Sendable {
     /// Whether the connection has failed, so that the replica has only a part of the snapshot.
     let isLost = Atomic<Bool>(false)
     private let transport: Transport
-    /// Whether the snapshot has begun.
+    /// Whether the snapshot's thread is using the connection.
     private let isTaken = Mutex(false)
 
     init(_ client: Client, _ replica: Replica, wantsPosition: Bool) {
@@ -31,19 +31,25 @@ final class SnapshotReceiver: Sendable {
 
     deinit { if transport.file >= 0 { close(transport.file) } }
 
-    /// Sends an empty line, unless the snapshot has begun. The replica would otherwise give up after `repl-timeout`.
+    /// Sends an empty line, unless the connection is taken. The replica would otherwise give up after `repl-timeout`.
     func keepAlive() {
         isTaken.withLock { if !$0 { transport.offer("\n") } }
     }
 
-    func take() { isTaken.withLock { $0 = true } }
+    func setTaken(_ isTaken: Bool) { self.isTaken.withLock { $0 = isTaken } }
+
+    /// Ends the connection, also if the snapshot's thread is waiting to send.
+    func disconnect() {
+        isLost.store(true, ordering: .relaxed)
+        shutdown(transport.file, Int32(SHUT_RDWR))
+    }
 
     /// Sends all of `bytes`. The replica is lost if it has gone, or if it takes nothing for `seconds`.
     func send(_ bytes: Bytes, seconds: Int) {
         do throws(SystemError) {
             try transport.sendAll(bytes, milliseconds: Int32(clamping: seconds * 1000))
         } catch {
-            isLost.store(true, ordering: .relaxed)
+            disconnect()
         }
     }
 }
@@ -68,8 +74,10 @@ final class SnapshotDelivery: Sendable {
 
     func start() {
         node.log.notice("Starting BGSAVE for SYNC with target: replicas sockets")
+        node.log.notice("Background RDB transfer started by pid \(getpid())")
+        node.replication.isSendingSnapshot = true
         let thread = SnapshotThread(node, configuration) { [self] in
-            ReplicaOutput(receivers, configuration) { [self] in
+            ReplicaOutput(receivers, node.replication, configuration) { [self] in
                 position.withLock { position in
                     position.map { "+FULLRESYNC \($0.history) \($0.offset)\r\n" } ?? ""
                 }
@@ -89,13 +97,12 @@ final class SnapshotDelivery: Sendable {
         let offset = log.endOffset
         position.withLock { $0 = Position(history: log.history.id, offset: offset) }
         for receiver in receivers {
-            receiver.take()
             log.addReader(receiver.clientID, from: offset, worker: receiver.worker)
-            node.replication.change(receiver.clientID) { $0.phase = .receivesSnapshot }
         }
     }
 
     private func end(_ result: Result<Int, SystemError>) {
+        node.replication.isSendingSnapshot = false
         node.releaseSnapshot()
         let offset = position.withLock { $0?.offset } ?? 0
         var isComplete = false
@@ -120,6 +127,7 @@ final class SnapshotDelivery: Sendable {
 /// Writes an RDB file to the sockets of replicas. Thread: one at a time.
 final class ReplicaOutput: SnapshotDestination {
     private var receivers: [SnapshotReceiver]
+    private let replication: Replication
     /// Returns the line that announces the snapshot. It is known when the first byte is written.
     private let announcement: () -> String
     private let timeoutSeconds: Int
@@ -133,8 +141,13 @@ final class ReplicaOutput: SnapshotDestination {
     private(set) var byteCount = 0
     private(set) var failure: SystemError?
 
-    init(_ receivers: [SnapshotReceiver], _ configuration: Configuration, _ announcement: @escaping () -> String) {
-        (self.receivers, self.announcement) = (receivers, announcement)
+    init(
+        _ receivers: [SnapshotReceiver],
+        _ replication: Replication,
+        _ configuration: Configuration,
+        _ announcement: @escaping () -> String
+    ) {
+        (self.receivers, self.replication, self.announcement) = (receivers, replication, announcement)
         timeoutSeconds = configuration.replicationTimeoutSeconds
         usesFile = !configuration.isReplicationDiskless || receivers.contains { !$0.understandsEndMark }
         guard usesFile else { return }
@@ -150,6 +163,7 @@ final class ReplicaOutput: SnapshotDestination {
         if !hasBegun { begin() }
         byteCount += bytes.count
         guard usesFile else { return send(bytes) }
+        dropLostReceivers()
         do throws(SystemError) { try Files.write(bytes, to: file) } catch { failure = error }
     }
 
@@ -157,9 +171,11 @@ final class ReplicaOutput: SnapshotDestination {
         hasBegun = true
         let announcement = Array(announcement().utf8)
         for receiver in receivers where receiver.wantsPosition {
+            receiver.setTaken(true)
             announcement.withBytes { receiver.send($0, seconds: timeoutSeconds) }
+            receiver.setTaken(false)
         }
-        if !usesFile { send("$EOF:\(String(decoding: endMark, as: UTF8.self))\r\n") }
+        if !usesFile { beginTransfer("$EOF:\(String(decoding: endMark, as: UTF8.self))\r\n") }
     }
 
     func complete() throws(SystemError) {
@@ -169,7 +185,7 @@ final class ReplicaOutput: SnapshotDestination {
 
     private func sendFile() {
         guard failure == nil else { return }
-        send("$\(byteCount)\r\n")
+        beginTransfer("$\(byteCount)\r\n")
         lseek(file, 0, SEEK_SET)
         var buffer = [UInt8](repeating: 0, count: 256 << 10)
         while failure == nil {
@@ -183,11 +199,22 @@ final class ReplicaOutput: SnapshotDestination {
         }
     }
 
-    private func send(_ text: String) { Array(text.utf8).withBytes { send($0) } }
+    private func beginTransfer(_ header: String) {
+        for receiver in receivers {
+            receiver.setTaken(true)
+            replication.change(receiver.clientID) { $0.phase = .receivesSnapshot }
+        }
+        Array(header.utf8).withBytes { send($0) }
+    }
 
     /// Sends to all replicas, and drops those whose connection fails or times out.
     private func send(_ bytes: Bytes) {
         for receiver in receivers { receiver.send(bytes, seconds: timeoutSeconds) }
+        dropLostReceivers()
+        replication.sentBytes.add(bytes.count * receivers.count, ordering: .relaxed)
+    }
+
+    private func dropLostReceivers() {
         receivers.removeAll { $0.isLost.load(ordering: .relaxed) }
         if receivers.isEmpty { failure = SystemError("sending to replicas", code: EPIPE) }
     }

@@ -105,6 +105,7 @@ extension Worker {
             // The end of the line has not arrived yet.
             if result.consumed == 0 { break }
         }
+        node.replication.receivedBytes.add(offset, ordering: .relaxed)
         if hasWritten { endIfDiskFails() }
         let waitingByteCount = client.unloggedChanges.count + input.count - offset
         node.replication.receivedOffset.store(
@@ -139,7 +140,7 @@ extension Worker {
         mustConfirmOffset = false
         var words = ["REPLCONF", "ACK", "\(node.changeLog.endOffset)"]
         let file = node.appendOnlyFile
-        if file.status.withLock({ $0.isOn }), !file.hasUnsyncedChanges { words += ["FACK", words[2]] }
+        if file.status.withLock({ $0.isOn && $0.hasBase }), !file.hasUnsyncedChanges { words += ["FACK", words[2]] }
         ChangeGroup.command(words).withBytes { primary.keep($0) }
         flush(primary)
     }

@@ -4,6 +4,7 @@ internal import Configuration
 internal import Engine
 internal import Glibc
 internal import Protocol
+internal import Synchronization
 
 extension Worker {
     /// Sends new changes to all replicas, as far as their sockets take them.
@@ -39,6 +40,7 @@ extension Worker {
                 replica.offset += Int64(count)
                 client.sentByteCount += Int64(count)
                 counters.sentBytes += Int64(count)
+                node.replication.sentBytes.add(count, ordering: .relaxed)
             }
         }
     }
@@ -87,7 +89,8 @@ extension Worker {
     }
 
     func unregister(_ client: Client) {
-        guard client.replica != nil else { return }
+        guard let replica = client.replica else { return }
+        replica.receiver?.disconnect()
         replicas.removeAll { $0 === client }
         node.changeLog.removeReader(client.id)
         node.replication.removeReplica(client.id, now: executor.now)
@@ -96,11 +99,11 @@ extension Worker {
     /// Continues with a replica after its snapshot was sent.
     func snapshotWasSent(to id: Int64, from offset: Int64, isComplete: Bool) {
         guard let client = clients[id], let replica = client.replica else { return node.changeLog.removeReader(id) }
-        client.lastInteraction = executor.now
+        (client.lastInteraction, replica.receiver) = (executor.now, nil)
         guard isComplete, !replica.wantsOnlySnapshot else { return close(client) }
         // A replica that looks for the end mark must confirm it before anything else is sent.
         let phase = replica.understandsEndMark ? Replica.Phase.loads : .online
-        (replica.phase, replica.offset, replica.receiver) = (phase, offset, nil)
+        (replica.phase, replica.offset) = (phase, offset)
         node.replication.change(id) { $0.phase = phase }
         if let early = replica.earlyConfirmation {
             replicaDidConfirm(client, offset: early.offset, syncedOffset: early.syncedOffset)

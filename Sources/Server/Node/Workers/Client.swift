@@ -34,6 +34,8 @@ final class Client: Session {
     var hasPushes = false
     /// The waiting message, if there is only one. Several messages are copied to `pending`.
     var onlyPush: PushedFrame?
+    /// Invalidations and other messages that must follow a reply that is not complete yet.
+    var deferredPushes: [PushedFrame] = []
     /// When the pending output first passed the soft limit, in Unix milliseconds.
     var softLimitSince: Int64?
     /// The number of the client's bytes that its worker is handling in the read buffer, without a copy in `input`.
@@ -103,6 +105,8 @@ final class Client: Session {
     var isLocal: Bool { isUnixSocket || peer.isLoopback }
 
     var isReplica: Bool { replica != nil }
+    /// Whether the client has sent SYNC or PSYNC. Replies would be mixed with the snapshot or the changes.
+    var isSynchronized: Bool { replica.map { $0.phase != .introducing } ?? false }
     var isPrimary: Bool { primaryLink != nil }
     var pendingByteCount: Int { pending?.count ?? 0 }
 

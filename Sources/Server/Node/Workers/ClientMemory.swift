@@ -25,7 +25,7 @@ extension Client {
 
     /// Whether the client may be closed because clients use too much memory.
     fileprivate var isEvictable: Bool {
-        !isNoEvict && !isReplica && obstacles.isDisjoint(with: [.closing, .killed])
+        !isNoEvict && !isReplica && !sendsChanges && obstacles.isDisjoint(with: [.closing, .killed])
     }
 }
 

@@ -155,6 +155,8 @@ extension Node {
 
     private func endProcess(_ configuration: Configuration) -> Never {
         supervisor.reportEnd(log)
+        ReplacementFile.removeIncomplete()
+        nodesFile?.sync()
         listeners.close()
         if !configuration.unixSocket.isEmpty { Files.remove(configuration.unixSocket) }
         if isPIDFileWritten.load(ordering: .relaxed) {

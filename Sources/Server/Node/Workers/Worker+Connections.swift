@@ -122,6 +122,7 @@ extension Worker {
 
     /// Continues with a client that has more to do, or that was suspended.
     func continueServing(_ client: Client) {
+        keepPushes(for: client)
         if client.pending != nil { flush(client) }
         if client.isClosed { return }
         if client.obstacles.contains(.closing), client.pending == nil, client.suspension == nil { return close(client) }
@@ -211,6 +212,8 @@ extension Worker {
     /// Runs the requests in the client's own query buffer.
     private func runKept(_ client: Client) {
         let (consumed, interruption) = run(client, client.input.bytes)
+        // Closing frees the query buffer. The primary's connection is closed if a confirmation cannot be sent.
+        guard !client.isClosed else { return executor.reply.clear() }
         client.input.consume(consumed)
         finish(client, interruption)
     }
@@ -218,6 +221,7 @@ extension Worker {
     private func finish(_ client: Client, _ interruption: Interruption?) {
         if executor.hasRecordedInRun { client.changeOffset = node.changeLog.endOffset }
         sendReplies(to: client)
+        pushDeferred(to: client)
         if client.isClosed { return }
         noteMemory(of: client)
         if client.isClosed { return }

@@ -12,6 +12,8 @@ extension Worker {
     /// Sends a message to a client with the next batch.
     func push(_ frame: PushedFrame, to session: Session) {
         let client = unsafe unsafeDowncast(session, to: Client.self)
+        guard !client.isClosed else { return }
+        guard client.tracking == nil || !hasIncompleteReply(client) else { return client.deferredPushes.append(frame) }
         guard client.hasPushes else {
             client.hasPushes = true
             client.onlyPush = frame
@@ -19,6 +21,18 @@ extension Worker {
         }
         keepPushes(for: client)
         frame.bytes(version: client.version).withBytes { client.keep($0) }
+    }
+
+    /// Whether the client has read values that it gets only later. If their invalidation arrived first, the client would
+    /// cache the old values forever.
+    private func hasIncompleteReply(_ client: Client) -> Bool {
+        if case .parts = client.suspension { !client.waitsForConfirmation } else { client === executor.stalledSession }
+    }
+
+    /// Sends the messages that have waited for a reply.
+    func pushDeferred(to client: Client) {
+        guard !client.deferredPushes.isEmpty else { return }
+        for frame in exchange(&client.deferredPushes, with: []) { push(frame, to: client) }
     }
 
     /// Copies the message that waits for the next batch to the client's own buffer, since more bytes will follow it.

@@ -233,9 +233,15 @@ extension Worker: ExecutorHost {
         let client = unsafe unsafeDowncast(session, to: Client.self)
         guard !client.isClosed else { return }
         guard !client.obstacles.contains(.killed) else { return close(client) }
+        // A write that began before the disk failed must not be confirmed with `appendfsync always`.
+        let isUnsaved = isDiskFailing && node.appendOnlyFile.holdsReplies
+        if isUnsaved, client.lastCommand?.flags.contains(.write) == true { return close(client) }
         let followsOthers = client.pending != nil
         client.keep(allOf: reply)
+        pushDeferred(to: client)
         let usesData = client.lastCommand?.usesData ?? true
+        // WAIT must cover the changes that the command has made on another thread.
+        if usesData { client.changeOffset = node.changeLog.lastChangeOffset }
         if mustHoldReplies(usesData: usesData) { hold(client, usesData: usesData, followsOthers: followsOthers) }
         makeReady(client)
     }
@@ -247,6 +253,8 @@ extension Worker: ExecutorHost {
         }
         if !isStarted { body() }
     }
+
+    func willFlushAll() { node.saver.discardRunningSave() }
 
     func logForScript(_ text: String, level: Int) { node.log.write(Log.Level(rawValue: level) ?? .warning) { text } }
 

@@ -1,0 +1,68 @@
+// Loads an RDB file from the disk, or piece by piece as it arrives from a primary.
+
+internal import Configuration
+internal import Glibc
+internal import Persistence
+internal import Protocol
+internal import Synchronization
+
+/// Thread: one, which must not be a worker.
+struct DumpLoader {
+    private let node: Node
+    /// The source of the bytes, for errors.
+    private let name: String
+    private let reader: RDBFileReader
+    private let keys: KeyLoader
+
+    init(_ name: String, into keys: KeyLoader, _ node: Node, _ configuration: Configuration) {
+        (self.name, self.keys, self.node) = (name, keys, node)
+        reader = RDBFileReader(node.readingRules(configuration))
+    }
+
+    /// Loads the whole file at the path `name`, if it exists.
+    ///
+    /// - Parameter progress: called after each part of the file.
+    func loadFile(_ progress: () -> Void = {}) throws(LoadingFailure) {
+        let file = unsafe open(name, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else {
+            if errno == ENOENT { return }
+            throw .system(SystemError("open \(name)"))
+        }
+        defer { close(file) }
+        defer { keys.waitForWorkers() }
+        node.loading.withLock { $0.totalBytes = Files.size(name) }
+        while true {
+            let count = unsafe reader.fill(atMost: 256 << 10) { unsafe read(file, $0, $1) }
+            guard count >= 0 || errno == EINTR else { throw .system(SystemError("read \(name)")) }
+            try passKeys(after: max(0, count))
+            if count == 0 { return try finish() }
+            progress()
+        }
+    }
+
+    /// Loads the next piece of the file.
+    func append(_ bytes: Bytes) throws(LoadingFailure) {
+        reader.append(bytes)
+        try passKeys(after: bytes.count)
+    }
+
+    /// Checks that the file is complete, and waits until all keys are stored.
+    func finish() throws(LoadingFailure) {
+        do throws(RDBFileError) {
+            try reader.finish()
+            try keys.finish()
+        } catch {
+            throw .text("\(name): \(error)")
+        }
+        node.reportLoadedKeys()
+    }
+
+    private func passKeys(after byteCount: Int) throws(LoadingFailure) {
+        do throws(RDBFileError) {
+            while let item = try reader.next() { try keys.add(item) }
+        } catch {
+            throw .text("\(name): \(error)")
+        }
+        node.noteLoaded(byteCount: byteCount)
+    }
+}

@@ -1,0 +1,81 @@
+// Receives the RDB file of a full resynchronization, and stores it on the disk or loads it directly.
+
+internal import Configuration
+internal import Glibc
+internal import Protocol
+internal import Synchronization
+
+/// Thread: that of the link.
+struct IncomingSnapshot {
+    private let connection: PrimaryConnection
+    private let link: PrimaryLink
+    private let configuration: Configuration
+    /// Nil if the primary does not know the size yet, and sends `endMark` after the snapshot.
+    private let byteCount: Int?
+    private let endMark: [UInt8]
+
+    /// Reads the line before the snapshot: `$` and the size, or `$EOF:` and an end mark of 40 bytes.
+    init(on connection: PrimaryConnection, _ link: PrimaryLink, _ configuration: Configuration) throws(PrimaryLinkError)
+    {
+        (self.connection, self.link, self.configuration) = (connection, link, configuration)
+        let header = try connection.line()
+        byteCount = Int(header.dropFirst())
+        endMark = header.hasPrefix("$EOF:") ? Array(header.dropFirst(5).utf8) : []
+        guard header.hasPrefix("$"), byteCount ?? -1 >= 0 || endMark.count == 40 else { throw .unexpected(header) }
+        link.node.replication.changeStatus(link) { ($0.snapshotByteCount, $0.receivedByteCount) = (byteCount ?? -1, 0) }
+    }
+
+    /// Loads the keys while they arrive.
+    ///
+    /// - Parameter isStaged: whether they are stored beside the present data.
+    func load(isStaged: Bool) throws(PrimaryLinkError) {
+        let keys = KeyLoader(link.node, keepsExpired: true, isStaged: isStaged)
+        defer { keys.waitForWorkers() }
+        let loader = DumpLoader("the primary's snapshot", into: keys, link.node, configuration)
+        link.node.loading.withLock { $0.totalBytes = byteCount ?? 0 }
+        try receive { (bytes) throws(PrimaryLinkError) in
+            connection.keepAlive()
+            do throws(LoadingFailure) { try loader.append(bytes) } catch { throw .loading(error) }
+        }
+        do throws(LoadingFailure) { try loader.finish() } catch { throw .loading(error) }
+    }
+
+    /// Writes the snapshot to a file that can replace the RDB file.
+    func store() throws(PrimaryLinkError) -> ReplacementFile {
+        let name = "temp-\(getpid()).\(Clock.unixMilliseconds()).rdb"
+        let file = ReplacementFile(configuration.dumpPath, temporaryName: name)
+        try receive { (bytes) throws(PrimaryLinkError) in
+            file.write(bytes)
+            if let failure = file.failure { throw .system(failure) }
+        }
+        if let failure = file.failure { throw .system(failure) }
+        return file
+    }
+
+    /// Loads the result of `store`, and keeps it as the RDB file unless `rdb-del-sync-files` applies.
+    func load(_ file: ReplacementFile) throws(PrimaryLinkError) {
+        let keys = KeyLoader(link.node, keepsExpired: true)
+        do throws(LoadingFailure) {
+            try DumpLoader(file.temporaryPath, into: keys, link.node, configuration).loadFile(connection.keepAlive)
+        } catch {
+            throw .loading(error)
+        }
+        let isPersistent = configuration.isAppendOnly || !configuration.savePoints.isEmpty
+        guard isPersistent || !configuration.deletesSyncFiles else { return file.discard() }
+        do throws(SystemError) { try file.complete() } catch { throw .system(error) }
+    }
+
+    private func receive(_ body: (Bytes) throws(PrimaryLinkError) -> Void) throws(PrimaryLinkError) {
+        let replication = link.node.replication
+        try connection.receive(byteCount, endMark: endMark) { (bytes) throws(PrimaryLinkError) in
+            guard link.isCurrent else { throw .stopped }
+            let now = Clock.unixMilliseconds()
+            replication.receivedBytes.add(bytes.count, ordering: .relaxed)
+            replication.changeStatus(link) { status in
+                status.receivedByteCount += bytes.count
+                status.lastContact = now
+            }
+            try body(bytes)
+        }
+    }
+}

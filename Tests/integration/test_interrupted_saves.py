@@ -1,0 +1,87 @@
+"""Commands that remove or replace many keys, or end the server, while BGSAVE runs."""
+
+import signal
+
+import pytest
+
+from nodes import join
+from wire import command, wait_for
+
+pytestmark = pytest.mark.apus_only
+
+KEYS = 30_000
+
+
+def persistence(node):
+    return node.client().info("persistence")
+
+
+@pytest.fixture
+def saving(start, workers):
+    """Starts a server, and a save so slow that most keys are not copied yet."""
+    def begin(cluster=False):
+        node = start("apus", "--enable-debug-command", "yes", "--rdb-key-save-delay", 1000, workers=workers, cluster=cluster)
+        if cluster:
+            join([node])
+        with node.wire() as wire:
+            wire.pipeline([("SET", f"{{a}}{number}", "x" * 100) for number in range(KEYS)])
+            wire.call("SADD", "{a}large", *range(50_000))
+            wire.pipeline([("HSET", "{a}hash", "a", 1), ("HEXPIRE", "{a}hash", 1000, "FIELDS", 1, "a")])
+        node.digest = node.call("DEBUG", "DIGEST")
+        node.call("BGSAVE")
+        wait_for(lambda: persistence(node)["current_save_keys_processed"])
+        return node
+
+    return begin
+
+
+def finish_and_restart(node):
+    node.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_for(lambda: not persistence(node)["rdb_bgsave_in_progress"], 30)
+    node.restart(signal.SIGKILL)
+
+
+@pytest.mark.parametrize("commands", [
+    ["FLUSHDB"], ["FLUSHDB ASYNC", "SET {a}1 new", "FLUSHDB"], ["SWAPDB 0 1", "SELECT 1", "SADD {a}large x", "FLUSHDB", "SWAPDB 0 1"],
+    ["CLUSTER FLUSHSLOT 15495"],
+], ids=", ".join)
+def test_the_file_has_the_keys_that_were_flushed_during_the_save(saving, commands):
+    node = saving(cluster=commands[0].startswith("CLUSTER"))
+
+    with node.wire() as wire:
+        wire.pipeline([text.split() for text in commands])
+    assert node.call("DBSIZE") == 0
+    node.call("SET", "{a}later", 1)
+    finish_and_restart(node)
+
+    assert node.call("DEBUG", "DIGEST") == node.digest
+
+
+def test_flushall_ends_the_save_without_a_file(saving):
+    node = saving()
+
+    node.call("FLUSHALL")
+
+    wait_for(lambda: not persistence(node)["rdb_bgsave_in_progress"], 5)
+    assert not list(node.folder.glob("*.rdb"))
+
+
+def test_the_save_does_not_replace_the_newer_file_of_debug_reload(saving):
+    node = saving()
+    node.call("SET", "later", 1)
+
+    node.call("DEBUG", "RELOAD")
+    finish_and_restart(node)
+
+    assert node.call("DBSIZE") == KEYS + 3
+
+
+@pytest.mark.parametrize(("option", "files"), [("SAVE", ["dump.rdb"]), ("NOSAVE", [])])
+def test_a_shutdown_leaves_no_incomplete_file(saving, option, files):
+    node = saving()
+
+    with node.wire() as wire:
+        wire.send(command("SHUTDOWN", option))
+        node.wait()
+
+    assert [path.name for path in node.folder.glob("*.rdb")] == files

@@ -1,0 +1,82 @@
+"""The way of a snapshot from a primary to a replica: through files, or from memory to memory."""
+
+import pytest
+
+from replicas import info, wait_for_replica
+from wire import command, wait_for
+
+pytestmark = pytest.mark.apus_only
+
+KEYS = 4000
+
+
+@pytest.fixture
+def primary(start, workers):
+    """A primary whose snapshot takes more than four seconds."""
+    options = ["--repl-diskless-sync-delay", 0, "--rdbcompression", "no", "--rdb-key-save-delay", 1000]
+    node = start("apus", *options, "--enable-debug-command", "yes", workers=workers)
+    node.call("DEBUG", "POPULATE", KEYS, "key", 1000)
+    return node
+
+
+def follow(start, primary, *options):
+    return start("apus", "--replicaof", "127.0.0.1", primary.port, *options)
+
+
+@pytest.mark.parametrize("mode", ["swapdb", "on-empty-db"])
+def test_diskless_loading_needs_no_file_and_keeps_nothing_of_a_broken_transfer(start, primary, mode):
+    replica = follow(start, primary, "--repl-diskless-load", mode)
+    persistence = lambda: replica.client().info("persistence")
+
+    wait_for(lambda: persistence()["loading"] and persistence()["rdb_last_load_keys_loaded"] > 0)
+    assert primary.client().info("persistence")["rdb_bgsave_in_progress"]
+    assert not list(replica.folder.glob("*.rdb*"))
+    primary.kill()
+
+    wait_for(lambda: not persistence()["loading"])
+    assert replica.call("DBSIZE") == 0
+
+
+@pytest.mark.parametrize(("deletes", "files"), [("no", ["dump.rdb"]), ("yes", [])])
+def test_the_snapshot_becomes_the_rdb_file_unless_rdb_del_sync_files_is_set(start, primary, deletes, files):
+    primary.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+    replica = follow(start, primary, "--rdb-del-sync-files", deletes)
+
+    wait_for_replica(replica, primary)
+
+    assert [path.name for path in replica.folder.glob("*.rdb*")] == files
+    assert replica.client().info("stats")["total_net_repl_input_bytes"] > KEYS * 1000
+    assert primary.client().info("stats")["total_net_repl_output_bytes"] > KEYS * 1000
+
+
+def test_a_replica_waits_for_a_file_that_takes_longer_than_its_timeout(start, primary):
+    primary.call("CONFIG", "SET", "repl-diskless-sync", "no")
+    replica = follow(start, primary, "--repl-timeout", 3)
+
+    replica.wait_for_link(20)
+
+    assert primary.client().info("stats")["sync_full"] == 1
+
+
+def test_a_snapshot_ends_when_its_last_replica_is_gone(start, primary):
+    primary.call("DEBUG", "POPULATE", 10 * KEYS, "more", 1000)
+    replica = follow(start, primary)
+    wait_for(lambda: "send_bulk" in info(primary).get("slave0", ""))
+
+    replica.call("REPLICAOF", "NO", "ONE")
+
+    wait_for(lambda: not primary.client().info("persistence")["rdb_bgsave_in_progress"], 5)
+
+
+def test_wait_covers_the_change_of_a_blocked_command(start, primary):
+    primary.call("FLUSHALL")
+    replica = follow(start, primary)
+    wait_for_replica(replica, primary)
+    replica.pause()
+    with primary.wire() as wire:
+        wire.send(command("BLPOP", "list", 0))
+        wait_for(lambda: primary.client().info("clients")["blocked_clients"])
+        primary.call("LPUSH", "list", "a")
+        wire.read()
+
+        assert wire.call("WAIT", 1, 100) == 0
