@@ -48,7 +48,8 @@ class Authority:
         return ["--tls", "--cert", str(certificate), "--key", str(key), "--cacert", str(self.file)]
 
     def context(self, name="client", version=None, ciphers=None):
-        """Returns the settings of a client with the certificate `name`, or without one."""
+        """Returns the SSL context of a client with the certificate `name`, or without a certificate if `name` is None.
+        """
         context = ssl.create_default_context(cafile=self.file)
         context.check_hostname = False
         context.verify_flags = ssl.VERIFY_DEFAULT

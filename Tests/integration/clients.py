@@ -1,4 +1,4 @@
-"""Clients for tests of commands that wait, and the servers that they use.
+"""Clients and servers for tests of blocking commands.
 
 A test module imports the fixtures `node`, `valkey` and `pool` by their names.
 """
@@ -20,7 +20,7 @@ def valkey(lasting):
 
 @pytest.fixture(params=["apus", "valkey"])
 def node(request, lasting_server, valkey, workers):
-    """The server under test, and then Valkey for comparison."""
+    """A server without keys. Each test runs once with the server under test, and once with Valkey."""
     if request.param == "valkey" and workers != 1:
         pytest.skip("Valkey is the same for any number of workers")
     chosen = lasting_server if request.param == "apus" else valkey
@@ -29,7 +29,7 @@ def node(request, lasting_server, valkey, workers):
 
 
 class ClientPool:
-    """Clients of a node. All of them are closed at the end."""
+    """Opens connections to a node, and closes them at the end of the `with` block."""
 
     def __init__(self, node):
         self.node = node
@@ -48,7 +48,7 @@ class ClientPool:
         return wire
 
     def waiting(self, *words, version=2):
-        """Returns a client whose command waits."""
+        """Sends a blocking command over a new connection, and returns the connection once the client is blocked."""
         before = self.blocked()
         wire = self.client(version)
         wire.send(command(*words))

@@ -46,9 +46,9 @@ class Load:
 
 
 class Writer:
-    """A cluster client that sets the keys of one slot to higher and higher numbers. After an error it tries again.
+    """A cluster client that sets the keys of one slot to increasing numbers, and retries after errors.
 
-    Its node must not be killed, because the client asks it for the owner of the slot.
+    The test must not kill `node`, because the client asks `node` for the owner of the slot.
     """
 
     def __init__(self, node, tag, key_count=50):
@@ -86,5 +86,5 @@ class Writer:
         return self.confirmed
 
     def read(self):
-        """Returns the present number of every key."""
+        """Returns the current value of every key, or -1 for a missing key."""
         return {key: int(self.client.get(key) or -1) for key in self.keys}

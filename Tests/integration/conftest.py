@@ -80,7 +80,7 @@ def start(tmp_path_factory, request):
 
 @pytest.fixture(scope="module")
 def lasting(tmp_path_factory):
-    """Like start, but the servers run until the module's tests have ended."""
+    """Like the fixture `start`, but the servers run until the module's tests have ended."""
     starter = Starter(tmp_path_factory.mktemp("lasting"))
     yield starter
     starter.end()
@@ -114,19 +114,19 @@ def peer(lasting_peer):
 
 @pytest.fixture(scope="module")
 def limited(lasting, workers, request):
-    """The server under test with the LIMITS of the module. They are so low that random commands reach them."""
+    """The server under test, started with the options in the test module's `LIMITS`."""
     return lasting("apus", *request.module.LIMITS, "--enable-debug-command", "yes", workers=workers)
 
 
 @pytest.fixture(scope="module")
 def valkey(lasting, request):
-    """A valkey-server with the same limits."""
+    """A valkey-server, started with the options in the test module's `LIMITS`."""
     return lasting("valkey", *request.module.LIMITS, "--enable-debug-command", "yes")
 
 
 @pytest.fixture
 def both(limited, valkey):
-    """Both servers. They get the same commands."""
+    """both("GET", "key") sends the command to the servers `limited` and `valkey`, and compares the replies."""
     pair = Pair(limited, valkey)
     yield pair
     pair.close()

@@ -4,8 +4,9 @@ from wire import command
 
 
 def conversation(node, version, steps):
-    """Runs steps of the form (client, command, number of replies), and returns all replies. Before its last command, each
-    client also reads the messages that it has got.
+    """Runs steps of the form (client name, command or None, number of replies to read), and returns all replies.
+
+    The last element of the result has a flag for each client: whether no further bytes have arrived.
     """
     clients, seen = {}, []
     try:

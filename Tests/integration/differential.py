@@ -22,7 +22,7 @@ INTEGERS = [
     "9223372036854775808", "-9223372036854775809", "18446744073709551615", "18446744073709551616",
     "", "abc", "1.5", "+1", "01", "-0", " 1", "1 ", "1e3", "0x10", "١",
 ]
-#: Lifetimes in seconds or milliseconds that occur more than once.
+#: TTLs, in seconds or milliseconds, that the generators produce repeatedly.
 USUAL_LIFETIMES = {"1000", "1000000", *(word for word in INTEGERS if word.isascii() and word.isdigit())}
 FLOATS = INTEGERS + [
     "0.1", "-0.1", "3.14159265358979323846", "1e17", "1e-17", "1.7e308", "1e4000", "1e5000", "-1e4932", "inf", "-inf",
@@ -41,9 +41,10 @@ class Stream:
             self.exchange([["HELLO", "3"]])
 
     def exchange(self, commands):
-        """Sends the commands together, but those behind a command that may wait only after its reply.
+        """Pipelines the commands, and returns the replies. After a blocking command, waits for its reply before sending
+        more.
 
-        Valkey 9.1.0 never runs a command of which only a part has arrived when the wait of the one before it ends.
+        This avoids a bug: Valkey 9.1.0 never runs a command that has only partly arrived when its client is unblocked.
         """
         replies, unanswered = [], []
         for number, words in enumerate(commands, 1):
@@ -128,7 +129,7 @@ def as_bytes(word):
     return word if word.isascii() else word.encode("latin-1" if max(word) < "\u0100" else "utf-8")
 
 
-#: Commands that may wait, for the time in their first or last argument.
+#: Blocking commands. The timeout is their first or last argument.
 WAITING = ("BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "BZMPOP")
 
 
@@ -146,9 +147,9 @@ def waits_long(word):
 
 
 def depends_on_time(words):
-    """Whether this reply or a later one may depend on the milliseconds between the two servers.
+    """Whether the command may block for long, or its result may depend on the exact time at which each server runs it.
 
-    A short lifetime may end during the test. GT and LT compare with a lifetime that may be equal.
+    A short TTL may expire during the test. With GT and LT, timing decides if the key was given the same TTL before.
     """
     words = [word.upper() for word in words]
     if may_wait(words) and any(waits_long(word) for word in (*words[1:2], words[-1])):
@@ -220,7 +221,7 @@ def compare(server, peer, makers, keys, *, seed=SEED, version=2, same=None, avoi
 
 
 def reproducer(contest, history):
-    """Returns the shortest sequence for redis-cli that was found to cause different replies on empty servers."""
+    """Returns a report with the shortest command sequence found that reproduces the mismatch, in redis-cli syntax."""
     name = history[-1][0].upper()
 
     def fails(commands):
@@ -269,7 +270,7 @@ def shortened(commands, fails):
 
 
 def quoted(word):
-    """Returns a word in the quotes of redis-cli."""
+    """Returns an argument in redis-cli syntax, quoted and escaped if necessary."""
     data = word if isinstance(word, bytes) else word.encode()
     if data and all(33 <= byte < 127 and byte not in b"\"'\\" for byte in data):
         return data.decode()
@@ -288,7 +289,10 @@ def replies(pair, calls, version=2):
 
 
 def assert_same_replies(pair, calls, version=2, same=None):
-    """Sends calls, as words or lines, to both. `same(words, ours, theirs)` returns whether a difference is acceptable."""
+    """Sends commands (lists of arguments, or strings) to both servers, and asserts that the replies are equal.
+
+    `same(words, ours, theirs)` returns whether a difference is acceptable.
+    """
     calls = [call.split() if isinstance(call, str) else call for call in calls]
     wrong = [
         (words, our, their) for words, our, their in replies(pair, calls, version)
@@ -350,7 +354,7 @@ def same_scan(words, ours, theirs):
         return True  # An arbitrary cursor may mean any bucket. Valkey also refuses some that Redis accepts.
     heads = [reply[:reply.index(b"*", 1)] if b"*" in reply[1:] else reply for reply in (ours, theirs)]
     if b"*2\r\n$1\r\n0\r\n" not in heads:
-        return True  # At least one scan is not finished, so the elements depend on its buckets.
+        return True  # Neither scan is finished, so the elements depend on each server's buckets.
     return heads[0] != heads[1] or same_elements(ours[len(heads[0]):], theirs[len(heads[1]):])
 
 
@@ -360,6 +364,6 @@ def number(reply):
 
 
 def same_encoding(words, ours, theirs):
-    """Whether the replies differ only in the encoding of a long string. In Valkey, its limit also depends on the key."""
+    """Whether the replies to OBJECT ENCODING are `embstr` and `raw`. In Valkey, this choice also depends on the key."""
     is_asked = [word.upper() for word in words[:2]] == ["OBJECT", "ENCODING"]
     return is_asked and {ours, theirs} == {b"$6\r\nembstr\r\n", b"$3\r\nraw\r\n"}

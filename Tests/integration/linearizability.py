@@ -16,7 +16,7 @@ class Operation:
     """A SET or a GET."""
 
     called: float
-    #: Infinite if there was no reply. Then nobody knows whether the operation happened.
+    #: The time of the reply. Infinite if there was no reply, in which case the operation may or may not have happened.
     returned: float
     #: The value that was written or read; None for a missing key.
     value: object
@@ -24,7 +24,7 @@ class Operation:
 
 
 def is_linearizable(operations):
-    """Whether a key without a value can have answered like this."""
+    """Whether this history of one key is linearizable. The key does not exist at the start."""
     writes = {o.value: o for o in operations if o.is_write}
     writes[None] = Operation(-math.inf, -math.inf, None, True)
     reads = collections.defaultdict(list)
@@ -32,12 +32,13 @@ def is_linearizable(operations):
         if not operation.is_write and operation.returned < math.inf:
             reads[operation.value].append(operation)
 
-    # The key has a value at least from the first reply to the last request that concerns this value. If the last request
-    # came first, the value may have been there for one moment only, somewhere between the two.
+    # Consider the write of a value and all reads of that value. The key must hold the value from their earliest reply
+    # to their latest request (`lasting`). If the latest request precedes the earliest reply, the key must only hold the
+    # value at one instant in between (`momentary`).
     lasting, momentary = [], []
     for value, write in writes.items():
         if write.returned == math.inf and value not in reads:
-            continue  # Perhaps it never happened.
+            continue  # The write may never have happened.
         if any(read.returned < write.called for read in reads[value]):
             return False
         first_reply = min(o.returned for o in [write, *reads[value]])

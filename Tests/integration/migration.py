@@ -11,7 +11,7 @@ import pytest
 
 
 class Target:
-    """A fake server that answers as its steps say. Each step handles one connection."""
+    """A fake target of MIGRATE. Each step is a function `step(target, connection)` that handles one connection."""
 
     def __init__(self, *steps):
         self.listener = socket.create_server(("127.0.0.1", 0))
@@ -33,13 +33,13 @@ class Target:
             step(self, connection)
 
     def receive(self, connection, until=b"REPLACE\r\n"):
-        """Reads what the source sends, up to its last word."""
+        """Reads until the received bytes end with `until`, or the connection is closed."""
         while not self.received.endswith(until):
             data = connection.recv(1 << 16)
             if not data:
                 return
             if not self.received and b"SELECT" in data:
-                connection.sendall(b"+OK\r\n")  # Redis always sends SELECT, and Apus only for another database.
+                connection.sendall(b"+OK\r\n")  # Apus omits SELECT unless the database changes.
             self.received += data
 
     def close(self):

@@ -1,4 +1,4 @@
-"""Gives each server its own network, so that a test can disconnect it: namespaces of the kernel, joined by a bridge."""
+"""Runs each server in its own network namespace, so that a test can disconnect it. A bridge joins the namespaces."""
 
 import os
 import subprocess

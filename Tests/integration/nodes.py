@@ -1,4 +1,4 @@
-"""Server processes for the tests: they are started, used, and ended by their process ids."""
+"""Starts and stops server processes for the tests, connects to them, and joins them into clusters."""
 
 import itertools
 import os
@@ -48,7 +48,7 @@ def commands_of(kind):
 def free_port():
     """Returns a free port whose bus port (10000 higher) is also free.
 
-    It is lower than the ports of outgoing connections, so that none of these takes it before the server does.
+    The default range is below the ephemeral ports, so no outgoing connection gets the port before the server binds it.
     """
     low, high = port_range()
     for _ in range(1000):
@@ -81,7 +81,7 @@ class Node:
 
     #: The address of the server.
     host = "127.0.0.1"
-    #: The command that runs the server. It must replace itself by the server's process.
+    #: A wrapper command, such as `ip netns exec`. It must `exec` the server, so that signals reach the server.
     prefix = []
 
     def __init__(self, kind, folder, *options, port=None, workers=None, cluster=False):
@@ -94,7 +94,7 @@ class Node:
             self.options += [f"--{WORKERS_DIRECTIVE}", str(workers)]
         if cluster:
             self.options += ["--cluster-enabled", "yes", "--cluster-node-timeout", "2000"]
-            # A primary would wait for 5 seconds whether more replicas come.
+            # By default, a primary delays a full synchronization by 5 seconds to wait for more replicas.
             self.options += ["--repl-diskless-sync-delay", "0"]
         self.options += [str(option) for option in options]
         self.process = None
@@ -142,7 +142,7 @@ class Node:
             self.process.wait()
 
     def pause(self):
-        """Stops all threads. On a busy machine, some continue for a while after the signal."""
+        """Sends SIGSTOP, and waits until all threads have stopped, which can take a while on a busy machine."""
         def is_paused():
             threads = pathlib.Path(f"/proc/{self.process.pid}/task").glob("*/stat")
             return {path.read_text().rpartition(")")[2].split()[0] for path in threads} == {"T"}
@@ -210,7 +210,7 @@ class Node:
         return done.stdout
 
     def peak_megabytes(self):
-        """Returns the highest physical memory of the process so far."""
+        """Returns the peak resident set size of the process."""
         text = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
         return int(re.search(r"VmHWM:\s+(\d+) kB", text)[1]) >> 10
 

@@ -27,7 +27,7 @@ def contents(node):
 
 
 def write(node, seed, count=400):
-    """Runs random commands that all three servers know."""
+    """Runs random write commands that Apus, Redis and Valkey all support."""
     generator = random.Random(seed)
     with node.wire() as wire:
         for _ in range(count):

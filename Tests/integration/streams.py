@@ -2,7 +2,7 @@
 
 import re
 
-#: Times since the last delivery or since a consumer was seen, and the number of nodes in each server's own tree.
+#: Fields of XINFO that differ between servers: the times of consumers, and the number of radix tree nodes.
 FLEETING = re.compile(rb"(seen-time|active-time|idle|inactive|radix-tree-nodes)\r\n:\d+\r\n")
 #: The time of a delivery in Unix milliseconds.
 TIME = re.compile(rb":1[5-9]\d{11}\r\n")

@@ -5,7 +5,7 @@ import math
 import pytest
 
 KEYS = 400
-#: The count of a new key.
+#: The LFU counter of a new key.
 FIRST = 5
 
 
@@ -43,5 +43,5 @@ def test_the_count_grows_as_documented(counting, factor, accesses):
             wire.pipeline([("SET", key, "x"), *[("GET", key)] * accesses])
         counts = wire.pipeline([("OBJECT", "FREQ", key) for key in range(KEYS)])
 
-    # The mean of so many keys exceeds five standard errors only once in a million runs.
+    # By chance, the mean deviates by more than five standard errors in less than one of a million runs.
     assert sum(counts) / KEYS == pytest.approx(mean, abs=5 * deviation / math.sqrt(KEYS) + 1e-9)

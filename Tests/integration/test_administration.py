@@ -15,7 +15,7 @@ KINDS = {"alike": ["apus"] * 3, "mixed": [kind for kind in ("apus", "redis", "va
 
 @pytest.fixture(params=KINDS if IS_APUS else ["alike"], scope="module")
 def kinds(request):
-    """The kinds of the three nodes: only Apus, or one of each kind."""
+    """The server of each node: three times Apus, or Apus, Redis and Valkey."""
     return KINDS[request.param]
 
 
@@ -61,7 +61,7 @@ def assert_filled(nodes, count=1000):
 
 
 def assert_sound(nodes):
-    """Checks that no slot is open, that all nodes agree, and that redis-cli finds no errors."""
+    """Checks that no slot is migrating or importing, that all nodes agree, and that redis-cli finds no errors."""
     wait_for_cluster(nodes)
     checked = manage(nodes[0], "check", address(nodes[0]))
     assert "[OK] All nodes agree about slots configuration." in checked

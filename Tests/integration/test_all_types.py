@@ -48,13 +48,13 @@ def intended(words, ours, theirs):
     if name == "OBJECT" and (ours, theirs) == (b"$8\r\nlistpack\r\n", b"$8\r\nskiplist\r\n"):
         return True  # In Valkey, SORT has changed the encoding.
     if name == "ZSCAN":
-        return ours[:1] == theirs[:1] == b"*"  # So the scores also have other texts.
+        return ours[:1] == theirs[:1] == b"*"  # If the encodings differ, the scores are formatted differently.
     if name == "OBJECT" and words[1].upper() == "REFCOUNT":
         return ours[:1] == theirs[:1] == b":"
     if name.startswith("PF"):
         return ours.startswith(b"-INVALIDOBJ")  # Valkey reads beyond the end of a sparse value.
     if name.startswith("SORT"):
-        return b"\x00" in ours and differential.same_elements(ours, theirs)  # In Valkey, a word ends at a zero byte.
+        return b"\x00" in ours and differential.same_elements(ours, theirs)  # Valkey compares only up to a zero byte.
     if name in ("SRANDMEMBER", "ZRANDMEMBER", "HRANDFIELD"):
         return ours.startswith(b"-ERR value is out of range")
     return name == "DUMP" and ours[:1] == theirs[:1] == b"$"
@@ -72,7 +72,7 @@ def of_any_family(g):
 
 
 def avoid(words):
-    # The order of the elements that SORT stores may differ, see below.
+    # SORT … STORE is avoided, because the order of the stored elements may differ between the servers.
     return any(avoids(words) for avoids in AVOIDED) or words[0].upper() == "SORT" and "STORE" in map(str.upper, words)
 
 

@@ -102,7 +102,7 @@ def test_files_are_exchangeable(start, writer, reader, preamble):
     assert contents(target) == expected
 
 
-def test_an_incomplete_end_is_cut_off(start):
+def test_an_incomplete_last_command_is_truncated(start):
     node = start("apus", "--appendonly", "yes")
     node.call("SET", "first", 1)
     time.sleep(0.1)
@@ -122,7 +122,7 @@ def test_an_incomplete_end_is_cut_off(start):
     assert node.call("GET", "third") == b"3"
 
 
-def test_the_log_can_be_switched_on_and_off(start, workers):
+def test_the_aof_can_be_switched_on_and_off(start, workers):
     node = start("apus", workers=workers)
     fill(node)
     assert node.call("CONFIG", "SET", "appendonly", "yes") == "OK"
@@ -142,7 +142,7 @@ def test_the_log_can_be_switched_on_and_off(start, workers):
     assert node.call("EXISTS", "unlogged") == 0
 
 
-def test_a_log_that_is_switched_on_by_a_restart_keeps_the_data_of_the_dump(start):
+def test_enabling_the_aof_at_a_restart_keeps_the_data_of_the_rdb_file(start):
     node = start("apus")
     fill(node)
     node.call("SAVE")
@@ -197,7 +197,7 @@ def test_long_commands_and_data_beyond_maxmemory_are_replayed(start):
     assert node.call("SCARD", "union") == 30_001
 
 
-def test_the_last_changes_survive_a_clean_end(start, workers):
+def test_the_last_changes_survive_a_clean_shutdown(start, workers):
     node = start("apus", "--appendonly", "yes", workers=workers)
     for number in range(5):
         node.call("SET", "number", number)
@@ -205,7 +205,7 @@ def test_the_last_changes_survive_a_clean_end(start, workers):
         assert node.call("GET", "number") == str(number).encode()
 
 
-def test_old_parts_do_not_come_back(start):
+def test_outdated_aof_files_are_not_replayed(start):
     node = start("apus", "--appendonly", "yes")
     node.call("SET", "old", 1)
     node.stop()
@@ -232,7 +232,7 @@ def test_old_parts_do_not_come_back(start):
 
 
 @pytest.mark.parametrize("policy", ["always", "everysec"])
-def test_a_log_that_cannot_be_written_refuses_writes(start, workers, policy):
+def test_writes_are_refused_while_the_aof_cannot_be_written(start, workers, policy):
     """The process cannot write files of more than 300 kB, until the limit is lifted."""
     limit = 300_000
 
@@ -267,7 +267,9 @@ def test_a_log_that_cannot_be_written_refuses_writes(start, workers, policy):
 
 
 def test_a_first_rewrite_that_was_killed_leaves_no_changes(start):
-    """A log is loaded only if its first rewrite has ended. Earlier changes must not be applied to newer data later."""
+    """An AOF is loaded only if its first rewrite has finished. The commands of an unfinished AOF must never be
+    replayed.
+    """
     node = start("apus", "--rdb-key-save-delay", 10_000_000, *ALWAYS[2:])
     node.call("SET", "n", 0)
     node.call("CONFIG", "SET", "appendonly", "yes")
@@ -287,7 +289,7 @@ def test_a_first_rewrite_that_was_killed_leaves_no_changes(start):
     assert node.call("GET", "n") == b"1"
 
 
-def test_the_folder_changes_only_while_the_log_is_off(start, tmp_path):
+def test_dir_can_be_changed_only_while_the_aof_is_off(start, tmp_path):
     node = start("apus", "--enable-protected-configs", "yes", "--appendonly", "yes")
     reply = node.call("CONFIG", "SET", "dir", tmp_path)
     assert "Switch appendonly off first" in str(reply)
@@ -308,12 +310,12 @@ def small_disk(tmp_path):
 
 
 def parts(folder):
-    """Returns the names of the files of a log, and the names in its manifest."""
+    """Returns the names of the files in an AOF directory, and the names that the manifest lists."""
     files = {file.name for file in folder.iterdir()} - {"appendonly.aof.manifest"}
     return files, set(re.findall(r"file (\S+)", (folder / "appendonly.aof.manifest").read_text()))
 
 
-def test_a_rewrite_without_room_does_not_start(start, small_disk, workers):
+def test_a_rewrite_does_not_start_without_enough_disk_space(start, small_disk, workers):
     """The rewrite would fill the disk, and then no write could be logged."""
     node = start("apus", *ALWAYS, "--auto-aof-rewrite-percentage", 0, "--dir", small_disk, workers=workers)
     folder = small_disk / "appendonlydir"
@@ -363,7 +365,7 @@ def test_a_full_disk_loses_and_repeats_nothing(start, small_disk):
 
 
 def test_the_single_file_of_an_old_server_becomes_the_base(start):
-    """If the file cannot be loaded, it stays where it is."""
+    """The test also checks that a damaged appendonly.aof is not moved."""
     node = start("apus", "--appendonly", "yes", start=False)
     old = node.folder / "appendonly.aof"
     good = b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n"
@@ -388,7 +390,7 @@ def test_leftovers_of_a_killed_rewrite_are_deleted(start):
     node.call("BGREWRITEAOF")
     folder = node.folder / "appendonlydir"
     wait_for(lambda: list(folder.glob("temp-*")) and len(parts(folder)[1]) == 3, what="the rewrite begins")
-    (folder / "appendonly.aof.manifest.tmp-1-1").touch()  # A process that is killed while it replaces the manifest leaves this.
+    (folder / "appendonly.aof.manifest.tmp-1-1").touch()  # Left by a kill during a manifest update.
     node.kill()
     node.start()
 
@@ -412,8 +414,8 @@ def test_syncs_can_be_delayed_until_a_rewrite_has_ended(start):
             assert wire.call("WAITAOF", 1, 0, 5000) == [1, 0]
 
 
-def test_streams_are_loaded_after_every_command(start):
-    """Valid streams of other servers were once refused after XSETID and XTRIM."""
+def test_a_stream_can_be_reloaded_after_each_kind_of_change(start):
+    """The loader must accept every state that a stream can have, in particular after XSETID and XTRIM."""
     node = start("apus", "--appendonly", "yes", "--enable-debug-command", "yes")
     with node.wire() as wire:
         for line in (

@@ -67,7 +67,7 @@ def values(node, count):
 
 @pytest.fixture
 def three(start, workers, request):
-    """Three nodes with equal shares of the slots. Their files survive a kill."""
+    """Three nodes with equal shares of the slots. They use append-only files, so their data survive a kill."""
     nodes = [start("apus", "--appendonly", "yes", cluster=True, workers=workers) for _ in range(3)]
     join(nodes)
     request.node.watched = nodes
@@ -110,7 +110,8 @@ class TestUnderLoad:
 
 
     def test_results_of_long_commands_are_not_lost(self, three):
-        """A long command runs without a lock, so it can begin before the pause and end in it."""
+        """A long command runs on its own thread without a lock, so it may still run when the migration pauses writes.
+        """
         source, target, witness = three
         client = redis.RedisCluster(host="127.0.0.1", port=witness.port)
         client.sadd("all{user1000}", *range(100_000))
@@ -139,7 +140,7 @@ class TestUnderLoad:
 
 class TestValues:
     @pytest.mark.parametrize("source, target", PAIRS, ids=lambda kind: kind)
-    def test_of_all_types_arrive_unchanged(self, start, workers, source, target):
+    def test_values_of_all_types_arrive_unchanged(self, start, workers, source, target):
         nodes = [start(kind, cluster=True, workers=workers if kind == "apus" else None) for kind in (source, target)]
         join(nodes)
         client = nodes[0].client()
@@ -174,7 +175,7 @@ class TestValues:
 
 
 class TestAllSlots:
-    def test_can_move_to_a_new_node(self, start, workers):
+    def test_all_slots_can_move_to_a_new_node(self, start, workers):
         source, target = nodes = [start("apus", cluster=True, workers=workers) for _ in range(2)]
         source.add_slots(0, 16383)
         source.meet(target)
@@ -194,7 +195,7 @@ class TestAllSlots:
 
 @pytest.fixture
 def slow(three):
-    """A migration of 300 keys that takes 15 seconds, so that a test can disturb it."""
+    """The three nodes, while the first migrates 300 keys to the second. The migration is slowed down to 15 seconds."""
     fill(three[0], 300)
     assert three[0].call("CONFIG", "SET", "rdb-key-save-delay", 50_000) == "OK"
     migrate(three[0], three[1], 3000, 3500)
@@ -270,7 +271,7 @@ class TestRunning:
         assert values(source, 300) == list(range(300))
         wait_for(lambda: target.call("DBSIZE") == 0, what="the target has deleted its keys")
 
-    def test_migrations_take_turns(self, three):
+    def test_several_migrations_from_one_source_all_succeed(self, three):
         source, *targets = three
         fill(source, 1000)
 
@@ -286,7 +287,7 @@ class TestRunning:
 
 
 class TestKilledAtAnyMoment:
-    """The delays reach from the beginning of the migration to a time after it."""
+    """Kills a node after various delays: from the start of the migration until after its end."""
 
     @pytest.mark.parametrize("number", [0, 1], ids=["source", "target"])
     def test_one_owner_is_left_with_all_keys_and_confirmed_writes(self, three, number):
@@ -326,7 +327,7 @@ class TestReplicas:
         replica.wait_for_link()
         return [*three, replica]
 
-    def test_of_the_target_have_the_keys_and_hide_them_until_the_end(self, followed):
+    def test_replicas_of_the_target_have_the_keys_and_hide_them_until_the_end(self, followed):
         source, target, _, replica = followed
         fill(source, 300)
         source.call("CONFIG", "SET", "rdb-key-save-delay", 20_000)
@@ -341,7 +342,7 @@ class TestReplicas:
         wait_for(lambda: replica.call("DBSIZE") == 300, what="the replica shows the keys")
         assert state(replica) == "success"
 
-    def test_that_connect_during_the_migration_hide_the_keys_too(self, followed):
+    def test_replicas_that_connect_during_the_migration_hide_the_keys_too(self, followed):
         source, target, _, replica = followed
         fill(source, 300)
         replica.stop()
@@ -358,7 +359,7 @@ class TestReplicas:
         assert wait_for_end(source, target) == ["success", "success"]
         wait_for(lambda: replica.call("DBSIZE") == 300, what="the replica shows the keys")
 
-    def test_of_the_source_lose_the_keys_at_the_end(self, followed):
+    def test_replicas_of_the_source_lose_the_keys_at_the_end(self, followed):
         _, source, target, replica = followed
         assert source.call("SET", "key:{1}", "x") == "OK"
         wait_for(lambda: replica.call("DBSIZE") == 1, what="the replica has the key")
@@ -369,7 +370,7 @@ class TestReplicas:
         wait_for(lambda: (source.call("DBSIZE"), replica.call("DBSIZE")) == (0, 0), what="the key was deleted")
         assert target.call("GET", "key:{1}") == b"x"
 
-    def test_replace_a_target_that_fails_during_the_migration(self, followed):
+    def test_replicas_replace_a_target_that_fails_during_the_migration(self, followed):
         source, target, witness, replica = followed
         fill(source, 300)
         source.call("CONFIG", "SET", "rdb-key-save-delay", 50_000)
@@ -390,7 +391,7 @@ class TestReplicas:
         assert values(replica, 300) == list(range(300))
         assert replica.call("DBSIZE") == 300
 
-    def test_replace_a_source_that_fails_during_the_migration(self, followed):
+    def test_replicas_replace_a_source_that_fails_during_the_migration(self, followed):
         _, source, target, replica = followed
         keys = [f"key:{number}:{{1}}" for number in range(300)]
         for key in keys:
@@ -407,7 +408,7 @@ class TestReplicas:
         assert target.call("DBSIZE") == 0
         assert [replica.call("GET", key) for key in keys] == [b"x"] * 300
 
-    def test_have_all_keys_if_the_target_fails_after_the_migration(self, followed):
+    def test_replicas_have_all_keys_if_the_target_fails_after_the_migration(self, followed):
         source, target, witness, replica = followed
         fill(source, 5000, size=200)
         migrate(source, target, 3443, 3443)

@@ -9,7 +9,7 @@ pytestmark = pytest.mark.apus_only
 
 
 def fill(server):
-    """Stores strings of every encoding, with and without an expiry, in two databases."""
+    """Stores strings, sets and hashes in several encodings, and keys with a TTL, in databases 0 and 5."""
     client = server.client()
     client.mset({f"key:{number}": f"value:{number}" for number in range(500)})
     client.mset({"integer": "12345", "negative": "-1", "large": "9" * 30, "empty": "", "long": "ab" * 5000})
@@ -38,7 +38,7 @@ def contents(server):
 
 
 @pytest.mark.parametrize("kind", ["redis", "valkey"])
-def test_a_real_server_can_load_a_copy(start, server, workers, kind, tmp_path):
+def test_redis_and_valkey_can_load_a_backup(start, server, workers, kind, tmp_path):
     fill(server)
 
     server.cli("--rdb", tmp_path / "dump.rdb")
@@ -70,7 +70,7 @@ def test_a_copy_passes_the_check_of_redis(server, tmp_path):
     assert "Checksum OK" in output and "RDB looks OK" in output
 
 
-def test_the_connection_ends_after_the_copy_if_the_client_wants_nothing_else(server):
+def test_rdb_only_closes_the_connection_after_the_snapshot(server):
     with server.wire() as wire:
         assert wire.call("REPLCONF", "rdb-only", 1) == "OK"
         wire.send(b"SYNC\r\n")

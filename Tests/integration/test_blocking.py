@@ -1,4 +1,4 @@
-"""Commands that wait: which client is served first, and by which changes. Most tests also run with Valkey 9.1."""
+"""Blocking commands: which client is served first, and by which changes. Most tests also run with Valkey 9.1."""
 
 import contextlib
 import random
@@ -155,7 +155,7 @@ def test_a_wrong_type_is_an_error_at_the_start_or_at_the_end_of_a_wait(node, poo
 
 
 def test_a_wrong_type_of_an_earlier_key_is_an_error_when_a_later_key_is_pushed(node, pool):
-    """The whole command runs again."""
+    """A blocked command runs again from the start when it is woken, so it checks all its keys again."""
     waiting = pool.waiting("BLPOP", "a", "b", 0)
     popping = pool.waiting("BLMPOP", 0, 2, "a", "b", "LEFT")
     node.call("SET", "a", "x")
@@ -307,7 +307,7 @@ def test_flushing_does_not_serve_clients(node, pool):
 
 
 def test_large_replies_before_a_wait_arrive(node, pool):
-    """Bytes that the socket does not take at once are sent while the client waits."""
+    """Replies that do not fit into the socket buffer are sent while the client is blocked."""
     node.call("SET", "large", b"x" * 8_000_000)
     client = pool.client()
     client.send(command("GET", "large") + command("BLPOP", "a", 0))
@@ -320,7 +320,7 @@ def test_large_replies_before_a_wait_arrive(node, pool):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_every_element_is_given_to_exactly_one_client(node, seed):
-    """Several producers and consumers use several keys. Some consumers disconnect, and others are killed."""
+    """Three producers push to four keys while twelve consumers pop from them."""
     chance = random.Random(seed)
     total, taken = 300, []
     with ClientPool(node) as pool:

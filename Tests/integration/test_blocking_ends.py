@@ -1,4 +1,5 @@
-"""The ends of waits for keys, and how INFO, CLIENT LIST, the slow log and MONITOR show waiting commands.
+"""How blocking commands end (timeout, disconnect, CLIENT UNBLOCK, cluster changes), and how INFO, CLIENT LIST, the slow
+log and MONITOR show them.
 
 Most tests also run with Valkey 9.1.
 """
@@ -41,7 +42,7 @@ def test_an_unblocked_command_is_counted(node, pool):
     stats = node.client().info("commandstats")["cmdstat_blpop"]
     errors = node.client().info("errorstats")
     assert (stats["calls"], errors["errorstat_UNBLOCKED"]) == (2, {"count": 1})
-    # The same as in Redis 7.0. Valkey 9.1 does not count it as a failed call.
+    # Like Redis 7.0, Apus counts the unblocked command as a failed call. Valkey 9.1 does not.
     assert stats["failed_calls"] == (1 if node.kind == "apus" else 0)
 
 

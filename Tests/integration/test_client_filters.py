@@ -6,7 +6,7 @@ import pytest
 
 from wire import Error, wait_for
 
-#: Every option of Valkey 9.1. `$` marks values that differ on every server.
+#: Every filter of Valkey 9.1. Words with `$` are placeholders, which `ThreeClients.ask` replaces.
 FILTERS = [
     "", "FOO", "ID", "ID 0", "ID -1", "ID $alpha", "ID $alpha $beta", "ID $alpha 99999 $beta", "ID $beta $alpha", "ID $alpha $alpha",
     "ID $alpha ID $beta", "ID $alpha NAME alpha", "ID $alpha NAME", "ID $alpha x", "ID $alpha 0", "ID $alpha NAME beta",
@@ -93,7 +93,7 @@ def test_client_list_finds_the_same_clients_as_in_valkey(servers):
     found = {line: [clients.listed(line) for clients in servers] for line in FILTERS}
 
     assert not {line: pair for line, pair in found.items() if pair[0] != pair[1]}
-    # Filters that had no effect would give equal results too.
+    # Checks that the filters have an effect: ignored filters would also give equal results on both servers.
     assert len({str(ours) for ours, _ in found.values()}) > 20
 
 

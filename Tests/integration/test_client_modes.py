@@ -1,4 +1,4 @@
-"""CLIENT IMPORT-SOURCE with `import-mode`, and CLIENT CAPA, compared with Valkey."""
+"""CLIENT IMPORT-SOURCE with `import-mode` and CLIENT CAPA, compared with Valkey; MODULE LIST, compared with Redis."""
 
 import pytest
 

@@ -27,7 +27,7 @@ def three(start, workers):
 
 @pytest.fixture
 def cluster(three):
-    """The same nodes as a cluster. Each owns a third of the slots."""
+    """Three nodes that form a cluster. Each owns a third of the slots."""
     join(three)
     return three
 
@@ -163,7 +163,7 @@ class TestCommands:
     ]
 
     @pytest.mark.parametrize("arguments", CALLS, ids=" ".join)
-    def test_have_the_same_replies_as_in_redis(self, cluster_pair, arguments):
+    def test_commands_have_the_same_replies_as_in_redis(self, cluster_pair, arguments):
         ours, theirs = cluster_pair
 
         assert ours.call(*arguments) == theirs.call(*arguments)
@@ -190,7 +190,7 @@ class TestCommands:
         assert ours.call("FLUSHALL") == "OK"
         assert ours.call("CLUSTER", "COUNTKEYSINSLOT", slot) == 0
 
-    def test_fail_without_cluster_mode_as_in_redis(self, start):
+    def test_cluster_commands_fail_without_cluster_mode_as_in_redis(self, start):
         ours, theirs = start("apus"), start("redis")
 
         for arguments in (("CLUSTER", "INFO"), ("CLUSTER", "MEET", "127.0.0.1", "7000"), ("READONLY",), ("ASKING",)):
@@ -228,7 +228,7 @@ class TestCommands:
 
 
 def shape(reply):
-    """Returns the types of a reply, and the texts that are single words."""
+    """Returns the structure of a reply: each value is replaced by its type name, except for strings of letters."""
     if isinstance(reply, list):
         return [shape(part) for part in reply]
     if isinstance(reply, bytes):
@@ -435,7 +435,7 @@ class TestMixedClusters:
         for node in (ours, theirs):
             node.stop()
         ours.kind, theirs.kind = theirs.kind, ours.kind
-        directive = f"--{WORKERS_DIRECTIVE}"  # Only Apus has this directive.
+        directive = f"--{WORKERS_DIRECTIVE}"  # The tests set this directive only for Apus.
         for node in (ours, theirs):
             node.options = [o for i, o in enumerate(node.options) if directive not in (o, node.options[i - 1])]
             node.start()
@@ -496,7 +496,7 @@ class TestHeartbeats:
 
 
 def test_invalid_packets_on_the_bus_do_no_harm(cluster):
-    """The node survives random bytes, incomplete packets and wrong lengths, and its memory does not grow."""
+    """The node survives garbage, incomplete packets and wrong lengths, and its memory grows by less than 16 MB."""
     node = cluster[0]
     before = node.client().info("memory")["used_memory"]
     packets = [

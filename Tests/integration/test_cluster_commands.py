@@ -68,7 +68,7 @@ class RepeatingClients:
             self.wrong.append((talk.__name__, rounds, repr(error)[:300]))
         self.rounds[talk.__name__] = rounds
 
-    # Conversations
+    # The command sequences that `run` repeats
 
     def rename(self, wire):
         """Changes the client's name directly after CLUSTER commands, to names of different lengths."""

@@ -60,7 +60,7 @@ class TestAThousandNodes:
             return node
         return begin
 
-    def test_are_shown_in_less_than_five_milliseconds(self, known, workers):
+    def test_topology_replies_take_less_than_five_milliseconds(self, known, workers):
         kinds = ("apus", "redis", "valkey") if workers == 1 else ("apus",)
         figures = {kind: measure(known(kind), self.VIEWS) for kind in kinds if commands_of(kind)}
 
@@ -70,7 +70,7 @@ class TestAThousandNodes:
         assert all(time < 5000 for time in figures["apus"].values()), figures["apus"]
 
     @pytest.mark.apus_only
-    def test_are_shown_without_delay_after_a_change(self, known):
+    def test_topology_replies_show_a_change_at_once(self, known):
         """The cached replies are updated at once after a change, for both versions of the protocol."""
         node = known("apus")
         identifier = node.id
@@ -126,7 +126,7 @@ class TestSlots:
                 wire.send(b"".join(command("SET", template.format(number), "v") for number in batch))
                 assert [wire.read() for _ in batch] == ["OK"] * len(batch)
 
-    def test_take_time_in_proportion_to_their_own_keys(self, node):
+    def test_the_time_of_slot_commands_depends_only_on_the_keys_in_the_slot(self, node):
         few = node.call("CLUSTER", "KEYSLOT", "{few}")
         many = node.call("CLUSTER", "KEYSLOT", "{many}")
         self.fill(node, "{{few}}:{}", self.FEW)

@@ -1,4 +1,6 @@
-"""Features that only Apus has in a cluster: seeds, the topology hash and its notices, and FORGET EVERYWHERE."""
+"""Cluster features beyond Redis: seeds, the topology hash and its push messages, FORGET EVERYWHERE, announced
+addresses.
+"""
 
 
 import pytest
@@ -6,7 +8,7 @@ import pytest
 from nodes import free_port, give_out_slots, join, wait_for_cluster
 from wire import Error, Null, Push, wait_for
 
-pytestmark = pytest.mark.apus_only  # redis-server and valkey-server lack these features.
+pytestmark = pytest.mark.apus_only  # redis-server lacks these features.
 
 
 def hashes(nodes):
@@ -146,7 +148,7 @@ class TestForgetEverywhere:
         try:
             assert cluster[0].call("CLUSTER", "FORGET", gone, "EVERYWHERE") == "OK"
             wait_for(lambda: gone not in cluster[1].nodes(), what="the connected node has forgotten it")
-            # This takes longer than a forgotten node is remembered.
+            # The node stays paused for 2 seconds, which is longer than `cluster-blacklist-ttl`.
             wait_for(lambda: cluster[0].info()["cluster_forget_pending"] == "1", what="one node is not informed yet")
             with cluster[0].wire() as wire:
                 assert wire.is_quiet(2)

@@ -19,7 +19,7 @@ CHANNEL = "bar"
 
 @pytest.fixture(scope="module")
 def mixed(lasting, workers):
-    """A node of each kind, and a replica of the first one, which is Apus, of each kind."""
+    """Returns (primaries, replicas), each with Apus, Redis and Valkey. All replicas follow the Apus primary."""
     primaries = [lasting(kind, cluster=True, workers=workers if kind == "apus" else None) for kind in KINDS]
     join(primaries)
     replicas = [lasting(kind, cluster=True, workers=workers if kind == "apus" else None) for kind in KINDS]
@@ -94,7 +94,7 @@ def test_shard_messages_reach_only_the_shard(mixed):
     ("SUNSUBSCRIBE", "a", "b"), ("SUNSUBSCRIBE",),
 ], ids=" ".join)
 def test_errors_are_those_of_the_other_servers(mixed, words):
-    """The nodes that do not own the slot redirect to the same node with the same words."""
+    """All nodes that do not own the slot give the same reply."""
     def replies(node):
         with node.wire() as wire:
             first = wire.call(*words)

@@ -41,8 +41,8 @@ class Pair:
         return self.anonymous((self.first if node == "A" else self.second).call(*self.fill_in(words)))
 
     def play(self, script):
-        """Runs the lines of a script. The first word of each names the connection: A or B, or A1 and so on for further
-        ones.
+        """Runs the lines of a script, and returns the replies. The first word of a line names the connection: names
+        that begin with A connect to the first node, and all other names to the second.
         """
         wires = {}
         replies = []
@@ -56,7 +56,7 @@ class Pair:
         return replies
 
     def give_back(self, *slots):
-        """Makes the first node the owner of slots that the second has got."""
+        """Moves the ownership of slots from the second node back to the first."""
         for slot in slots:
             self.first.call("CLUSTER", "SETSLOT", slot, "IMPORTING", self.second.id)
             for node in (self.first, self.second):
@@ -117,7 +117,7 @@ class TestWords:
     ]
     #: The name of a migration, or of a node that does not exist.
     NAME = "b" * 40
-    #: Nodes send the words after SYNCSLOTS to one another.
+    #: Subcommands for atomic slot migration. Normally, only nodes send SYNCSLOTS.
     OF_ATOMIC_MIGRATION = [
         "MIGRATESLOTS", "MIGRATESLOTS SLOTSRANGE 0", "MIGRATESLOTS SLOTSRANGE 0 5", "MIGRATESLOTS SLOTSRANGE 0 5 6",
         "MIGRATESLOTS SLOTSRANGE 0 5 NODE", "MIGRATESLOTS SLOTSRANGE 0 5 NODE zz", "MIGRATESLOTS SLOTSRANGE 0 5 NODE A",
@@ -144,7 +144,7 @@ class TestWords:
     ]
 
     @pytest.mark.parametrize("line", OF_REDIS)
-    def test_are_the_same_as_in_redis(self, pair, redis_pair, line):
+    def test_replies_are_the_same_as_in_redis(self, pair, redis_pair, line):
         ours, theirs = (one.call(f"A CLUSTER {line}") for one in (pair, redis_pair))
         for one in (pair, redis_pair):
             one.close_slots()
@@ -153,7 +153,7 @@ class TestWords:
 
     @pytest.mark.apus_only
     @pytest.mark.parametrize("line", OF_VALKEY + OF_ATOMIC_MIGRATION)
-    def test_are_the_same_as_in_valkey(self, pair, valkey_pair, line):
+    def test_replies_are_the_same_as_in_valkey(self, pair, valkey_pair, line):
         ours, theirs = (one.call(f"A CLUSTER {line}") for one in (pair, valkey_pair))
         for one in (pair, valkey_pair):
             one.close_slots()
@@ -161,7 +161,7 @@ class TestWords:
         assert ours == theirs
 
     @pytest.mark.apus_only
-    def test_subcommands_have_the_same_facts_as_in_valkey(self, pair, valkey_pair):
+    def test_subcommands_have_the_same_command_info_as_in_valkey(self, pair, valkey_pair):
         names = [
             f"cluster|{name}" for name in
             ("setslot", "flushslot", "slot-stats", "migrateslots", "cancelslotmigrations", "getslotmigrations", "syncslots")
@@ -170,7 +170,7 @@ class TestWords:
 
 
 class TestOpenSlots:
-    """The keys kk22619, kk33658 and kk52285 are in slot 3000."""
+    """A slot is open while it is MIGRATING or IMPORTING. The keys kk22619, kk33658 and kk52285 are in slot 3000."""
 
     OPEN = """
         A SET kk22619 here
@@ -282,7 +282,7 @@ class TestOpenSlots:
 
     @pytest.mark.parametrize("name", SCRIPTS)
     @pytest.mark.parametrize("kind", PEERS)
-    def test_redirect_with_ask_as_in_redis_and_valkey(self, request, pair, kind, name):
+    def test_open_slots_redirect_with_ask_as_in_redis_and_valkey(self, request, pair, kind, name):
         peer = request.getfixturevalue(f"{kind}_pair")
 
         ours, theirs = (one.play(self.OPEN + self.SCRIPTS[name]) for one in (pair, peer))
@@ -293,9 +293,9 @@ class TestOpenSlots:
         assert ours == theirs
 
     @pytest.mark.apus_only
-    def test_redirect_a_transaction_as_a_whole_as_in_valkey(self, pair, valkey_pair):
-        """Redis also redirects each command when it is queued, so that keys which the transaction itself creates are
-        missing.
+    def test_open_slots_redirect_a_transaction_as_a_whole_as_in_valkey(self, pair, valkey_pair):
+        """Redis differs: it already redirects a command when it is queued, even if the transaction would create the
+        key.
         """
         script = """
             A MULTI
@@ -342,7 +342,7 @@ class TestOpenSlots:
         for node in (second, first):
             assert node.call("CLUSTER", "SETSLOT", 3000, "NODE", second.id) == "OK"
 
-        # The claim of the new owner is the newest. If it was already the newest, the owner needs no new epoch.
+        # The new owner must have the highest epoch. It may have had the highest epoch before the move.
         assert int(second.info()["cluster_my_epoch"]) == int(second.info()["cluster_current_epoch"])
         assert int(second.info()["cluster_my_epoch"]) > int(first.info()["cluster_my_epoch"])
         assert not any(word.startswith("[") for node in pair for word in node.nodes()[node.id])
@@ -355,7 +355,7 @@ class TestOpenSlots:
 
     @pytest.mark.apus_only
     def test_the_old_owner_closes_the_slot_when_it_learns_the_new_owner(self, pair):
-        """As in Valkey, a node that the administrator does not inform learns it from the bus."""
+        """As in Valkey, the old owner needs no SETSLOT NODE: it learns the new owner from the cluster bus."""
         first, second = pair
         pair.play(self.OPEN)
         assert first.call("MIGRATE", "127.0.0.1", second.port, "kk22619", 0, 5000) == "OK"
@@ -369,7 +369,7 @@ class TestOpenSlots:
         assert second.call("DEL", "kk22619") == 1
         pair.give_back(3000)
 
-    def test_migrate_works_only_in_an_open_slot(self, pair):
+    def test_migrate_is_not_redirected_in_an_open_slot(self, pair):
         first, second = pair
         pair.play(self.OPEN)
 
@@ -426,7 +426,7 @@ class TestOpenSlots:
 
 @pytest.mark.apus_only
 class TestFlushSlot:
-    def test_empties_one_slot(self, pair):
+    def test_flushslot_empties_one_slot(self, pair):
         first, _ = pair
         for number in range(10):
             first.call("SET", f"{{kk22619}}:{number}", "v")
@@ -446,7 +446,7 @@ class TestFlushSlot:
         assert first.call("DBSIZE") == 1
         first.call("DEL", "bar")
 
-    def test_works_in_a_transaction(self, pair):
+    def test_flushslot_works_in_a_transaction(self, pair):
         first, _ = pair
         with first.wire() as wire:
             wire.call("MULTI")

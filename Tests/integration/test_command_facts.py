@@ -1,4 +1,5 @@
-"""The facts in COMMAND INFO and COMMAND DOCS, compared with the real servers for every command."""
+"""The metadata ("facts") of every command in COMMAND INFO, DOCS and GETKEYS, compared with Redis and Valkey; and HELP.
+"""
 
 import re
 
@@ -88,7 +89,7 @@ def test_facts_are_the_same_as_in_the_real_servers(server, peer, valkey):
             our, their = all_facts(ours, name), None if name in WIDER_IN_VALKEY else all_facts(redis, name)
             forgiven = set()
             if their is None:
-                # Valkey has another form for a command without subcommands.
+                # Redis is no reference here. Valkey uses another RESP type for an empty list of subcommands.
                 their, forgiven = all_facts(newer, name), {"types"}
             if their is None:
                 found.append(f"{name}: neither Redis nor Valkey has it")
@@ -196,8 +197,8 @@ def documentation(request, server, valkey):
 
 @pytest.mark.apus_only
 def test_documentation_has_the_same_fields_as_in_valkey(documentation):
-    # Valkey lacks the complexity of XREAD, which Redis has. The other commands have a history on one side only, see
-    # above.
+    # Fields that only one server has. Valkey lacks the complexity of XREAD, which Redis has. For the histories, see
+    # `OWN_HISTORY` and `HISTORY_NOT_TOLD`.
     one_sided = {("xread", b"complexity"), ("xreadgroup", b"history"), ("cluster|count-failure-reports", b"history")}
     fields = {
         name: [[key for key, _ in told_by if (name, key) not in one_sided] for told_by in pair] for name, pair in documentation.items()

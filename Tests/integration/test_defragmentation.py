@@ -11,11 +11,11 @@ from wire import Null, command, wait_for
 pytestmark = pytest.mark.apus_only
 
 STRINGS = 300_000
-#: Of each kind of value, one in this number of keys is kept. The others are removed.
+#: `fill` keeps one of every KEPT keys, and deletes the rest.
 KEPT = 5
 COLLECTIONS = 10
 ELEMENTS = 4000
-#: The least number of moved blocks for a meaningful result.
+#: The test with concurrent changes continues until more than a quarter of this number of allocations have moved.
 MOVED = 1000
 
 OFF = {
@@ -142,12 +142,12 @@ def test_values_are_moved_while_clients_read_them(node, control, workers):
     assert moved["active_defrag_hits"] > 10_000 and moved["active_defrag_key_hits"] > 10_000
     assert moved["total_active_defrag_time"] > 0 and moved["current_active_defrag_time"] == 0
     assert node.call("DEBUG", "DIGEST") == digest
-    # A quarter of the time is used for slices of half a millisecond. Slices of two would delay readers too often.
+    # Defragmentation runs in slices of 0.5 ms, for up to 25% of the time. Slices of 2 ms would exceed this limit.
     assert delays < 3 * delays_of_control + moved["total_active_defrag_time"] / 1000 / 20, f"{delays:.3f} s, {delays_of_control:.3f} s, {moved}"
 
 
 def delay(wire, words, expected):
-    """Sends a command, and returns the time that exceeds one millisecond, in seconds."""
+    """Sends a command, checks the reply, and returns by how many seconds the latency exceeds 1 ms."""
     began = time.perf_counter()
     assert wire.call(*words) == expected
     return max(0, time.perf_counter() - began - 0.001)
@@ -230,7 +230,7 @@ def test_a_pass_ends_when_defragmentation_is_switched_off(node):
     assert set(stats(node).values()) == {0}
 
 
-def test_nothing_is_moved_if_little_memory_is_lost(node):
+def test_nothing_is_moved_below_active_defrag_ignore_bytes(node):
     node.call("CONFIG", "SET", "active-defrag-ignore-bytes", "1gb")
     node.call("CONFIG", "SET", "activedefrag", "yes")
     fill(node)

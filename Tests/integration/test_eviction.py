@@ -24,7 +24,7 @@ def lasting_node(lasting, workers):
     for _ in range(workers or 1):
         pipeline(node, [["SETEX", f"key:{number}", "100000", "x" * 100] for number in range(40_000)])
     node.call("FLUSHALL", "SYNC")
-    time.sleep(2.5)  # The process's own memory is measured once a second. It counts when two measurements agree.
+    time.sleep(2.5)  # The server measures its overhead once a second, and needs two measurements that agree.
     return node
 
 
@@ -76,7 +76,8 @@ def pipeline(node, commands):
 
 
 def wait_for_the_limit(node, maximum):
-    """The buffers of a closed connection count until the server has noticed that it is closed."""
+    """Waits until the used memory is within the limit. The buffers of a closed connection may still count for a moment.
+    """
     wait_for(lambda: info(node, "used_memory") <= maximum + 4096, what="the limit is kept")
 
 
@@ -85,7 +86,9 @@ def is_out_of_memory(reply):
 
 
 def are_refused(replies):
-    """Whether writes were refused at the end. Some may succeed, because the client's own buffers also count and shrink."""
+    """Whether any of the last 5000 writes got an OOM error. Some may succeed, because shrinking client buffers free
+    memory.
+    """
     return any(is_out_of_memory(reply) for reply in replies[-5000:])
 
 
@@ -139,7 +142,7 @@ def test_with_lrm_changes_protect_a_key_but_reads_do_not(node):
 
 @pytest.mark.apus_only
 def test_with_lrm_the_idle_time_starts_at_the_last_change(node):
-    """According to the documentation of Redis 8.6. Changes of a stream's groups count too."""
+    """LRM is "least recently modified", as documented for Redis 8.6. Changes of a stream's groups count too."""
     assert str(node.call("CONFIG", "SET", "maxmemory-policy", "lrm")).count("lrm") >= 2
     assert node.call("CONFIG", "SET", "maxmemory-policy", "volatile-lrm") == "OK"
     assert node.call("CONFIG", "GET", "maxmemory-policy") == [b"maxmemory-policy", b"volatile-lrm"]
@@ -311,7 +314,7 @@ class IdleClients:
         return next(int(client["tot-mem"]) for client in self.control.client_list() if client["name"] == name)
 
     def close(self):
-        # Otherwise the next client would be closed at once.
+        # Removes the limit, because the server would otherwise evict the next test's client at once.
         self.control.config_set("maxmemory-clients", 0)
         for wire in self.wires:
             wire.close()

@@ -9,7 +9,7 @@ from wire import Closed, Error, command, wait_for
 
 LARGEST = {"2^63-1": 2**63 - 1, "2^31-1": 2**31 - 1}
 
-#: These make the server refuse all writes, so that the test would show little.
+#: Directives that are not tested, because a high value makes the server refuse all writes.
 LEFT_OUT = {"min-replicas-to-write", "min-slaves-to-write", "replica-write-quorum"}
 if not IS_APUS:
     LEFT_OUT.add("maxclients")  # Redis 7.0 needs minutes to refuse 2^31-1 clients.
@@ -43,7 +43,7 @@ def serves(node, *first):
 @pytest.mark.parametrize("number", LARGEST.values(), ids=LARGEST.keys())
 @pytest.mark.parametrize("cluster", [False, True], ids=["alone", "cluster"])
 def test_the_server_works_with_the_greatest_number_for_every_setting(start, workers, cluster, number):
-    """The settings are kept while the next one is changed, because some take effect only later."""
+    """Each setting keeps its extreme value for the rest of the test, because some take effect only later."""
     node = start("apus", workers=workers, cluster=cluster)
     if cluster:
         node.add_slots(0, 16383)
@@ -71,7 +71,7 @@ def test_a_client_may_exceed_the_soft_output_limit_for_a_very_long_time(start, w
     node = start("apus", workers=workers)
     node.call("SET", "k", "x" * (8 << 20))
     reply = node.call("CONFIG", "SET", "client-output-buffer-limit", f"normal 0 1 {seconds}")
-    assert reply == "OK" or isinstance(reply, Error)  # By default there is no limit.
+    assert reply == "OK" or isinstance(reply, Error)  # If the setting is refused, no limit applies.
     with node.wire(timeout=30) as slow:
         slow.send(command("GET", "k") * 4)
         time.sleep(1.2)  # The server checks its clients once a second.
@@ -81,7 +81,7 @@ def test_a_client_may_exceed_the_soft_output_limit_for_a_very_long_time(start, w
 
 
 @pytest.mark.apus_only
-def test_the_announcement_of_the_longest_string_allocates_no_memory(start, workers):
+def test_a_huge_bulk_length_allocates_no_memory_in_advance(start, workers):
     """Redis 7.0 crashes here, because it allocates the memory at once."""
     node = start("apus", workers=workers)
     reply = node.call("CONFIG", "SET", "proto-max-bulk-len", 2**63 - 1)

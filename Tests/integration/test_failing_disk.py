@@ -22,7 +22,7 @@ from wire import Closed, command, wait_for  # noqa: E402
 
 pytestmark = pytest.mark.apus_only
 
-#: One call fails, or all of them from then on.
+#: Pairs of an error number and a flag: whether all later disk calls fail too.
 FAULTS = [(errno.EIO, False), (errno.ENOSPC, True)]
 IDS = ["one error", "full disk"]
 LOG = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0")
@@ -30,7 +30,8 @@ LOG = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-per
 
 @pytest.fixture(params=FAULTS, ids=IDS)
 def disk(request, start):
-    """Starts a server on a disk that fails in the way of the parameter."""
+    """Returns a function that creates a `FailingNode`, not yet started. Each test runs once for each of the `FAULTS`.
+    """
     return lambda *options: FailingNode(start("apus", *options, start=False), *request.param)
 
 
@@ -261,7 +262,7 @@ def test_a_full_disk_refuses_writes_and_loses_nothing(start, small_disk, policy)
             break
     wait_for(lambda: str(call(node, "SET", "other", 1)).startswith("MISCONF"), what="writes are refused")
     assert node.call("GET", "key0") == b"first"
-    # While a rewrite is tried, SAVE has another error.
+    # SAVE is retried, because it returns a different error while an AOF rewrite is running.
     wait_for(lambda: call(node, "SAVE") == "ERR", what="a save fails")
     assert (small_disk / "dump.rdb").read_bytes() == saved
     call(node, "BGREWRITEAOF")

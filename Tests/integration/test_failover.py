@@ -1,4 +1,4 @@
-"""Failovers in clusters of Apus, Redis and Valkey. A replica can become a primary only with the votes of Apus nodes."""
+"""Failovers in clusters of Apus, Redis and Valkey, in which Apus nodes cast the votes; and the lease of a primary."""
 
 import signal
 import time
@@ -77,7 +77,7 @@ def test_a_replica_redirects_writes_to_its_primary(start, kind):
 
 
 def test_the_replica_of_a_dead_primary_is_elected(cluster):
-    assert cluster.primary.call("SET", "a", "kept") == "OK"  # slot 15495, of the last third
+    assert cluster.primary.call("SET", "a", "kept") == "OK"  # slot 15495, which the primary owns
     assert cluster.primary.call("WAIT", 1, 5000) == 1
     wait_for(lambda: cluster.read_from_replica("a") == b"kept", 10, what="the replica has the key")
 
@@ -124,7 +124,7 @@ def test_a_replica_can_take_over_on_command(cluster, mode):
     assert any(cluster.vote_epoch(voter) > 0 for voter in cluster.voters) == (mode != ("TAKEOVER",))
 
 
-#: How a primary is shut down, its kind, and that of its replica. Redis 7.0 does not know this option.
+#: Pairs of the shutdown method and the servers of (primary, replica). Redis 7.0 has no failover on shutdown.
 SUCCESSIONS = [("SIGTERM", ("apus", "apus")), *[("SHUTDOWN", pair) for pair in SHARDS if "redis" not in pair]]
 
 
@@ -139,7 +139,7 @@ def test_a_replica_takes_over_when_its_primary_is_shut_down(start, way, kinds):
             cluster.primary.process.send_signal(signal.SIGTERM)
         assert cluster.primary.wait() == 0
 
-    # An election after a timeout would begin after a minute.
+    # The node timeout is a minute, so a takeover within 10 seconds must be caused by the shutdown.
     wait_for(cluster.has_taken_over, 10, 0.05, "the replica owns its primary's slots")
     assert cluster.replica.call("GET", "a") == b"999"
 
@@ -157,7 +157,7 @@ def test_no_replica_takes_over_if_the_shutdown_is_refused(start):
 
 
 @pytest.mark.apus_only
-def test_a_primary_without_successor_is_shut_down_all_the_same(start, workers):
+def test_shutdown_failover_succeeds_without_a_replica(start, workers):
     node = start("apus", cluster=True, workers=workers)
     node.add_slots(0, SLOTS - 1)
     wait_for_cluster([node])
@@ -222,7 +222,7 @@ class TestTheLease:
         join(nodes)
         return nodes
 
-    def test_ends_before_other_nodes_can_replace_the_node(self, three):
+    def test_the_lease_ends_before_other_nodes_can_replace_the_node(self, three):
         alone, *others = three
         with alone.wire() as wire:
             assert wire.call("SET", "b", "v") == "OK"  # slot 3300
@@ -242,8 +242,8 @@ class TestTheLease:
         wait_for_cluster(three)
         assert alone.call("SET", "b", "v") == "OK"
 
-    def test_has_ended_when_a_stopped_process_continues(self, three):
-        """Requests that waited in its sockets are refused, because the node may have been replaced."""
+    def test_the_lease_has_ended_when_a_stopped_process_continues(self, three):
+        """Requests that arrived while the process was stopped are refused, because the node may have been replaced."""
         sleeper = three[0]
         with sleeper.wire() as wire:
             assert wire.call("SET", "b", "before") == "OK"
@@ -255,7 +255,7 @@ class TestTheLease:
         wait_for_cluster(three)
         assert sleeper.call("GET", "b") == b"before"
 
-    def test_is_renewed_by_heartbeats(self, three):
+    def test_the_lease_is_renewed_by_heartbeats(self, three):
         until = time.monotonic() + 10
         with three[0].wire() as wire:
             while time.monotonic() < until:

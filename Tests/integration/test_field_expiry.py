@@ -81,7 +81,7 @@ def ask(both, *words):
     assert almost_same_time(ours, theirs), f"{words!r}: ours {ours!r}, theirs {theirs!r}"
 
 
-#: Valkey 9.1.0 takes any word for FIELDS in these commands. Valkey 9.1.2 refuses others, as Apus does.
+#: In these commands, Valkey 9.1.0 accepts any word in place of FIELDS. Valkey 9.1.2 and Apus require FIELDS.
 TAKING_ANY_WORD = ("HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME", "HPERSIST", "HGETDEL")
 
 
@@ -112,7 +112,7 @@ def test_random_commands_have_the_same_replies_as_in_valkey(limited, valkey, ver
 
 
 @pytest.mark.parametrize("name", TAKING_ANY_WORD)
-def test_another_word_than_fields_is_refused(limited, name):
+def test_the_keyword_fields_is_required(limited, name):
     limited.call("DEL", "h")
     assert limited.call("HSET", "h", "a", 1) == 1
     assert limited.call(name, "h", "foo", 1, "a") == Error("ERR syntax error")
@@ -341,7 +341,7 @@ def test_payloads_with_unusual_expiries_are_read_as_in_valkey(both, valkey, cont
 
 
 def sealed(content):
-    """Returns a payload with the footer of Valkey's RDB version."""
+    """Returns a DUMP payload: `content`, followed by Valkey's RDB version and the CRC-64."""
     content += (80).to_bytes(2, "little")
     checksum = 0
     for byte in content:

@@ -1,4 +1,4 @@
-"""FUNCTION and FCALL: replies as in Redis, and libraries in payloads, files and replicas of all three servers."""
+"""FUNCTION and FCALL: the replies are those of Redis, and Apus exchanges libraries with Redis and Valkey."""
 
 import shutil
 
@@ -41,7 +41,7 @@ def test_all_workers_run_the_newest_library(server):
 
 
 @pytest.mark.parametrize("writer, reader", DIRECTIONS)
-def test_payloads_files_and_replicas(start, workers, writer, reader):
+def test_libraries_are_transferred_by_rdb_files_dumps_and_replication(start, workers, writer, reader):
     source = start(writer, "--repl-diskless-sync-delay", 0, workers=workers)
     source.call("FUNCTION", "LOAD", library("saved", "saved"))
     source.call("SAVE")
@@ -62,7 +62,7 @@ def test_payloads_files_and_replicas(start, workers, writer, reader):
 
 
 @pytest.mark.parametrize("has_preamble", ["yes", "no"])
-def test_the_append_only_file(start, workers, has_preamble):
+def test_libraries_are_restored_from_the_append_only_file(start, workers, has_preamble):
     node = start("apus", "--appendonly", "yes", "--aof-use-rdb-preamble", has_preamble, workers=workers)
     node.call("FUNCTION", "LOAD", library("base", "base"))
     node.call("BGREWRITEAOF")

@@ -103,7 +103,7 @@ def length(g):
 
 
 def options(g):
-    # Without ASC or DESC, the order of equal distances would be random.
+    # Without ASC or DESC, the order of the results is unspecified.
     return [g.one_of("ASC", "DESC"), *g.some("WITHDIST", "WITHCOORD", "WITHHASH")]
 
 
@@ -116,14 +116,15 @@ def area(g):
 
 
 def polygon(g):
-    """Returns a polygon away from the poles. If its centre is outside of the grid, Valkey finds nothing."""
+    """Returns a polygon away from the poles, because Valkey finds nothing if the centre is outside the geohash range.
+    """
     count = g.random.randint(3, 6)
     corners = [(repr(g.random.uniform(-60, 60)), repr(g.random.uniform(-60, 60))) for _ in range(count)]
     return ["BYPOLYGON", count, *(number for corner in corners for number in corner)]
 
 
 def is_far_north(words):
-    """Whether an invalid polygon may reach beyond the grid."""
+    """Whether a BYPOLYGON search has a coordinate at the edge of the geohash range."""
     words = [word.upper() for word in words]
     return "BYPOLYGON" in words and any(word in ("180", "-180", "85.05112878") for word in words)
 

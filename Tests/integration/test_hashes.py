@@ -8,7 +8,7 @@ from differential import compare, elements, same_elements, same_encoding, same_s
 from wire import Error
 
 KEYS = [f"hash:{number}" for number in range(8)] + ["{t}a", "{t}b", ""]
-#: Low limits, so that random commands cross them in both directions.
+#: Low listpack limits, so that random commands produce both encodings.
 LIMITS = ["--hash-max-listpack-entries", "8", "--hash-max-listpack-value", "20"]
 FIELDS = [str(number) for number in range(-2, 6)] + list("abcdefg") + [
     "", "01", "-0", "32767", "9223372036854775807", "9223372036854775808", "\x00\xff", "x" * 20, "x" * 21, "y" * 130, "z" * 5000,

@@ -32,7 +32,7 @@ class Writers:
             self.replies.append(repr(error))
 
     def end(self):
-        """Returns the different replies."""
+        """Stops the clients, and returns the set of their distinct replies."""
         self.is_ending.set()
         for thread in self.threads:
             thread.join()
@@ -46,7 +46,7 @@ def test_every_client_gets_its_reply_when_the_disk_has_its_change(start, workers
 
 
 def test_a_replica_can_return_while_replies_wait_for_it(start, workers):
-    """The replies to a connecting replica do not wait for replicas."""
+    """The replies to a replica's handshake must not wait for the write quorum."""
     options = ["--replica-write-quorum", "1", "--repl-diskless-sync-delay", "0"]
     primary, replica = [start("apus", *ALWAYS, *options, workers=workers) for _ in range(2)]
     assert replica.call("REPLICAOF", "127.0.0.1", primary.port) == "OK"

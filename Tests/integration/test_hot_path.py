@@ -28,7 +28,8 @@ pytestmark = [
 @pytest.fixture(scope="module")
 def measured():
     guarded = [command for command in instructions.COMMANDS + instructions.COLLECTIONS if command.name in THRESHOLDS]
-    # On a busy machine, about one run in twenty has some thousand more references. A real change shows in every run.
+    # On a busy machine, about one run in twenty has a few thousand extra retains and releases. So a measurement above
+    # its threshold is repeated: a real regression shows in every run.
     return instructions.measure(APUS, guarded, must_repeat=exceeds_limit)
 
 
@@ -43,11 +44,11 @@ def test_a_command_needs_no_more_instructions_than_before(measured, command):
 
 @pytest.mark.parametrize("command", THRESHOLDS)
 def test_a_command_over_existing_keys_allocates_nothing(measured, command):
-    # Periodic work also allocates memory. An allocation in one of a hundred commands would be far more.
+    # The limit is not 0, because periodic work allocates too, but far less than once per hundred commands.
     assert measured[command].allocations < 0.01
 
 
 @pytest.mark.parametrize("command", THRESHOLDS)
-def test_a_command_does_not_count_references(measured, command):
-    # Each wakeup counts some dozen references. With 32 commands per wakeup, this is less than one per command.
+def test_a_command_needs_no_more_reference_counting_than_before(measured, command):
+    # Each wakeup of the event loop needs some retains and releases, which are divided among its 32 commands.
     assert measured[command].references <= THRESHOLDS[command]["references"]

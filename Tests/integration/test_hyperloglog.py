@@ -19,7 +19,7 @@ CALLS = [
     "PFADD living a", "PEXPIREAT living 99999999999999", "PFADD living b c d", "PFCOUNT living", "PFMERGE living h",
     "PEXPIRETIME living",
 ]
-#: Commands that make a valid string invalid.
+#: Commands that corrupt the HyperLogLog in the key `h`.
 DAMAGES = {
     "more behind it": ["APPEND", "h", "hello"],
     "another magic": ["SETRANGE", "h", "0", "0123"],

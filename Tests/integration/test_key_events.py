@@ -1,4 +1,4 @@
-"""Events of keys: their names and their order are those of Redis, or of Valkey for commands that Redis 7.0 does not have."""
+"""Keyspace notifications have the names and order of Redis, or of Valkey for commands that Redis 7.0 lacks."""
 
 import pytest
 
@@ -56,7 +56,7 @@ NEWER = """
 
 
 def events(node, commands, classes="KEAnm"):
-    """Returns the commands with their events: the last part of the channel, and the message."""
+    """Runs the commands, and returns each with its notifications as pairs (channel, message)."""
     found = []
     assert node.call("CONFIG", "SET", "notify-keyspace-events", classes) == "OK"
     with node.wire() as listener, node.wire() as client:
@@ -66,7 +66,7 @@ def events(node, commands, classes="KEAnm"):
             if not line.strip():
                 continue
             client.call(*line.split())
-            # The reply comes after all events of the command.
+            # The reply to ECHO arrives after all notifications of the command.
             listener.send(command("ECHO", "end"))
             mine = []
             while (message := listener.read()) != b"end":
@@ -98,7 +98,7 @@ def test_classes_select_events(server, peer, classes):
     assert events(server, commands, classes) == events(peer, commands, classes)
 
 
-def test_keys_and_fields_that_expire(server):
+def test_expired_keys_and_fields_publish_events(server):
     server.call("CONFIG", "SET", "notify-keyspace-events", "KEAnm")
     with server.wire() as listener:
         listener.call("PSUBSCRIBE", "__keyevent@0__:*expired")
@@ -115,7 +115,7 @@ def test_keys_and_fields_that_expire(server):
     ]
 
 
-def test_evicted_keys(start, workers):
+def test_an_evicted_key_publishes_an_event(start, workers):
     node = start("apus", "--notify-keyspace-events", "Ee", workers=workers)
     with node.wire() as listener:
         listener.call("PSUBSCRIBE", "*")
@@ -144,7 +144,7 @@ def test_events_of_one_key_have_the_order_of_its_changes(server):
     server.call("CONFIG", "SET", "notify-keyspace-events", "")
 
 
-def test_a_long_command(server):
+def test_a_long_command_publishes_its_event(server):
     """The command continues on a thread of its own, and its events follow at its end."""
     server.call("CONFIG", "SET", "notify-keyspace-events", "Ks")
     members = [str(number) for number in range(40_000)]

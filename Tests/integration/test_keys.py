@@ -14,9 +14,9 @@ KEYS = [f"key:{number}" for number in range(12)] + ["", "{k}1", "{k}2", "h?llo",
 PAYLOADS = ["\x00\x05hello\x0a\x00cr\xdfve4 \x0a", "\x00\x05hello\x0a\x00cr\xdfve4 \x0b", "\x00\x05he", "", "x" * 50]
 
 
-#: Expiry times in the texts of commands.
+#: Unix times in the year 2100, in seconds or milliseconds, for EXPIREAT and PEXPIREAT.
 MOMENTS = ["4102444800", "4102444801", "4102444800000"]
-#: A server must store these times exactly. Other times are computed from the time of the command.
+#: Absolute expiry times, which must match exactly. Other times depend on the clock, and may differ slightly.
 EXACT_TIMES = {int(word) * unit for word in MOMENTS + INTEGERS if word.isascii() and word.isdigit() for unit in (1, 1000)}
 
 
@@ -81,7 +81,7 @@ def same(words, ours, theirs):
         # Redis shares small integers, except for the copies that COPY creates.
         return {number(ours), number(theirs)} == {1, (1 << 31) - 1}
     if name == "DUMP":
-        # Compressed texts may differ. Other tests check that each server can read them.
+        # LZF-compressed payloads may differ. Other tests check that each server can read them.
         return all(b"\r\n\x00\xc3" in payload for payload in (ours, theirs))
     if name == "SCAN":  # Only the errors are compared here. Other tests check the keys.
         return ours[:1] == theirs[:1] == b"*"
@@ -149,7 +149,7 @@ def test_a_scan_returns_every_key_once_if_nothing_changes(server):
 
 
 @pytest.mark.parametrize("change", ["grows", "shrinks"])
-def test_a_scan_returns_every_lasting_key_while_the_table(server, change):
+def test_a_scan_misses_no_key_while_the_table_is_resized(server, change):
     generator = random.Random(SEED)
     lasting = {f"lasting:{index}".encode() for index in range(500)}
     with server.wire() as wire:
@@ -262,7 +262,7 @@ def test_access_times_or_frequencies_are_stored_and_restored(start, workers):
         assert wire.call("OBJECT", "IDLETIME", "often").startswith("ERR An LFU maxmemory policy is selected")
 
 
-def test_a_cluster_has_only_one_database(start, workers):
+def test_a_cluster_has_only_one_database_by_default(start, workers):
     nodes = start("apus", workers=workers, cluster=True), start("redis", cluster=True)
     for node in nodes:
         node.add_slots(0, 16383)

@@ -1,4 +1,4 @@
-"""Large values are removed at once and freed in slices. INFO counts them as in Valkey 9.1."""
+"""Large values are unlinked at once and freed incrementally. INFO counts them as in Valkey 9.1."""
 
 import pytest
 
@@ -14,13 +14,13 @@ def node(lasting, workers):
 
 @pytest.fixture(scope="module", params=["apus", "valkey"])
 def lasting_either(request, lasting, workers):
-    """The server under test, and then Valkey for comparison."""
+    """Each test runs once with the server under test, and once with Valkey."""
     return lasting(request.param, workers=workers)
 
 
 @pytest.fixture
 def either(lasting_either):
-    """The same server without keys, and with its counters reset."""
+    """The server of `lasting_either` without keys, with its counters reset and lazy freeing enabled."""
     server = lasting_either
     server.call("FLUSHALL", "SYNC")
     freed(server, None)

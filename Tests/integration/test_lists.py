@@ -103,7 +103,7 @@ def end(g):
 
 
 def waiting(g):
-    """Returns a command that may wait. These are rare, because each wait costs a tenth of a second."""
+    """Returns a blocking command. `COMMANDS` has few of them, because each timeout can take a tenth of a second."""
     return g.one_of(
         [g.one_of("BLPOP", "BRPOP"), g.key(), g.key(), "0.001"],
         ["BLMOVE", g.key(), g.key(), end(g), end(g), g.one_of("0.001", "x", "-1")],

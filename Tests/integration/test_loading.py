@@ -11,7 +11,7 @@ from test_saving import contents, fill
 from wire import Closed, Error, command, wait_for
 
 LOADING = Error("LOADING Redis is loading the dataset in memory")
-#: Options for slow loading. Redis serves clients only once in 1024 bytes of the file.
+#: Options for slow loading. They also make Redis serve its clients after every 1024 bytes of the file.
 SLOWLY = (
     "--key-load-delay", 500, "--loading-process-events-interval-bytes", 1024, "--rdbcompression", "no",
     "--enable-debug-command", "yes", "--enable-protected-configs", "yes",
@@ -73,7 +73,7 @@ def test_commands_that_need_the_data_are_refused_during_loading(start, workers, 
 
 @pytest.mark.parametrize("kind", ["apus", "redis"])
 @pytest.mark.parametrize("ending", ["SIGTERM", "SHUTDOWN", "SHUTDOWN SAVE"])
-def test_an_end_during_loading_keeps_the_file(start, kind, ending):
+def test_a_shutdown_during_loading_keeps_the_file(start, kind, ending):
     node = start(kind, *SLOWLY, "--save", "3600 1")
     load_slowly(node)
     before = (node.folder / "dump.rdb").read_bytes()
@@ -125,7 +125,7 @@ def test_reloading_refuses_other_clients(start, workers):
     assert node.call("DBSIZE") == len(before) + 1001
 
 
-def test_a_damaged_value_is_named(start, workers):
+def test_the_log_names_the_key_of_a_damaged_value(start, workers):
     node = start("apus", "--rdbchecksum", "no", workers=workers)
     with node.wire() as wire:
         wire.pipeline([("SET", f"key{number}", "x" * 100) for number in range(2000)])
@@ -157,7 +157,7 @@ def test_a_cluster_node_serves_its_slots_only_after_loading(start, workers):
 
 
 def test_newer_files_and_payloads_are_read_if_this_is_allowed(start):
-    """`rdb-version-check relaxed` accepts them, as in Valkey 9.1."""
+    """`rdb-version-check relaxed` accepts newer RDB versions, as in Valkey 9.1."""
     writer = start("apus", "--rdbchecksum", "no")
     writer.call("SET", "key", "value")
     payload = writer.call("DUMP", "key")

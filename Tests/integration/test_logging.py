@@ -1,4 +1,4 @@
-"""The formats of the log, the system's log, crash reports and the watchdog."""
+"""Log formats and levels, syslog, hiding of user data, crash reports and the watchdog."""
 
 import json
 import os
@@ -38,7 +38,7 @@ def test_the_level_nothing_hides_warnings(start):
 
 
 def test_lines_go_to_syslog(start, tmp_path):
-    """A library replaces the two functions of the C library, because the test must not write to the system's log."""
+    """A preloaded library replaces `openlog` and `syslog`, so that the test does not write to the real syslog."""
     source = r"""
         #include <stdio.h>
         void openlog(const char *name, int options, int facility) { dprintf(1, "openlog %s %d\n", name, facility >> 3); }

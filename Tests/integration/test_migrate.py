@@ -1,4 +1,4 @@
-"""MIGRATE moves keys to another server, and has the errors, facts and statistics of Redis."""
+"""MIGRATE moves keys to another server. Its errors, COMMAND INFO and statistics are those of Redis."""
 
 import re
 
@@ -141,7 +141,7 @@ class TestMistakes:
     ]
 
     @pytest.mark.parametrize("arguments", CALLS, ids=" ".join)
-    def test_are_the_same_as_in_redis(self, compare, lasting, arguments):
+    def test_errors_are_the_same_as_in_redis(self, compare, lasting, arguments):
         target = lasting_target(lasting)
         filled = [word.format(port=target.port, dead=free_port()) for word in arguments]
         compare("SET", "key", "v")
@@ -159,10 +159,10 @@ class TestMistakes:
     ]
 
     @pytest.mark.parametrize("arguments", FORMS, ids=" ".join)
-    def test_its_keys_are_the_same_as_in_redis(self, compare, arguments):
+    def test_command_getkeys_is_the_same_as_in_redis(self, compare, arguments):
         compare("COMMAND", "GETKEYS", "MIGRATE", *arguments)
 
-    def test_its_facts_are_the_same_as_in_redis(self, compare):
+    def test_command_info_is_the_same_as_in_redis(self, compare):
         compare("COMMAND", "INFO", "migrate")
 
 
@@ -176,7 +176,7 @@ def lasting_target(lasting):
 
 
 class TestReplies:
-    def test_follow_client_reply(self, server, start):
+    def test_migrate_respects_client_reply(self, server, start):
         other = start("redis")
         server.call("MSET", "{t}a", "1", "{t}b", "2", "{t}c", "3")
         with server.wire() as wire:

@@ -84,7 +84,7 @@ class TestWhileItWaits:
         assert other.call("DBSIZE") == 0
         assert pending.read() == "OK"
 
-    def test_replies_after_it_are_in_order(self, server, pending):
+    def test_replies_after_migrate_are_in_order(self, server, pending):
         pending.send(command("SET", "{t}key", "mine") + command("GET", "{t}key") + command("GET", "{t}other") + command("PING"))
 
         assert [pending.read() for _ in range(5)] == ["OK", "OK", b"mine", b"v", "PONG"]
@@ -182,7 +182,7 @@ class TestWhileItWaits:
 
 
 class TestInTransactions:
-    def test_its_reply_is_in_order_in_a_transaction(self, server, start):
+    def test_the_reply_of_migrate_is_in_order_in_a_transaction(self, server, start):
         other = start("redis")
         with server.wire() as wire:
             wire.call("MULTI")

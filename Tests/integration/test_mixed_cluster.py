@@ -113,7 +113,7 @@ class TestFaults:
         for nodes in clusters:
             fail_and_return(nodes, fault)
 
-        # Other warnings of Redis and Valkey must also occur in the cluster without Apus.
+        # Apart from `EXPECTED_WARNINGS`, Redis and Valkey may only log warnings that they also log without Apus.
         usual = set().union(*(warnings(node, lines[id(node)]) for node in alone))
         for node in mixed:
             news = warnings(node, lines[id(node)])

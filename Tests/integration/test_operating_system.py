@@ -1,4 +1,4 @@
-"""Directives about the process in the operating system: service managers, the OOM score, processors."""
+"""Directives for systemd and upstart, the OOM score, CPU affinity, and jemalloc's background thread."""
 
 import os
 import pathlib

@@ -7,7 +7,7 @@ import pytest
 
 from wire import command, wait_for
 
-#: The megabytes that the server may allocate after its start. The output limit is one, and the test's data are small.
+#: How many MB the server's peak memory may grow during a test. The output limit is 1 MB, and the data are small.
 MARGIN = 40
 
 CLOSED = "for overcoming of output buffer limits"

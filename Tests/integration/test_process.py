@@ -52,7 +52,7 @@ class TestCommandLine:
 
         assert ours[0] == theirs[0] == 1
         assert "*** FATAL CONFIG FILE ERROR (" in ours[2]
-        # Apus also has the words of Valkey 9 for shutdowns and log levels.
+        # The error of Apus also lists the shutdown options and log levels of Valkey 9.
         expected = theirs[2].replace("now, force", "now, force, safe, failover").replace("notice, warning", "notice, warning, nothing")
         assert after_title(ours[2]) == after_title(expected)
 
@@ -146,7 +146,7 @@ def after_title(errors):
 
 
 def read_until_hang_up(terminal):
-    """Returns what a process has written to its terminal, or nothing if both are closed."""
+    """Returns the next bytes that a process has written to its terminal, or b"" after the terminal has hung up."""
     try:
         return os.read(terminal, 65536)
     except OSError:
@@ -166,7 +166,7 @@ class TestLog:
             assert line.startswith(f"{node.process.pid}:M ")
 
     def logo_of(self, node):
-        """Returns the facts in a server's logo by name."""
+        """Returns the fields of the startup logo, and of the line that can replace the logo, by name."""
         return {
             name: re.findall(pattern, node.log())
             for name, pattern in {
@@ -209,14 +209,14 @@ class TestLog:
         assert (b"Running in standalone mode" in shown) is is_shown
         assert b"Running mode=" not in shown
 
-    def test_can_be_written_to_a_file(self, start):
+    def test_the_log_can_be_written_to_a_file(self, start):
         node = start("apus", "--logfile", "log.txt", start=False)
         node.launch()
         log = node.folder / "log.txt"
 
         wait_for(lambda: log.exists() and "Ready to accept connections" in log.read_text(), what="the log is written")
 
-    def test_contains_only_lines_of_its_level(self, start):
+    def test_the_log_omits_lines_below_its_level(self, start):
         quiet = start("apus", "--loglevel", "warning", start=False)
         quiet.launch()
         wait_for(lambda: reachable(quiet), what="the server answers")
@@ -329,7 +329,7 @@ class TestSockets:
     }
 
     @pytest.mark.parametrize("binds, open_at, closed_at", BINDS.values(), ids=BINDS.keys())
-    def test_are_opened_for_the_addresses_of_bind(self, start, workers, binds, open_at, closed_at):
+    def test_sockets_are_opened_for_the_addresses_of_bind(self, start, workers, binds, open_at, closed_at):
         if any(":" in bind for bind in binds) and not has_ipv6():
             pytest.skip("this machine has no IPv6")
         node = start("apus", "--bind", *binds, workers=workers)
@@ -339,14 +339,14 @@ class TestSockets:
         for host in closed_at:
             assert not connects(host, node.port)
 
-    def test_that_cannot_be_opened_end_the_process(self, tmp_path):
+    def test_an_address_that_cannot_be_bound_ends_the_process(self, tmp_path):
         code, output, errors = run("apus", "--port", free_port(), "--bind", "203.0.113.7", folder=tmp_path)
 
         assert code == 1
         assert "Could not create server TCP listening socket 203.0.113.7" in output
         assert "Failed listening on port" in output
 
-    def test_with_a_port_in_use_end_the_process(self, start, tmp_path):
+    def test_a_port_in_use_ends_the_process(self, start, tmp_path):
         first = start("apus", "--bind", "127.0.0.1")
 
         code, output, errors = run("apus", "--port", first.port, "--bind", "127.0.0.1", folder=tmp_path)
@@ -355,7 +355,7 @@ class TestSockets:
         assert f"Failed listening on port {first.port}" in output
         assert first.call("PING") == "PONG"
 
-    def test_with_a_bus_port_in_use_end_the_process(self, start, tmp_path):
+    def test_a_bus_port_in_use_ends_the_process(self, start, tmp_path):
         first = start("apus", "--bind", "127.0.0.1")
         options = ["--port", free_port(), "--bind", "127.0.0.1", "--cluster-enabled", "yes", "--cluster-port", first.port]
 
@@ -364,7 +364,7 @@ class TestSockets:
         assert code == 1
         assert f"Failed listening on port {first.port}" in output
 
-    def test_of_unix_have_the_configured_mode(self, start, workers):
+    def test_a_unix_socket_has_the_configured_mode(self, start, workers):
         node = start("apus", "--unixsocket", "s.sock", "--unixsocketperm", "700", workers=workers)
         path = node.folder / "s.sock"
 
@@ -375,13 +375,13 @@ class TestSockets:
         node.stop()
         assert not path.exists()
 
-    def test_of_unix_work_without_a_port(self, start, workers):
+    def test_a_unix_socket_works_without_a_port(self, start, workers):
         node = start("apus", "--unixsocket", "s.sock", port=0, workers=workers)
 
         with Wire(str(node.folder / "s.sock")) as wire:
             assert wire.call("PING") == "PONG"
 
-    def test_move_with_config_set_port(self, start, workers):
+    def test_config_set_port_changes_the_listening_port(self, start, workers):
         node = start("apus", workers=workers)
         old, new = node.port, free_port()
         with node.wire() as wire:
@@ -391,7 +391,7 @@ class TestSockets:
         assert connects("127.0.0.1", new)
         assert not connects("127.0.0.1", old)
 
-    def test_are_kept_if_config_set_cannot_move_them(self, start, workers):
+    def test_a_failed_config_set_keeps_the_listening_sockets(self, start, workers):
         node, other = start("apus", workers=workers), start("redis")
         refusal = "ERR CONFIG SET failed (possibly related to argument '{}') - {}"
 
@@ -498,14 +498,14 @@ class TestConfiguration:
     ]
 
     @pytest.mark.parametrize("name, value", SETTINGS)
-    def test_is_set_and_returned_as_in_redis(self, start, name, value):
+    def test_a_directive_is_set_and_returned_as_in_redis(self, start, name, value):
         ours, theirs = start("apus"), start("redis")
 
         assert ours.call("CONFIG", "SET", name, value) == theirs.call("CONFIG", "SET", name, value)
         if name != "dir":
             assert ours.call("CONFIG", "GET", name) == theirs.call("CONFIG", "GET", name)
 
-    def test_is_rewritten_and_loaded_after_a_restart(self, start, tmp_path, workers):
+    def test_the_configuration_is_rewritten_and_loaded_after_a_restart(self, start, tmp_path, workers):
         file = tmp_path / "server.conf"
         file.write_text("# mine\ntimeout 5\n\nloglevel notice\n")
         node = start("apus", start=False, workers=workers)
@@ -523,5 +523,5 @@ class TestConfiguration:
         node.restart()
         assert node.client().config_get("timeout", "maxmemory") == {"timeout": "9", "maxmemory": "104857600"}
 
-    def test_is_not_rewritten_without_a_file(self, start):
+    def test_config_rewrite_fails_without_a_file(self, start):
         assert start("apus").call("CONFIG", "REWRITE") == Error("ERR The server is running without a config file")

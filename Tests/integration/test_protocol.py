@@ -61,7 +61,7 @@ def test_commands_have_the_same_replies_as_in_redis(server, peer, data):
     assert answer(server, data) == answer(peer, data)
 
 
-# Input that ends the connection, after some replies.
+# Invalid input that makes the server close the connection.
 BREACHES = {
     "count too large": b"*2147483648\r\n",
     "count far too large": b"*99999999999999999999\r\n",

@@ -165,7 +165,7 @@ def test_redis_py(server):
         client.close()
 
 
-def test_replicas_get_messages_but_the_file_does_not(start, workers):
+def test_messages_reach_replicas_but_not_the_append_only_file(start, workers):
     primary, replica = connected_nodes(start, workers, "--appendonly", "yes", "--appendfsync", "always")
     with replica.wire() as subscriber:
         subscriber.call("SUBSCRIBE", "channel")

@@ -30,10 +30,13 @@ def tracking(source):
 
 
 def step(wires, sender, words):
-    """Sends a command, and returns what each client has got. The order of messages for several patterns is not defined."""
+    """Sends a command, and returns what each client has received: sorted, because the order among patterns is
+    undefined.
+    """
     wires[sender].send(command(*words))
     got = {}
-    # The sender comes first, so that its command has run, and last, for messages that follow its replies.
+    # The sender is read first, to be sure that its command has run. It is read again with all clients, for messages
+    # that follow its reply.
     for index in [sender, *range(len(wires))]:
         wires[index].send(command("ECHO", END))
         got.setdefault(index, []).extend(map(repr, iter(wires[index].read, END)))

@@ -39,7 +39,7 @@ def test_a_replica_has_the_data_of_its_primary_and_follows_all_changes(pair):
 
 @pytest.mark.apus_only
 @pytest.mark.parametrize("pair", PAIRS, indirect=True, ids="<-".join)
-def test_a_broken_connection_continues_where_it_ended(pair):
+def test_a_broken_link_needs_only_a_partial_resynchronization(pair):
     primary, replica = pair
     replica.call("REPLICAOF", "127.0.0.1", primary.port)
     write(primary, seed=3)
@@ -113,7 +113,7 @@ def test_the_primary_decides_when_a_key_expires(start, workers):
 
 @pytest.mark.apus_only
 def test_a_restarted_replica_still_has_expired_keys(start, workers):
-    """Its clock may be ahead of that of the primary, which decides when a key is gone."""
+    """The replica's clock may be ahead of the primary's, and only the primary decides when a key expires."""
     primary, replica = connected_nodes(start, workers)
     primary.call("SET", "short", "v", "PX", 500)
     wait_for_replica(replica, primary)
@@ -184,7 +184,7 @@ def test_waitaof_counts_the_replicas_that_have_synced_all_changes(start, workers
 
 
 @pytest.mark.apus_only
-def test_writes_are_slowed_down_before_a_replica_loses_its_place(start, workers):
+def test_writes_are_slowed_down_before_a_replica_falls_too_far_behind(start, workers):
     primary, replica = connected_nodes(start, workers, "--client-output-buffer-limit", "replica 300mb 0 0")
     replica.pause()
     with primary.wire(timeout=30) as wire:
@@ -202,7 +202,7 @@ def test_writes_are_slowed_down_before_a_replica_loses_its_place(start, workers)
 
 
 @pytest.mark.apus_only
-def test_a_confirmation_right_after_the_snapshot_counts(start, workers):
+def test_an_ack_right_after_the_snapshot_puts_the_replica_online(start, workers):
     primary = start("apus", "--repl-diskless-sync-delay", "0", workers=workers)
     for _ in range(30):
         with primary.wire() as replica:
@@ -217,7 +217,7 @@ def test_a_confirmation_right_after_the_snapshot_counts(start, workers):
 
 
 @pytest.mark.apus_only
-def test_a_replica_that_lost_its_place_is_disconnected_though_it_reads_nothing(start, workers):
+def test_a_stopped_replica_is_disconnected_when_it_is_too_far_behind(start, workers):
     primary, replica = connected_nodes(start, workers, "--client-output-buffer-limit", "replica 2mb 0 0")
     replica.pause()
     with primary.wire(timeout=30) as wire:

@@ -1,4 +1,4 @@
-"""Replicas that get all data of their primary while it serves clients: many at once, and one that is slow."""
+"""Full resynchronization while the primary serves clients: with ten replicas at once, and with a stopped replica."""
 
 import threading
 import time

@@ -1,4 +1,4 @@
-"""Commands that still run when a node becomes a replica: no change is lost that a client knows of."""
+"""Long commands that still run when a primary becomes a replica. A planned failover waits for them."""
 
 import time
 
@@ -10,7 +10,7 @@ from wire import command, wait_for
 pytestmark = pytest.mark.apus_only
 
 ELEMENTS = 200_000
-#: All keys lie in one slot, of the last third.
+#: All keys are in slot 15495, which the last of three primaries owns.
 UNION = ("SUNIONSTORE", "{a}union", "{a}1", "{a}2")
 
 
@@ -71,7 +71,7 @@ def test_a_failover_in_a_cluster_waits_for_a_long_command(start, workers):
 
 
 def test_a_primary_that_becomes_a_replica_during_a_long_command_has_the_same_data(start, workers):
-    """The change is in no other node, so the former primary needs a snapshot."""
+    """No other node has the result of the command, so the former primary needs a full resynchronization."""
     options = ["--repl-diskless-sync-delay", "0"]
     former, other = [start("apus", *options, workers=workers) for _ in range(2)]
     fill(former)

@@ -83,7 +83,8 @@ def test_files_are_exchangeable(start, writer, reader):
 
 
 def test_a_snapshot_shows_one_moment(start, workers):
-    """Transactions move units between counters, rename keys, and change large hashes. No file has only a part of one."""
+    """Clients move amounts between counters, change a large hash and rename a key. No file has half of a transaction.
+    """
     node = start("apus", workers=workers)
     keys = 20_000
     with node.wire() as wire:
@@ -180,7 +181,7 @@ def test_writes_are_refused_after_a_failed_save(start):
     assert node.call("SET", "a", 2) == "OK"
 
 
-def test_a_damaged_file_ends_the_start(start):
+def test_the_server_does_not_start_with_a_damaged_file(start):
     node = start("apus")
     fill(node)
     node.call("SAVE")
@@ -196,7 +197,8 @@ def test_a_damaged_file_ends_the_start(start):
 
 
 def test_keys_of_moved_slots_are_not_loaded(start, workers):
-    """Files can be older than nodes.conf. A slot without an owner belongs to the node that has its keys."""
+    """The RDB file can be older than nodes.conf. A node claims an unassigned slot if it has loaded keys of that slot.
+    """
     nodes = [start("apus", cluster=True, workers=workers) for _ in range(2)]
     join(nodes)
     node, other = nodes
@@ -330,7 +332,7 @@ def step(number):
     return [*commands, ("EXEC",)]
 
 
-def test_a_base_of_commands_contains_huge_values(start):
+def test_an_aof_without_rdb_preamble_preserves_huge_values(start):
     node = start("apus", "--appendonly", "yes", "--aof-use-rdb-preamble", "no")
     fill_huge_values(node)
     expected = contents(node)
@@ -395,7 +397,7 @@ def test_a_snapshot_is_given_up_if_its_copies_exceed_the_limit(start, workers):
 
 
 def test_swapdb_during_a_save(start):
-    """The file has the databases as they were at its beginning."""
+    """The file has the databases as they were when the save began."""
     node = start("apus", "--rdb-key-save-delay", "1000")
     with node.wire() as wire:
         wire.pipeline([("SET", f"key{number}", "first") for number in range(1000)])

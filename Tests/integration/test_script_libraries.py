@@ -1,4 +1,5 @@
-"""The libraries that are written in Swift give the same results and errors as those of Valkey, for random inputs."""
+"""The Lua libraries written in Swift (string patterns, cjson, cmsgpack, struct) behave as in Valkey for random inputs.
+"""
 
 import random
 
@@ -31,7 +32,9 @@ def pieces(source, choices, most):
 
 
 def value(source, depth=3):
-    """Returns Lua code. Tables have at most one field with a name, because Apus sorts fields."""
+    """Returns a random Lua expression. A table has at most one explicit key, because only Apus encodes keys in sorted
+    order.
+    """
     if depth == 0 or source.random() < 0.5:
         return source.choice([*NUMBERS, "1/0", "true", "nil", "ARGV[1]", "ARGV[1]:rep(40)", "cjson.null", "type"])
     if source.random() < 0.5:
@@ -81,7 +84,7 @@ def test_random_calls(both, make):
     for _ in range(CALLS):
         call, *arguments = make(source)
         script = f"{SHOW} local ok, result = pcall(function() return {{{call}}} end)"
-        # The position of an error depends on which functions are written in Lua.
+        # The line number is removed from errors, because it depends on which functions are written in Lua.
         both("EVAL", script + " return ok and show(result) or (result:gsub('^[%w_]+:%d+: ', ''))", 0, *arguments)
 
 

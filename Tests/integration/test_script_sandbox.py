@@ -1,4 +1,4 @@
-"""A script cannot leave its sandbox, influence later scripts, or end the server. Each CVE is a former hole of Redis."""
+"""A script cannot leave its sandbox, influence later scripts, or crash the server. The CVEs are those of Redis."""
 
 import pytest
 
@@ -8,7 +8,7 @@ pytestmark = pytest.mark.apus_only
 WORKERS = [1]
 READ_ONLY = "Attempt to modify a readonly table"
 
-#: Attacks with a part of the error that ends them.
+#: For each attack: the script, and a part of the expected error.
 ATTACKS = {
     **{
         f"CVE-2022-0543 {name}": (f"return {name}", "nonexistent global")

@@ -59,7 +59,7 @@ def test_the_cache_of_scripts(compare):
 
 
 def test_only_scripts_of_eval_are_evicted(server):
-    """As in Valkey, 500 of them stay."""
+    """As in Valkey, the cache keeps 500 scripts of EVAL, and all scripts of SCRIPT LOAD."""
     with server.wire() as wire:
         wire.call("SCRIPT", "FLUSH")
         digest = wire.call("SCRIPT", "LOAD", "return 'loaded'")
@@ -145,7 +145,7 @@ def test_a_save_does_not_contain_later_changes_of_undeclared_keys(start, workers
 
 
 def test_keys_in_a_cluster(start, workers):
-    """The keys b, c and f have slots of this node, and a has not."""
+    """Each node owns the slots of the keys `b`, `c` and `f`, but not the slot of `a`."""
     nodes = [start(kind, "--cluster-require-full-coverage", "no", cluster=True, workers=workers) for kind in ("apus", "redis")]
     for node in nodes:
         node.add_slots(0, 10000)

@@ -9,7 +9,7 @@ from test_hashes import draws_too_much
 from wire import Error
 
 KEYS = [f"set:{number}" for number in range(8)] + ["{t}a", "{t}b", ""]
-#: Low limits, so that random commands cross them in both directions.
+#: Low intset and listpack limits, so that random commands produce all encodings.
 LIMITS = ["--set-max-intset-entries", "12", "--set-max-listpack-entries", "10", "--set-max-listpack-value", "20"]
 MEMBERS = [str(number) for number in range(-4, 12)] + list("abcdefg") + [
     "", "01", "-0", "32767", "32768", "2147483648", "9223372036854775807", "9223372036854775808", "\x00\xff",

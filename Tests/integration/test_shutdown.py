@@ -1,4 +1,4 @@
-"""A primary with replicas can be shut down without losing changes, also while other things pause its clients."""
+"""A primary waits for its replicas before it shuts down. CLIENT PAUSE does not disturb a shutdown or a failover."""
 
 import signal
 import time
@@ -86,7 +86,7 @@ def test_a_confirmation_of_an_impossible_offset_is_ignored(start, workers):
 
 
 class TestPauses:
-    """Pauses with different reasons do not change each other."""
+    """The pauses of CLIENT PAUSE, FAILOVER and SHUTDOWN are independent of each other."""
 
     def test_client_pause_ends_during_a_failover(self, paused_replica):
         primary, _ = paused_replica

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.apus_only
 HUGE = "{huge}"
 ELEMENTS = 1_200_000
 CLIENTS = 8
-#: The limit for the 99th percentile of a client's delays, in seconds. Most of it is used by the test's own threads.
+#: The limit for a client's 99th percentile latency, in seconds. The test's own threads cause most of the latency.
 LIMIT = 0.02
 
 SLOW = {
@@ -29,7 +29,7 @@ def fill(wire, add, element):
 
 
 def distant_keys(count):
-    """Returns keys that are in other partitions than the huge key: its slot is even, and theirs are odd."""
+    """Returns keys in other partitions than the huge key: their slots differ from its slot by an odd number."""
     names = (f"key:{number}" for number in range(10_000))
     return [name for name in names if (key_slot(name.encode()) - key_slot(HUGE.encode())) % 2][:count]
 
@@ -38,7 +38,7 @@ def distant_keys(count):
 @pytest.mark.parametrize("slow", SLOW)
 @pytest.mark.parametrize("count_of_workers", [2, 4])
 def test_other_clients_are_served_during_a_slow_command(start, count_of_workers, slow, rivals):
-    """Only clients of the worker that runs the slow command have to wait."""
+    """The test tolerates delays for the clients of one worker, but not for any others."""
     node = start("apus", workers=count_of_workers, cluster=True)
     node.call("CLUSTER", "ADDSLOTSRANGE", 0, SLOTS - 1)
     wait_for(lambda: "cluster_state:ok" in node.call("CLUSTER", "INFO").decode(), what="the node serves all slots")

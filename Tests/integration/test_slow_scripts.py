@@ -16,7 +16,7 @@ def node(start, workers):
 
 
 def make_busy(node, *words):
-    """Returns a connection whose script is slow, and has the key `a`."""
+    """Starts a script with the key `a`, waits until the server replies BUSY, and returns the script's connection."""
     wire = node.wire()
     wire.send(command("PING") + command(*words, 1, "a") + command("ECHO", "after"))
     wait_for(lambda: str(node.call("GET", "a")).startswith("BUSY"))
@@ -103,7 +103,7 @@ def test_a_stalled_worker_waits_for_the_write_quorum(start):
     node.add_slots(0, 16383)
     wait_for(lambda: node.call("SET", "b", 0) == "OK")
     with node.wire() as replica:
-        replica.send(command("PSYNC", "?", -1))  # It never confirms a change.
+        replica.send(command("PSYNC", "?", -1))  # This fake replica never acknowledges a write.
         wait_for(lambda: b"state=online" in node.call("INFO", "replication"))
         assert node.call("CONFIG", "SET", "replica-write-quorum", 1, "replica-write-quorum-timeout", 60000) == "OK"
         with node.wire() as slow, node.wire() as first, node.wire() as second:

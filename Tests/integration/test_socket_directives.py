@@ -47,7 +47,7 @@ def test_the_unix_socket_gets_its_group(start):
     assert (node.folder / "socket").stat().st_gid == group.gr_gid
 
 
-def test_an_unknown_group_ends_the_start(start):
+def test_the_server_does_not_start_with_an_unknown_group(start):
     node = start("apus", "--unixsocket", "socket", "--unixsocketgroup", "no-such-group", start=False).launch()
 
     assert node.wait() == 1
@@ -84,5 +84,5 @@ def protocols(node):
         try:
             found.add(os.getxattr(entry.path, "system.sockprotoname"))
         except OSError:
-            pass  # This is no socket, or it was closed meanwhile.
+            pass  # The descriptor is not a socket, or was closed meanwhile.
     return found

@@ -83,7 +83,9 @@ def without_order(words, ours, theirs):
 
 
 def leaves_chance_behind(words):
-    """Whether the stored or limited result has a random order, or contains a zero byte, at which a word ends in Valkey."""
+    """Whether a command must be avoided: SORT BY with STORE or LIMIT, whose result depends on the order of ties, or a
+    command with a zero byte, because SORT in Valkey compares only up to that byte.
+    """
     words = [word.upper() for word in words]
     if any("\x00" in word for word in words):
         return True

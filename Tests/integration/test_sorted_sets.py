@@ -217,7 +217,7 @@ LEX_COMMANDS = [
 
 
 def test_a_negative_offset_returns_nothing(compare):
-    """As in Redis. Valkey counts it from the end, but only in large sets."""
+    """Apus follows Redis. Valkey counts a negative offset from the end, but only in large sorted sets."""
     compare("ZADD", "z", "1", "a", "2", "b", "3", "c")
 
     for words in (["ZRANGEBYSCORE", "z", "1", "3"], ["ZREVRANGEBYSCORE", "z", "3", "1"], ["ZRANGEBYLEX", "z", "-", "+"]):
@@ -273,7 +273,7 @@ def fill(stream, key, count):
 
 @pytest.mark.parametrize("count", [1, 3, 100, 5000])
 def test_payloads_can_be_exchanged_with_redis_and_valkey(pair, peer, count):
-    """Each server can read the payloads of the others. Redis 7.0 can read those of Apus."""
+    """Apus can read the DUMP payloads of Redis and Valkey, and both can read those of Apus."""
     server, valkey = pair
     streams = {node: Stream(node, 2) for node in (server, valkey, peer)}
     for stream in streams.values():

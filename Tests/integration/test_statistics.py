@@ -16,7 +16,8 @@ def figures(node):
 
 
 def counts(node):
-    """Returns the calls, rejected calls and failed calls of each command, except for those that read the statistics."""
+    """Returns the calls, rejected calls and failed calls of each command, except INFO, CONFIG RESETSTAT and FLUSHALL.
+    """
     return {
         name: (stats["calls"], stats["rejected_calls"], stats["failed_calls"])
         for name, stats in figures(node).items() if name not in ("info", "config|resetstat", "flushall")
@@ -97,8 +98,8 @@ def test_the_time_of_a_slow_command_is_not_counted_for_others(server):
         wire.pipeline([["SET", "k", "x"], ["SET", "k", "x"], ["DEBUG", "SLEEP", "0.2"], ["SET", "k", "x"]])
         elapsed = (time.monotonic() - began) * 1e6
     stats = figures(server)
-    # The server's clock may differ slightly. On a busy machine, every command may be slow, but no time is counted
-    # twice.
+    # The bound is 190 ms, because the server's clock may differ slightly. On a busy machine, SET may be slow too, but
+    # its time must not include the sleep.
     assert stats["debug"]["usec"] > 190_000
     assert stats["set"]["usec"] < elapsed - 190_000
 

@@ -1,4 +1,4 @@
-"""XREADGROUP with CLAIM, according to the documentation of Redis 8.4. Neither server for comparison has this option."""
+"""XREADGROUP with CLAIM, according to the documentation of Redis 8.4. Redis 7.0 and Valkey 9.1 lack this option."""
 
 import time
 

@@ -91,7 +91,7 @@ def consumer(g):
 
 
 def least_idle(g):
-    """Returns an idle time of zero, or one that is longer than the test."""
+    """Returns a minimum idle time that is at most zero, or longer than the test."""
     return g.one_of("0", "0", "0", "5000000", "-1")
 
 
@@ -123,7 +123,8 @@ COMMANDS = [
 
 
 def hangs_on_time(words):
-    """Whether the command has an id from the clock, a wait, or a time that is close to the current one."""
+    """Whether the command may block for long, has a huge COUNT, or has an idle time whose effect may depend on timing.
+    """
     upper = [word.upper() for word in words]
     if "BLOCK" in upper[:-1] and upper[upper.index("BLOCK") + 1] != "1":
         return True
@@ -156,7 +157,7 @@ def hand_out(stream, key):
 
 
 def test_payloads_can_be_exchanged_with_redis_and_valkey(pair, peer):
-    """Each server can read the payloads of the others, including the pending entries with their consumers and times."""
+    """Apus exchanges DUMP payloads with Redis and Valkey, including the pending entries and their consumers."""
     server, valkey = pair
     streams = {node: Stream(node, 2) for node in (server, valkey, peer)}
     for stream in streams.values():
@@ -212,7 +213,7 @@ def test_only_changed_entries_cancel_the_transaction_of_a_watched_stream(pair, w
 
 @pytest.fixture(params=["apus", "valkey"])
 def node(request, lasting_server, lasting_valkey, workers):
-    """The server under test, and then Valkey for comparison."""
+    """A server without keys. Each test runs once with the server under test, and once with Valkey."""
     if request.param == "valkey" and workers != 1:
         pytest.skip("Valkey is the same for any number of workers")
     chosen = lasting_server if request.param == "apus" else lasting_valkey
@@ -402,7 +403,7 @@ def test_a_waiting_consumer_has_a_seen_time_but_no_active_time(node, pool):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_every_entry_is_delivered_to_exactly_one_consumer(node, seed):
-    """Several producers and consumers use several streams. Some consumers disconnect."""
+    """Two producers add to four streams while eight clients read from them."""
     chance = random.Random(seed)
     keys = ["a", "b", "c", "d"]
     for key in keys:
@@ -436,12 +437,12 @@ def test_every_entry_is_delivered_to_exactly_one_consumer(node, seed):
         assert sorted(taken) == list(range(total))
 
 
-# MARK: Commands of Redis 8.2. Neither server for comparison has them, so the expected results come from the documentation.
+# MARK: Commands of Redis 8.2. Redis 7.0 and Valkey 9.1 lack them, so the expected results come from the documentation.
 
 
 @pytest.fixture
 def read_by_two(server):
-    """A stream with four entries that two groups have read. Each group has acknowledged another entry."""
+    """A connection. Two groups have read all four entries of `s`: `g` has acknowledged 1 and 2, and `h` 2 and 3."""
     with server.wire() as wire:
         for number in range(1, 5):
             wire.call("XADD", "s", f"{number}-0", "f", number)

@@ -19,7 +19,7 @@ def wire(server):
 
 
 def message_counts(wire, key="s", *words):
-    """Returns the values for messages in XINFO STREAM in the order of `LIMITS`, or None if it has none."""
+    """Returns the idempotency fields of XINFO STREAM in the order of `LIMITS`, or None if the reply lacks them."""
     reply = wire.call("XINFO", "STREAM", key, *words)
     facts = dict(zip(reply[::2], reply[1::2]))
     return tuple(facts[name] for name in LIMITS) if LIMITS[0] in facts else None
@@ -146,7 +146,7 @@ def test_a_transaction_recognizes_its_own_messages(wire):
 
 @pytest.mark.parametrize("seed", range(SEED, SEED + 4))
 def test_random_messages_are_added_exactly_once(server, seed):
-    """Compares streams with dictionaries of the sent messages."""
+    """Compares the server with a model: a dictionary of the messages that each producer has sent."""
     chance = random.Random(seed)
     keys, sent, lengths = [f"r:{number}" for number in range(4)], {}, {}
     with server.wire() as wire:

@@ -1,4 +1,4 @@
-"""XNACK releases pending entries, according to the documentation of Redis 8.8. The other commands handle released entries."""
+"""XNACK, which releases pending entries, and how other commands treat released entries, as documented for Redis 8.8."""
 
 import random
 
@@ -14,7 +14,7 @@ NOBODY = b""
 
 @pytest.fixture
 def wire(server):
-    """A stream with six entries, of which a consumer has read four."""
+    """A connection. The stream `s` has six entries, of which the consumer `c` has read four."""
     with server.wire() as wire:
         for number in range(1, 7):
             wire.call("XADD", "s", f"{number}-0", "f", number)
@@ -107,7 +107,7 @@ def test_redis_and_valkey_read_released_entries_with_a_nameless_consumer(wire, s
 
 @pytest.mark.parametrize("seed", range(SEED, SEED + 4))
 def test_random_commands_leave_every_entry_with_at_most_one_consumer(server, seed):
-    """Compares a group with a dictionary of the pending entries, their consumers and their delivery counts."""
+    """Compares the server with a model: a dictionary of the consumer and the delivery count of each pending entry."""
     chance = random.Random(seed)
     model = {}
     with server.wire() as wire:

@@ -74,7 +74,7 @@ def test_calls_have_the_same_replies_as_in_valkey(pair, version):
 
 
 def entry_id(g):
-    """Returns an id that usually exists or is the next one."""
+    """Returns a random entry id from a small range, so that commands often use the same ids."""
     return g.one_of(f"{g.random.randint(1, 60)}-{g.random.randint(0, 3)}", f"{g.random.randint(1, 60)}", f"{g.random.randint(20, 90)}-*")
 
 
@@ -115,7 +115,7 @@ COMMANDS = [
 
 
 def hangs_on_time(words):
-    """Whether the command has an id from the clock, or a wait."""
+    """Whether the command generates an id from the clock, or may block for more than a millisecond."""
     upper = [word.upper() for word in words]
     if "BLOCK" in upper[:-1] and upper[upper.index("BLOCK") + 1] not in ("1", "", "ABC", "-1", "1.5"):
         return True
@@ -148,7 +148,7 @@ def test_an_automatic_id_follows_an_id_in_the_future(server):
 
 
 def fill(stream, key, count):
-    """Adds entries with the same fields as the first one and with others, and deletes some."""
+    """Adds `count` entries, of which every seventh has an extra field, and deletes every fifth."""
     adding = [
         ["XADD", key, f"{number // 3 + 1}-{number % 3}", "field", str(number), *(["other", "x" * 9] if number % 7 == 0 else [])]
         for number in range(count)
@@ -158,7 +158,7 @@ def fill(stream, key, count):
 
 @pytest.mark.parametrize("count", [1, 3, 200, 5000])
 def test_payloads_can_be_exchanged_with_redis_and_valkey(pair, peer, count):
-    """Each server can read the payloads of the others. Redis 7.0 can read those of Apus."""
+    """Apus can read the DUMP payloads of Redis and Valkey, and both can read those of Apus."""
     server, valkey = pair
     streams = {node: Stream(node, 2) for node in (server, valkey, peer)}
     for stream in streams.values():
@@ -237,12 +237,12 @@ def test_memory_of_streams_is_counted_exactly(server):
         )
 
 
-# MARK: Copies
+# MARK: Backups and MIGRATE
 
 
 @pytest.mark.apus_only
 @pytest.mark.parametrize("kind", ["redis", "valkey"])
-def test_a_real_server_can_load_a_copy(start, server, kind, tmp_path):
+def test_redis_and_valkey_can_load_a_backup(start, server, kind, tmp_path):
     stream = Stream(server, 2)
     for number in range(20):
         fill(stream, f"key:{number}", 100 * number + 1)

@@ -21,7 +21,7 @@ def valkey(lasting):
 
 
 def expiry(g):
-    """Returns a lifetime that ends long after the test or in the past, or an invalid one."""
+    """Returns a random expiry option (EX, PX, EXAT, PXAT or KEEPTTL), whose time may be invalid."""
     return g.one_of(
         ("EX", g.one_of("1000", "0", "-1", g.integer())), ("PX", g.one_of("1000000", "0", "9223372036854775807")),
         ("EXAT", g.one_of("4102444800", "0", "9223372036854775")), ("PXAT", g.one_of("4102444800000", "x")), "KEEPTTL",

@@ -18,7 +18,7 @@ OPTIONS = (
 )
 #: The number of keys that DEBUG POPULATE creates. With SLOWLY, loading them takes some seconds.
 KEYS = 3000
-#: The size of their values.
+#: The size of each value, in bytes.
 SIZE = 1000
 SLOWLY = "--key-load-delay", 1000
 
@@ -32,7 +32,9 @@ def follow(replica, primary):
 
 
 def disconnect(replica, primary, commands):
-    """Runs commands on the primary, and so many others that the replica needs a snapshot when it connects again."""
+    """Disconnects the replica, runs `commands` on the primary, and overflows the backlog to force a full
+    resynchronization.
+    """
     replica.pause()
     assert primary.call("CLIENT", "KILL", "TYPE", "replica") == 1
     with primary.wire() as wire:
@@ -47,7 +49,7 @@ def is_staging(replica):
 
 
 def finish(replica, primary):
-    """Ends the delay of the replica, and waits until it has all data."""
+    """Sets the replica's `key-load-delay` to 0, and waits until the replica has all data."""
     assert replica.call("CONFIG", "SET", "key-load-delay", 0) == "OK"
     wait_for_replica(replica, primary)
 
@@ -173,7 +175,7 @@ def test_a_primary_that_dies_during_the_transfer_leaves_the_old_data(pair):
 
 
 class DamagedPrimary(FakePrimary):
-    """Has a snapshot for a new replica, and a damaged one for a replica that wants to continue."""
+    """A fake primary that sends a valid snapshot to a new replica, and a damaged one to a replica that reconnects."""
 
     def __init__(self, snapshot):
         self.snapshot = snapshot
@@ -252,7 +254,7 @@ def test_the_append_only_file_and_replicas_of_the_replica_follow(start, workers,
 def test_a_replica_in_a_cluster_has_the_right_slots_and_can_be_elected_while_it_loads(start):
     cluster = MixedCluster(start, ("apus", "apus"), *OPTIONS)
     primary, replica = cluster.primary, cluster.replica
-    slot = 15495  # That of the tag "a". The primary serves it.
+    slot = 15495  # The slot of the hash tag {a}, which the primary owns.
 
     def keys():
         return replica.call("CLUSTER", "COUNTKEYSINSLOT", slot), len(replica.call("CLUSTER", "GETKEYSINSLOT", slot, 9999)), replica.call("DBSIZE")

@@ -65,7 +65,9 @@ class Records:
                 self.input.write(data)
 
     def encrypt(self, *pieces):
-        """Returns a record for each piece. The first result begins with the end of the handshake."""
+        """Returns the bytes of one TLS record per piece. On the first call, the last handshake bytes precede the
+        records.
+        """
         self.complete(self.tls.do_handshake)
         for piece in pieces:
             self.tls.write(piece)
@@ -198,7 +200,7 @@ class TestCertificates:
         assert node.call("CONFIG", "SET", "tls-key-file", key, "tls-key-file-pass", "secret") == "OK"
 
     @pytest.mark.apus_only
-    def test_info_shows_them_like_valkey(self, start, node, authority):
+    def test_info_shows_certificates_as_in_valkey(self, start, node, authority):
         valkey = authority.start(start, "valkey")
         ours, theirs = (dict(line.split(b":") for line in n.call("INFO", "tls").split()[2:]) for n in (node, valkey))
 
@@ -208,7 +210,7 @@ class TestCertificates:
 
     @pytest.mark.apus_only
     @pytest.mark.parametrize("field", ["CN", "URI", "off"])
-    def test_they_name_users_as_in_valkey(self, start, authority, field):
+    def test_certificates_select_users_as_in_valkey(self, start, authority, field):
         for name in ("alice", "disabled", "unknown"):
             authority.issue(name, "-addext", f"subjectAltName=DNS:alice,URI:urn:other,URI:urn:{name}")
 
@@ -301,7 +303,7 @@ class TestHostilePeers:
         wait_for(lambda: node.descriptor_count() <= before)
 
     @pytest.mark.apus_only
-    def test_slow_handshakes_make_room_for_clients(self, node, authority):
+    def test_stalled_handshakes_are_closed_to_admit_new_clients(self, node, authority):
         node.call("CONFIG", "SET", "maxclients", 10)
         before, context = node.descriptor_count(), authority.context()
         slow = [Wire(node.address) for _ in range(100)]

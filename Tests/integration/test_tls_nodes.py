@@ -10,7 +10,7 @@ from nodes import free_port, join, wait_for_cluster
 from replicas import contents, info, wait_for_replica, write
 from wire import Wire, wait_for, wait_for_value
 
-#: More than the buffers of a socket take.
+#: A value that is larger than the socket buffers.
 LARGE = random.Random(1).randbytes(6_000_000)
 OPTIONS = ["--rdbcompression", "no"]
 

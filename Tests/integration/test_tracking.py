@@ -10,7 +10,7 @@ from wire import Push, command, wait_for
 
 WORKERS = [1, 4]
 
-#: `a` and `b` track keys, `w` writes.
+#: The client `a` tracks keys, and the client `w` writes.
 CONVERSATIONS = {
     "keys that were read": [
         ("a", "CLIENT TRACKING ON", 1), ("w", "MSET k 1 l 2", 1), ("a", "GET k", 1), ("w", "SET l 3", 1), ("w", "SET k 2", 1), ("a", None, 1),
@@ -110,7 +110,7 @@ def test_the_number_of_keys_is_limited(start, workers):
         client.call("CLIENT", "TRACKING", "ON")
         for number in range(300):
             client.send(command("GET", number))
-        # A reply for each key, and a message for each that was forgotten.
+        # 300 replies, and an invalidation for each of the 200 keys that are evicted from the tracking table.
         seen = [client.read() for _ in range(500)]
         assert len([message for message in seen if isinstance(message, Push)]) == 200
         assert "tracking_total_keys:100\r\n" in node.call("INFO", "stats").decode()
@@ -129,7 +129,7 @@ class Cache:
         assert self.wire.call("CLIENT", "TRACKING", "ON", *options) == "OK"
 
     def read(self):
-        """Reads the next reply. Messages before it remove values."""
+        """Returns the next reply. Invalidation messages that arrive first remove their keys from the cache."""
         while isinstance(reply := self.wire.read(), Push):
             for key in reply[1]:
                 self.values.pop(key.decode(), None)

@@ -1,4 +1,4 @@
-"""Primaries that send what Redis would not send."""
+"""Replicas of a fake primary, which sends inline commands or delays its reply to PSYNC."""
 
 import socket
 import threading
@@ -15,7 +15,7 @@ EMPTY_FILE = b"REDIS0010\xff" + bytes(8)
 
 
 class FakePrimary:
-    """Gives a new replica an empty snapshot, lets a known one continue, and then sends what the test wants."""
+    """Answers PSYNC with an empty snapshot, or with CONTINUE for a known replica. Tests then write to `connection`."""
 
     def __init__(self):
         self.is_asked_to_continue = threading.Event()

@@ -79,7 +79,7 @@ def test_random_rules_allow_the_same_calls_as_in_valkey(start):
 
             assert users == [line.replace(b" alldbs", b"") for line in theirs.call("ACL", "LIST")], commands[0]
             for command, our, their in replies:
-                # Valkey spells the name of a command as the client has, and Apus in lower case.
+                # Valkey repeats the command name as the client has spelled it, and Apus uses lower case.
                 assert our.lower() == their.lower(), (command, users)
 
 

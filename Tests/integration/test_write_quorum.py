@@ -1,4 +1,4 @@
-"""With replica-write-quorum, no change is lost that a client knows of, even if its primary dies."""
+"""With replica-write-quorum, no write that a client has seen or had acknowledged is lost, even if the primary dies."""
 
 import functools
 import itertools
@@ -20,7 +20,7 @@ REFUSALS = ("MOVED", "CLUSTERDOWN", "LOADING", "NOREPLICAS", "READONLY", "TRYAGA
 OPTIONS = ["--replica-write-quorum", "1", "--repl-diskless-sync-delay", "0", "--replica-write-quorum-timeout", "1000"]
 
 
-def test_the_check_of_histories_finds_lost_and_old_values():
+def test_the_linearizability_checker_finds_lost_writes_and_stale_reads():
     def write(called, returned, value):
         return Operation(called, returned, value, True)
 
@@ -48,7 +48,7 @@ class Shard:
             assert replica.call("CLUSTER", "REPLICATE", self.primary.id) == "OK"
         for replica in self.replicas:
             replica.wait_for_link()
-        # Writes are refused while there are too few replicas. The primary looks at that once a second.
+        # Writes are refused while there are too few replicas. The primary counts its replicas once a second.
         wait_for(lambda: self.primary.call("SET", "a", 0) == "OK", what="writes are accepted")
 
     @property
@@ -77,7 +77,7 @@ def network():
 
 def test_replies_wait_until_a_replica_has_the_change(shard):
     with shard.primary.wire() as writer, shard.primary.wire() as reader:
-        assert writer.call("SET", "a", 1) == "OK"  # slot 15495, of the last third
+        assert writer.call("SET", "a", 1) == "OK"  # slot 15495, which the primary owns
         for replica in shard.replicas:
             replica.pause()
         writer.send(command("SET", "a", 2))
@@ -110,7 +110,7 @@ def test_a_client_learns_that_a_change_may_be_lost(shard):
 def test_only_a_replica_with_the_confirmed_changes_replaces_the_primary(shard):
     behind, ahead = shard.replicas
     behind.pause()
-    # This is more than the socket of the paused replica takes.
+    # The value is larger than the socket buffers, so the paused replica cannot receive all of it.
     assert shard.primary.call("SET", "a", "x" * (30 << 20)) == "OK"
     ahead.pause()
     shard.primary.kill()
@@ -137,7 +137,7 @@ def test_the_error_for_a_client_that_has_gone_reaches_no_other_client(start, wor
         assert primary.call("CLIENT", "KILL", "ID", identifier) == 1
     # One of these connections gets the descriptor of the writer.
     others = [primary.wire() for _ in range(8)]
-    time.sleep(1.5)  # longer than the writer may wait for the replica
+    time.sleep(1.5)  # longer than `replica-write-quorum-timeout`
     for other in others:
         with other:
             assert other.call("PING") == "PONG"
@@ -207,14 +207,14 @@ def test_histories_are_linearizable_when_the_primary_dies(shard, restarts):
 
 
 def check(histories, taken_over):
-    """Checks that clients can write after `taken_over`, and that they have read what they had written."""
+    """Checks that each key has a linearizable history, and an acknowledged write after the time `taken_over`."""
     for key, operations in histories.items():
         assert any(o.is_write and taken_over < o.called and o.returned < math.inf for o in operations)
         assert is_linearizable(operations), f"the history of {key} is not linearizable"
 
 
-# Faults of a primary. Each function returns the function that ends the fault. Clients can still reach the primary if only
-# the other nodes do not.
+# Faults of a primary. Each function returns the function that ends the fault. The `lose_…` faults only drop packets
+# between nodes, so clients can still reach the primary.
 
 
 def stop(shard):

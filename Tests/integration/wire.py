@@ -1,4 +1,4 @@
-"""A client for RESP that can send any bytes, and that returns replies with their exact types."""
+"""A RESP client that can send any bytes and returns replies with their exact types, and helpers for polling."""
 
 import socket
 import time
@@ -36,7 +36,7 @@ NULL = {b"$-1": "null bulk", b"*-1": "null array", b"_": "null"}
 
 
 class Null:
-    """A null reply. Its three forms are different values."""
+    """A null reply. The null bulk string, the null array and the null of RESP3 compare as unequal."""
 
     def __init__(self, spelling):
         self.spelling = spelling
@@ -49,7 +49,7 @@ class Null:
 
 
 class Closed(Exception):
-    """The server has closed the connection. The exception contains the bytes that it had sent before."""
+    """The server has closed the connection. The exception contains the received bytes that were not parsed yet."""
 
 
 class Wire:
@@ -185,7 +185,7 @@ class Wire:
 
 
 def command(*arguments):
-    """Returns a command as clients send it."""
+    """Encodes a command as a RESP array of bulk strings."""
     data = [a if isinstance(a, bytes) else str(a).encode() for a in arguments]
     return b"*%d\r\n" % len(data) + b"".join(b"$%d\r\n%s\r\n" % (len(a), a) for a in data)
 
