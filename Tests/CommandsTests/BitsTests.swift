@@ -1,4 +1,5 @@
-// Tests the commands for bits, which work on 64 bits at a time, against loops over single bits.
+// Tests the bit operations, which work on 64 bits at a time, against loops over single bits. Also tests the integer
+// types and overflow rules of BITFIELD.
 
 import Protocol
 import Testing
@@ -113,7 +114,7 @@ import Testing
     }
 
     @Test(arguments: ["u64", "u0", "i65", "i0", "I8", "i", "", "u", "x8", "i08", "i+8"])
-    func `have no other names`(name: String) {
+    func `are refused if their type name is invalid`(name: String) {
         #expect(Array(name.utf8).withBytes { IntegerField(named: $0) } == nil)
     }
 

@@ -6,7 +6,7 @@ import Testing
 @testable import Commands
 
 @Suite struct `Fields of hashes` {
-    /// The time starts at 1,000,000.
+    /// The clock starts at 1,000,000 Unix milliseconds.
     @Test(arguments: [
         ("HEXPIRE h 10 FIELDS 1 f", 1_010_000), ("HPEXPIRE h 10 FIELDS 1 f", 1_000_010),
         ("HEXPIREAT h 1010 FIELDS 1 f", 1_010_000), ("HPEXPIREAT h 1000010 FIELDS 1 f", 1_000_010),
@@ -77,7 +77,7 @@ import Testing
         }
     }
 
-    /// Above all, the list of volatile hashes must be correct after every command.
+    /// In particular, the keyspace's list of hashes with field TTLs must be correct after every command.
     @Test(arguments: 0..<40)
     func `do not violate the invariants after random commands`(seed: UInt64) {
         var random = Seeded(state: seed)

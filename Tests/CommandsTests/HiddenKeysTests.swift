@@ -1,4 +1,5 @@
-// Tests keys that have expired but are only hidden, as during CLIENT PAUSE. A write must not create a second key.
+// Tests keys that have expired but are hidden instead of deleted, as during CLIENT PAUSE. A write must replace such a
+// key, not add a second entry with the same name.
 
 import Keyspace
 import Testing

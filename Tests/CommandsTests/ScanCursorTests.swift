@@ -1,4 +1,4 @@
-// Tests the cursor of SCAN: its text, and its way through the partitions.
+// Tests how the cursor of SCAN is parsed, and how it advances through the partitions.
 
 import Protocol
 import Testing

@@ -1,4 +1,4 @@
-// Tests SORT against the sorting functions of Swift. The expected error texts are those of Valkey 9.1.
+// Tests SORT: its order against Swift's `sorted`, its patterns, and its errors, whose texts are those of Valkey 9.1.
 
 import Protocol
 import Testing
@@ -61,7 +61,7 @@ import Testing
         #expect(subject.run("SORT l BY w_* ALPHA DESC") == "*4 $1 a $1 c $1 b $1 d")
     }
 
-    @Test func `sorts only stored sets if the pattern has no star`() {
+    @Test func `skips sorting if the BY pattern has no star, except for a set with STORE`() {
         let subject = Subject()
         subject.run("RPUSH l c a b")
         subject.run("ZADD z 2 x 1 y 3 w")

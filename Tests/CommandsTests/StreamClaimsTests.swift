@@ -9,7 +9,7 @@ private struct Model {
     struct Pending {
         /// The time of the delivery; nil if the entry was released.
         var time: Int?
-        /// The position among all releases.
+        /// The sequence number of the XNACK that released the entry, or 0 if the entry is not released.
         var turn = 0
         var consumer: String
         var count: Int

@@ -6,7 +6,7 @@ import Testing
 @testable import Commands
 
 @Suite struct `Stream commands` {
-    /// WATCH notices only such changes, as in Valkey 9.1.
+    /// Only a reported change aborts a transaction that watches the key. The rule is that of Valkey 9.1.
     @Test(arguments: [
         ("XADD s 9-0 a b", true), ("XDEL s 1-0", true), ("XDEL s 7-7", false), ("XTRIM s MAXLEN 1", true),
         ("XTRIM s MAXLEN 9", false), ("XADD no NOMKSTREAM 1-0 a b", false), ("XGROUP CREATE n g $ MKSTREAM", true),
@@ -89,7 +89,7 @@ import Testing
             if line.first == "xreadgroup" { line += ["GROUP", "g", "c", "STREAMS", "s"] }
             line += (0..<Int.random(in: 0..<7, using: &random)).map { _ in words.randomElement(using: &random) ?? "" }
 
-            // The caller of a command has already checked its arity.
+            // The server checks the arity before it runs a command, so calls with a wrong arity are skipped.
             guard command.arity.allows(line.count) else { continue }
             #expect(!subject.run(line.map { Array($0.utf8) }).isEmpty)
         }

@@ -26,7 +26,7 @@ import Testing
             ("5-*", 5), ("05-*", 5), ("-*", nil), ("*", nil), ("5*", nil), ("5--*", nil), ("x-*", nil), ("5-1", nil),
         ] as [(String, UInt64?)]
     )
-    func `can leave the second number to the stream`(text: String, expected: UInt64?) {
+    func `can have an asterisk as its sequence number`(text: String, expected: UInt64?) {
         #expect(Array(text.utf8).withBytes { StreamID.milliseconds(withoutSequence: $0) } == expected)
     }
 

@@ -1,4 +1,4 @@
-// Tests the options IDMP and IDMPAUTO of XADD, which add a repeated message only once.
+// Tests idempotent XADD (IDMP and IDMPAUTO), which adds a repeated message only once, and XCFGSET and XIDMPRECORD.
 
 import Testing
 
@@ -8,8 +8,8 @@ import Testing
     private let subject = Subject()
     private var messageCounts: [String] { self.messageCounts(of: subject) }
 
-    /// Returns the values for messages in XINFO STREAM: the limits, the remembered producers and messages, and the
-    /// added and repeated messages.
+    /// Returns the six IDMP fields of XINFO STREAM: the duration and size limits, and the numbers of remembered
+    /// producers, remembered messages, added messages and duplicates. Empty if the reply has no such fields.
     private func messageCounts(of subject: Subject) -> [String] {
         let words = subject.run("XINFO STREAM s").split(separator: " ").map(String.init)
         guard let start = words.firstIndex(of: "idmp-duration") else { return [] }
@@ -87,7 +87,7 @@ import Testing
         let subject = Subject(partitions: partitions)
         subject.run("XADD s IDMP p m * a 1")
         subject.run("XADD s IDMPAUTO q * a 1 b 2")
-        for copy in ["t", "u", "v", "w"] {  // These keys lie in both partitions.
+        for copy in ["t", "u", "v", "w"] {  // With two partitions, each gets some of these keys.
             #expect(subject.run("COPY s \(copy)") == ":1")
 
             #expect(subject.run("XADD \(copy) IDMP p m * a 1") == "$9 1000000-0")

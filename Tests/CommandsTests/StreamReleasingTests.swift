@@ -1,4 +1,4 @@
-// Tests XNACK, which releases pending entries.
+// Tests XNACK, which releases pending stream entries: they stay pending, but belong to no consumer.
 
 import Testing
 

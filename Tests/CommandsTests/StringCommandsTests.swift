@@ -1,4 +1,4 @@
-// Tests the commands for strings without a server: expiry, several partitions, and reported changes.
+// Tests the commands for strings and keys without a server: LCS, expiry, reported changes, and several partitions.
 
 import Protocol
 import Testing

@@ -77,7 +77,7 @@ final class Subject: CallHost {
         for keyspace in keyspaces { keyspace.lazyExpiry = rule }
     }
 
-    /// Runs a slice of the search for expired fields.
+    /// Runs one bounded step of the active expiry of hash fields in each partition.
     func expireFields() {
         for keyspace in keyspaces { _ = keyspace.expireFieldsSlice(budget: 20) }
     }

@@ -4,8 +4,8 @@ import Configuration
 import Testing
 
 @Suite struct `CONFIG SET` {
-    /// Redis 7.0 also accepts these numbers. The stored ones are smaller, so that sums with times and conversions of
-    /// units cannot overflow.
+    /// `Int64.max` is accepted, as in Redis 7.0. Apus stores a smaller value, so that adding a time or converting the
+    /// unit cannot overflow.
     @Test(arguments: [
         ("latency-monitor-threshold", "3155760000000"), ("slowlog-log-slower-than", "3155760000000000"),
         ("cluster-node-timeout", "3155760000000"), ("cluster-ping-interval", "3155760000000"),

@@ -4,7 +4,7 @@ import Configuration
 import Testing
 
 @Suite struct `A command line` {
-    /// The lines for each command line. Redis 7.0 repeats them in its error messages.
+    /// Command lines, and the configuration lines that Redis 7.0 makes of them, as its error messages show.
     @Test(arguments: [
         (["--timeout", "5"], #"timeout "5""#),
         (["--timeout 5"], "timeout 5"),

@@ -1,4 +1,5 @@
-// Tests how clients affect each other on one or several workers: transactions, watched keys, and waits for keys.
+// Tests how clients affect each other on one or several workers: transactions, WATCH, blocking commands, locked
+// partitions and output buffer limits. Also tests SCAN across partitions.
 
 import Commands
 import Configuration
@@ -178,7 +179,8 @@ import Testing
 private final class RemoteCommand: Sendable {
     private let tickets = Mutex<[Ticket]>([])
 
-    /// The name comes last, so that the other commands have the same numbers in tests that run at the same time.
+    /// The command ZZREMOTE. Its name sorts last, so adding it to a table does not renumber the other commands, which
+    /// concurrent tests share.
     var command: Command {
         Command("zzremote", "", arity: .exactly(1), flags: [], group: .generic, since: "1", scope: .nothing) { call in
             let ticket = call.leaveGap(pausesTransaction: true)
@@ -259,7 +261,7 @@ private final class RemoteCommand: Sendable {
 
 @Suite struct `A scan` {
     @Test(arguments: [1, 4], [false, true])
-    func `of fewer keys than it wants takes one step`(workers: Int, cluster: Bool) {
+    func `finishes in one call if there are fewer keys than COUNT`(workers: Int, cluster: Bool) {
         let client = TestNode(workers: workers, cluster: cluster).client()
         client.say("SET a 1", "SET b 2", "SET c 3", "SET d 4")
 

@@ -8,10 +8,10 @@ import Testing
 @testable import Engine
 @testable import Keyspace
 
-/// Conversations in which every command that may write changes something. `2:` starts a line of a second client, which
-/// may wait. `+5` advances the time by 5 ms. `<a>` stands for the reply to DUMP for the key `a`.
+/// Command sequences. Every write command changes something in at least one of them. `2:` starts a line of a second
+/// client, which may block. `+5` advances the time by 5 ms. `<a>` stands for the reply to DUMP for the key `a`.
 private let conversations: [[String]] = [
-    // Messages, which replicas also get
+    // Pub/sub messages, which are replicated too
     ["PUBLISH channel message", "SPUBLISH channel message"],
     // Strings
     [
@@ -250,7 +250,7 @@ private struct Run {
 @Suite struct `The reported changes of commands` {
     @Test(arguments: [1, 4], conversations)
     func `give a copy the same data`(workers: Int, conversation: [String]) {
-        // The comparison removes expired keys, so the commands also run without comparisons between them.
+        // A comparison removes expired keys, which could hide a bug. So the second run compares only at the end.
         for comparesEachLine in [true, false] {
             var run = Run(workers: workers)
             for line in conversation {
@@ -288,7 +288,7 @@ private struct Run {
         #expect(run.copy.groups == [["SET"], ["DEL", "APPEND"]])
     }
 
-    @Test func `name no range of members, because it is undefined if scores differ`() {
+    @Test func `use no lexicographical ranges, which are undefined if scores differ`() {
         var run = Run(workers: 1)
         for line in ["ZADD a 1 x 2 b", "ZRANGESTORE b a [b [x BYLEX REV", "ZREMRANGEBYLEX a [b [x"] { run.say(line) }
         #expect(run.copy.groups == [["ZADD"], ["ZRANGESTORE"], ["ZREMRANGEBYRANK"]])

@@ -5,7 +5,7 @@ import Testing
 @testable import Engine
 
 @Suite struct `The memory budget` {
-    @Test func `has room for everything if there is no limit`() {
+    @Test func `is unlimited without maxmemory`() {
         let budget = MemoryBudget()
         budget.keysDidGrow(by: 1 << 50)
         #expect(budget.room == .max)

@@ -1,4 +1,4 @@
-// Tests publish/subscribe without connections: who gets a message, in which order, and what remains afterwards.
+// Tests publish/subscribe without sockets: delivery, cleanup after a disconnect, patterns, and keyspace notifications.
 
 import Configuration
 import NodeSimulator

@@ -1,5 +1,5 @@
-// Random calls with extreme values. Unlike the release build of `apus-simulate commands`, the tests check every access to
-// memory.
+// Tests random commands with extreme arguments. `apus-simulate commands` runs the same calls, but its release build
+// lacks the checks of memory accesses that the test build has.
 
 import NodeSimulator
 import Testing

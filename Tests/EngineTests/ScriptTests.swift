@@ -5,7 +5,8 @@ import Engine
 import NodeSimulator
 import Testing
 
-/// Each test has its own process. A table with more commands renumbers the commands that other tests are using.
+/// Each test runs in its own process, because adding the script commands to a command table renumbers the commands that
+/// concurrent tests share.
 @Suite struct `A script` {
     @Test func `breaks the watch of a key that it has not declared`() async {
         await #expect(processExitsWith: .success) {

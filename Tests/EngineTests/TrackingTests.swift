@@ -7,7 +7,7 @@ import Testing
 @testable import Engine
 
 @Suite struct `Client tracking` {
-    /// A client with RESP3 that tracks keys. The command itself belongs to the server.
+    /// Returns a RESP3 client with tracking on. Tracking is set directly, because CLIENT TRACKING is part of `Server`.
     private func tracker(
         _ node: TestNode,
         on worker: Int = 0,

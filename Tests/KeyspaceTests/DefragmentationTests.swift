@@ -35,8 +35,8 @@ import Testing
         #expect(contents(of: keyspace) == before)
         #expect(keyspace.usedBytes == bytes)
         check(keyspace)
-        // These blocks cannot move: the keyspace's databases, the array of sums in each of them and in the staged ones,
-        // three consumers in each of six streams, and one consumer in each of a hundred groups.
+        // These blocks cannot move: the array of databases (1), one array in each of two live and two staged databases
+        // (4), three consumers in each of six streams, and one consumer in each of a hundred groups.
         #expect(staying == 1 + 4 + 6 * 3 + 100)
         #expect(keyspace.defragmentationTally.hits > 20_000)
     }
@@ -69,7 +69,7 @@ import Testing
         check(run.keyspace)
     }
 
-    @Test func `packs strings until less than a tenth is lost, and a second pass moves nothing`() {
+    @Test func `packs strings until less than a tenth is wasted, and a second pass moves nothing`() {
         let keyspace = Keyspace.standalone()
         for number in 0..<60_000 { keyspace.set("key:\(number)", String(repeating: "x", count: 100)) }
         for number in 0..<60_000 where number % 4 != 0 { keyspace.remove("key:\(number)") }
@@ -230,14 +230,14 @@ private struct Run {
 
 // MARK: - Helpers
 
-/// Returns a text whose length depends on `number`: it fits into an entry, or needs a block, or is larger than the
-/// blocks of any chunk.
+/// Returns a string whose length depends on `number`. Most are embedded in their entry, some need a separate block, and
+/// a few exceed the largest size class of the partition's allocator.
 private func text(_ number: Int) -> String {
     let count = number % 50 == 0 ? 1000 + number % 9000 : number % 1001 == 0 ? 20_000 : number % 120
     return "\(number)" + String(repeating: "x", count: count)
 }
 
-/// Returns the number of bytes that the process keeps after it has returned all free pages to the kernel.
+/// Releases all free pages to the kernel, and returns the number of bytes that the keyspace still holds.
 private func heldBytes(of keyspace: Keyspace) -> Int {
     _ = keyspace.releaseMemory(budget: .max, keepsSome: false)
     return keyspace.usedBytes + keyspace.unusedChunkBytes
@@ -249,7 +249,7 @@ private func chunks(of memory: Memory) -> [Chunk] {
     }
 }
 
-/// Returns the number of chunks that are not needed, because others of their size class have room for their blocks.
+/// Returns the number of allocator chunks that would become free if each size class were packed perfectly.
 private func spareChunkCount(of keyspace: Keyspace) -> Int {
     _ = keyspace.memory.collectReturnedBlocks(atMost: .max)
     for index in 0..<SizeClass.count { keyspace.memory.returnFreeBlocks(index) }
@@ -267,7 +267,7 @@ private func finish(_ keyspace: Keyspace) {
     while keyspace.defragmentSlice(budget: 100) {}
 }
 
-/// Makes the groups of a stream keep their order of deliveries.
+/// Builds the index of pending entries by delivery time in each group of a stream.
 private func orderDeliveries(of name: String, in keyspace: Keyspace) {
     keyspace.with(name) { key in
         guard let entry = keyspace.lookUp(key, in: 0) else { return }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Keyspace
 
-/// A table of elements with its own memory, and with arrays in the place of borrowed bytes.
+/// An `ElementTable` with its own allocator. The methods take arrays instead of `Bytes`.
 private final class OwnedTable {
     let environment = TableEnvironment(memory: Memory(), hasher: KeyHasher(seed: 4711))
     var table: ElementTable
@@ -68,7 +68,7 @@ private struct Model: Equatable {
 private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
 @Suite struct `A table of elements` {
-    /// Lengths around the limits between elements inside and outside of their bucket.
+    /// Lengths around the size limits above which an element is stored outside its bucket.
     private static let lengths = [0, 1, 5, 10, 40, 61, 62, 63, 123, 124, 125, 126, 127, 128, 300]
 
     private static func text(_ seed: Int, _ random: inout SplitMix) -> [UInt8] {
@@ -167,7 +167,7 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
             draws[owned.table[owned.table.randomPlace(using: &random)].field.array, default: 0] += 1
         }
 
-        // 1000 ± 6.3 standard deviations for equal probabilities.
+        // With uniform draws, each count is about 1000. The tolerance of 200 is at least 6.3 standard deviations.
         #expect(draws.count == count)
         #expect(
             draws.values.allSatisfy { (800...1200).contains($0) },
@@ -201,7 +201,7 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(owned.elements == living, "replay with seed \(seed)")
     }
 
-    @Test func `needs less than 15 bytes for a member of 10`() {
+    @Test func `needs less than 15 bytes per 10-byte member`() {
         let owned = OwnedTable(holdingValues: false)
         for number in 0..<100_000 { owned.set(bytes("m:\(10_000_000 + number)")) }  // Each has 10 bytes.
 

@@ -61,7 +61,7 @@ private func policy(_ order: EvictionPolicy.Order, volatileOnly: Bool = false, s
         #expect(keyspace.evict())
     }
 
-    /// RESTORE can set the idle time, and a machine without a battery may begin in 1970.
+    /// The idle time can exceed the Unix time, because RESTORE can set it, and a machine's clock may start in 1970.
     @Test func `removes a key whose idle time is longer than the clock's time`() {
         let keyspace = Keyspace.standalone(databases: 1)
         keyspace.now = 1000

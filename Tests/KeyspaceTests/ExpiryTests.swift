@@ -93,7 +93,7 @@ import Testing
         }
 
         #expect(keyspace.expiredCount == 1000)
-        // One pass over all buckets, or over all slots with keys and their buckets, plus some for rounding.
+        // The limit allows one pass over all buckets, and in a cluster over all slots with keys, plus a margin.
         #expect(slices < (usesHashSlots ? 80 : 30))
         #expect(keyspace.count(in: 0) + keyspace.count(in: 2) == 2000)
         #expect(keyspace.volatileCount(in: 0) + keyspace.volatileCount(in: 2) == 1000)
@@ -130,7 +130,8 @@ import Testing
         }
 
         #expect(most <= percent * 2 + 4)
-        // The slices do not run all the time: one pass over all keys takes about 360 of them, and there are few passes.
+        // The total work is bounded: a pass over all keys takes about 360 slices, and the 749 steps need fewer than 120
+        // passes.
         #expect(slices < 360 * 120)
     }
 
@@ -165,7 +166,7 @@ import Testing
         #expect(keyspace.averageTTL(in: 1) == 0)
     }
 
-    @Test func `limits the average time to live, so that values can be added`() {
+    @Test func `caps the average time to live, so that sums cannot overflow`() {
         let keyspace = Keyspace.standalone()
         keyspace.set("key", "x", expiry: .at(.max))
 

@@ -1,4 +1,4 @@
-// Tests that large values are freed in slices, and that all memory is freed in the end.
+// Tests that large values are freed in slices (steps of bounded work), and that all memory is freed in the end.
 
 import Protocol
 import Testing

@@ -214,7 +214,7 @@ private struct Run {
             let living = count - staleCount
             hash.draw(living * 1000) { field, _ in draws[field.withBytes { $0.text }, default: 0] += 1 }
 
-            // 1000 ± 6.3 standard deviations for equal probabilities.
+            // With uniform draws, each count is about 1000. The tolerance of 200 is at least 6.3 standard deviations.
             #expect(draws.count == living)
             #expect(draws.values.allSatisfy { (800...1200).contains($0) })
         }
@@ -222,7 +222,7 @@ private struct Run {
 }
 
 @Suite struct `Hashes with volatile fields` {
-    /// Adds hashes to two databases. Every second one has volatile fields.
+    /// Adds 200 hashes to database 0, and to database 1 if it exists. Every second hash has fields with a TTL.
     private static func filled(_ keyspace: Keyspace) {
         for number in 0..<200 {
             for database in 0..<min(2, keyspace.databaseCount) {
@@ -241,7 +241,7 @@ private struct Run {
     }
 
     @Test(arguments: [false, true])
-    func `are found by the search after they were moved or copied`(hasSlots: Bool) {
+    func `are found by active expiry after they were moved or copied`(hasSlots: Bool) {
         let keyspace = hasSlots ? Keyspace.slotted() : Keyspace.standalone()
         Self.filled(keyspace)
         for number in 0..<100 {
@@ -324,7 +324,7 @@ private struct Run {
         keyspace.checkInvariants()
     }
 
-    @Test func `keep expired fields if the search is disabled or expired keys are only hidden`() {
+    @Test func `keep expired fields if active expiry is disabled or expired keys are only hidden`() {
         let keyspace = Keyspace.standalone()
         Self.filled(keyspace)
         keyspace.now += 1000

@@ -1,4 +1,4 @@
-// Tests the slots whose keys clients must not see yet.
+// Tests hidden slots. A slot is hidden while it is imported: its keys are not counted, listed, expired or evicted.
 
 import Protocol
 import Testing

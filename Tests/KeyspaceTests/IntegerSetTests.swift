@@ -5,7 +5,7 @@ import Testing
 
 @testable import Keyspace
 
-/// A set of integers with its own memory.
+/// An `IntegerSet` with its own allocator.
 private final class OwnedIntegers {
     let memory = Memory()
     var set: IntegerSet

@@ -1,4 +1,4 @@
-// Tests that the keys of a batch are hashed and prefetched correctly.
+// Tests that prefetching a `KeyBatch` gives each key the same hash and slot as a single lookup does.
 
 import Protocol
 import Testing
@@ -6,7 +6,7 @@ import Testing
 @testable import Keyspace
 
 @Suite struct `A batch of keys` {
-    /// Adds a string, and a small and a large value of each other type with an index.
+    /// Adds a string, and a small and a large hash, set and sorted set.
     private func filled(_ keyspace: Keyspace) -> Keyspace {
         keyspace.set("string", "value")
         for (size, count) in [("small", 3), ("large", 2000)] {
@@ -32,7 +32,7 @@ import Testing
         let names = [
             "gone", "string", "hash:small", "hash:large", "set:small", "set:large", "zset:small", "zset:large",
         ]
-        // Each key comes once alone, and then three times in a row. Every fourth element does not exist.
+        // Each key occurs once alone, and then three times in a row. Every fourth element is in no collection.
         let words = (names + names.flatMap { [$0, $0, $0] }).map { Array($0.utf8) }
         let elements = [[UInt8]]((0..<words.count).map { Array(($0 % 4 == 1 ? "none" : "e\($0)").utf8) })
         let (keys, sought) = (OwnedArguments(words), OwnedArguments(elements))

@@ -1,10 +1,10 @@
-// Large values for tests of work that is done in slices.
+// Creates large collections for the tests of lazy freeing and defragmentation.
 
 import Protocol
 
 @testable import Keyspace
 
-/// The kinds of values that consist of more than one block.
+/// The kinds of collections that consist of several allocations when they are large.
 enum LargeValue: CaseIterable {
     case list, compressedList, set, setOfLongMembers, sortedSet, hash, stream
 

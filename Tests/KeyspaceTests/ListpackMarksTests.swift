@@ -1,4 +1,5 @@
-// Tests the listpacks of lists, which have marks for fast access by index, against an array.
+// Tests the listpacks of lists against an array. For fast access by index, large ones store marks: the offset of every
+// 64th element.
 
 import Protocol
 import Testing
@@ -80,7 +81,7 @@ private final class ModelledListpack {
         return texts
     }
 
-    /// The bytes of a listpack in the full form with the same elements.
+    /// The bytes of a listpack with the same elements in the full form, which is the format of Redis.
     var fullBytes: [UInt8] {
         var full = Listpack(.full, memory: memory)
         defer { full.free(to: memory) }
@@ -156,7 +157,7 @@ struct ListpackShape: CustomTestStringConvertible, Sendable {
         }
     }
 
-    /// Each element needs nine bytes at either end, and every 64th needs two more. Sixteen bytes follow the elements.
+    /// The header has 6 bytes, each element 9, each mark (one per 64 elements) 2, and the trailer 16.
     @Test(arguments: [ListEnd.head, .tail])
     func `needs little memory besides its elements`(end: ListEnd) {
         let list = ModelledListpack()
@@ -171,7 +172,7 @@ struct ListpackShape: CustomTestStringConvertible, Sendable {
         }
     }
 
-    /// A queue of fifty elements.
+    /// The listpack is used as a queue of fifty elements.
     @Test(arguments: [ListEnd.head, .tail])
     func `has little unused capacity, even if elements pass through it`(end: ListEnd) {
         let list = ModelledListpack()

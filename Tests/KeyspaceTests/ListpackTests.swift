@@ -1,11 +1,12 @@
-// Tests listpacks in the full and the bare form: their bytes in Redis's format, and their elements against an array.
+// Tests listpacks against bytes from Redis and against an array. The full form is the format of Redis. The bare form
+// omits the length after each element, and the end byte.
 
 import Protocol
 import Testing
 
 @testable import Keyspace
 
-/// A listpack with its own memory, and with arrays in the place of borrowed bytes.
+/// A listpack with its own allocator. The methods take strings instead of `Bytes`.
 private final class OwnedListpack {
     let memory = Memory()
     var pack: Listpack
@@ -111,7 +112,7 @@ private final class OwnedListpack {
         let texts = ["a", "17", String(repeating: "x", count: 125), String(repeating: "y", count: 126)]
         let (full, bare) = (OwnedListpack(texts), OwnedListpack(texts, .bare))
 
-        // One byte after each element, two after the last, and the end mark.
+        // The bare form saves three lengths of one byte, the last element's length of two bytes, and the end byte.
         #expect(full.pack.byteCount - bare.pack.byteCount == 6)
         #expect(bare.pack.byteCount == 6 + 2 + 1 + 127 + 128)
     }
@@ -134,7 +135,7 @@ private final class OwnedListpack {
         #expect(full.pack.block.array == bare.bytes, "replay with seed \(seed)")
     }
 
-    /// The elements need lengths of one, two and three bytes.
+    /// In the full form, the length after such an element takes one, two or three bytes.
     @Test(arguments: [3, 127, 128, 16383, 70_000])
     func `knows its size in the full form`(length: Int) {
         let text = String(repeating: "x", count: length)
@@ -215,7 +216,7 @@ private final class OwnedListpack {
     }
 
     @Test(arguments: 0..<200)
-    func `is valid only if it can be read without leaving its bytes`(seed: UInt64) {
+    func `is valid only if reading it stays within its bounds`(seed: UInt64) {
         var random = SplitMix(state: seed)
         var bytes = OwnedListpack(["abc", "12345", "x", "-7", String(repeating: "y", count: 100)]).bytes
         for _ in 0...Int.random(in: 0..<3, using: &random) {

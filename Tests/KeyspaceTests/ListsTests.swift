@@ -14,7 +14,7 @@ struct ListShape: CustomTestStringConvertible, Sendable {
     var testDescription: String { "node size \(nodeSize), compress depth \(compressDepth), alone from \(aloneFrom)" }
 }
 
-/// A list under the key `l` of its own keyspace, with arrays in the place of borrowed bytes.
+/// A list under the key `l` of its own keyspace. The methods take strings instead of `Bytes`.
 private final class OwnedList {
     let keyspace = Keyspace.standalone()
     let list: ListValue
@@ -167,8 +167,8 @@ extension Array<String> {
         #expect(owned.texts() == ["5", "6", "7", "8", "9"])
     }
 
-    /// The header has six bytes, and each element nine. From 256 bytes on, sixteen bytes follow the elements, and two
-    /// are reserved for the next mark.
+    /// The header has 6 bytes, and each element 9. From 256 bytes on, the list is a `MarkedListpack`, which adds a
+    /// trailer of 16 bytes and reserves 2 for its next mark.
     @Test func `does not store lengths after its elements`() {
         let owned = OwnedList()
         func usedBytes() -> Int { owned.entry?.aggregate.usedBytes ?? 0 }
@@ -187,7 +187,8 @@ extension Array<String> {
         let owned = OwnedList()
         for number in 0..<10_000 { owned.push("element\(number % 10)") }
 
-        // Nodes hold as many elements as in the full form: 818 times ten bytes, a header and an end mark are 8187.
+        // The node limit of 8192 bytes applies to the size in Redis's format. In that format, 818 elements of ten
+        // bytes, the header and the end byte take 8187.
         var byteCounts: [Int] = []
         owned.list.forEachNode { content in
             if case .listpack(let pack) = content { byteCounts.append(pack.byteCount) }

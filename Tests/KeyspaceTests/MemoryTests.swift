@@ -148,7 +148,7 @@ private struct Blocks {
     }
 
     @Test func `has adjacent regions, so that the kernel merges their mappings`() async {
-        // This needs its own process, because pages of other tests could lie between the regions.
+        // The test needs its own process, because other tests could map pages between the regions.
         await #expect(processExitsWith: .success) {
             var blocks = Blocks()
             for _ in 0..<800 { blocks.allocate(16_000, 1) }  // These need seven regions.
@@ -174,7 +174,7 @@ private struct Blocks {
         #expect(other.usedBytes == 0)
         #expect(own.allSatisfy { $0.isWhole() })
 
-        // The returned blocks are used again before new memory is.
+        // The blocks that the other thread has freed are reused before new memory is mapped.
         let held = memory.usedBytes + memory.unusedChunkBytes
         let more = Blocks.many(of: memory)
         #expect(memory.usedBytes + memory.unusedChunkBytes <= held + 4 << 20)

@@ -17,7 +17,7 @@ private struct Before: TreeBound {
     func isAfter(_ element: Int) -> Bool { element < number }
 }
 
-/// Large elements: a leaf has room for only twelve.
+/// An element that is so large that a leaf holds only twelve.
 private struct WideNumber: BitwiseCopyable {
     let number: Int
     private let rest = (0, 0, 0, 0)
@@ -38,7 +38,7 @@ private struct BeforeWide: TreeBound {
     func isAfter(_ separator: Int) -> Bool { separator < number }
 }
 
-/// A tree with its own memory, and a sorted array with its expected content.
+/// A tree with its own allocator, and a sorted array with the expected content.
 private final class Subject {
     let memory = Memory()
     var tree = OrderedTree<Numbers>()
@@ -166,8 +166,8 @@ private final class Subject {
         #expect(subject.fill > 0.86)
     }
 
-    /// A leaf must not move an element to a neighbour with room for only one, because the neighbour might return it,
-    /// endlessly.
+    /// A full leaf must not move an element to a neighbour with only one free position, because the two leaves could
+    /// pass the element back and forth forever.
     @Test(arguments: 0..<10)
     func `works with elements of which few fit into a leaf`(seed: UInt64) {
         var random = SplitMix(state: seed)

@@ -145,8 +145,8 @@ import Testing
     @Test(arguments: [false, true], [false, true])
     func `is chosen with equal probability`(usesHashSlots: Bool, isResizing: Bool) {
         let keyspace = Keyspace(databaseCount: 1, usesHashSlots: usesHashSlots, seed: 11)
-        // The 449th key starts a resize, because the table has room for 448. All keys have the same tag, so they share
-        // a table even with slots.
+        // The 449th key starts a resize, because the table's capacity is 448. All keys have the same hash tag, so they
+        // share a table even if each slot has its own.
         let count = isResizing ? 449 : 400
         for number in 0..<count { keyspace.set("{a}\(number)", "x") }
         let slot = keyspace.with("{a}") { $0.slot }
@@ -156,7 +156,7 @@ import Testing
         for _ in 0..<count * 200 { draws[keyspace.randomKey(in: 0)?.key.text ?? "", default: 0] += 1 }
 
         #expect(draws.count == count)
-        // The counts have a mean of 200 and a standard deviation of 14. Five deviations do not occur by chance.
+        // The counts have a mean of 200 and a standard deviation of 14. The tolerance is over five deviations.
         #expect(
             draws.values.allSatisfy { abs($0 - 200) < 75 },
             "\(draws.values.min() ?? 0) … \(draws.values.max() ?? 0)"

@@ -6,7 +6,7 @@ import Testing
 @testable import Keyspace
 
 @Suite struct `A probe of a set` {
-    /// Small and large sets of texts, and of texts and integers.
+    /// The arguments are the number of generated members, and their pattern, in which `%` stands for a number.
     @Test(arguments: [0, 1, 15, 16, 17, 100, 127, 600], ["%", "member:%", "-%", "7%x"])
     func `finds exactly the members of the set`(count: Int, form: String) {
         let keyspace = Keyspace.standalone()

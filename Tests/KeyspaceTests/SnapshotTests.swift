@@ -1,4 +1,4 @@
-// Tests snapshots with random changes between their slices: the copies must equal the data at the beginning.
+// Tests incremental snapshots with random changes between their steps: a snapshot must equal the data at its start.
 
 import Protocol
 import Testing
@@ -158,7 +158,7 @@ private struct Run {
 
     let partitions = Partitions(count: 1, isShared: false, databaseCount: 2, usesHashSlots: false, seed: 4711)
     let keyspace: Keyspace
-    /// The keyspace of a long command.
+    /// The keyspace that borrows values, as a long command does when it runs on its own thread.
     let borrower = Keyspace(databaseCount: 2, seed: 4711)
     var random: SplitMix
     let snapshot: CollectedSnapshot
@@ -179,7 +179,7 @@ private struct Run {
         return Array("element:\(number)".utf8) + [UInt8](repeating: 0x2E, count: number % 50 == 0 ? 300 : number % 20)
     }
 
-    /// Runs `body` with a random key, which is preserved first, as for a command.
+    /// Runs `body` with a random key. As before a command, the key is first preserved for the snapshot.
     mutating func withKey(_ body: (inout Run, Key, Int) -> Void) {
         let (name, database) = (Array("key:\(below(12))".utf8), below(2))
         name.withBytes { bytes in
@@ -307,7 +307,7 @@ private struct Run {
         }
     }
 
-    /// Removes, replaces or moves a random key, or exchanges the databases.
+    /// Removes, replaces, moves or lends a random key, sets its expiry, or swaps the databases.
     mutating func moveKeys() {
         let choice = below(8)
         withKey { run, key, database in
@@ -327,7 +327,8 @@ private struct Run {
         }
     }
 
-    /// Changes a value as a long command does, or removes it.
+    /// Lends a value to `borrower`, as for a long command, and takes it back. Meanwhile, the borrower may delete the
+    /// key, or remove members if the value is a set.
     private mutating func lend(_ key: Key, in database: Int) {
         borrower.adoptSettings(of: keyspace)
         guard keyspace.lend(key, in: database, to: borrower) else { return }

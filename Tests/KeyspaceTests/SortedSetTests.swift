@@ -19,7 +19,7 @@ private struct Run {
     let keyspace = Keyspace.standalone()
     var random: SplitMix
     var model: [[UInt8]: Double] = [:]
-    /// The number of different scores. If it is small, many members have the same score.
+    /// The number of integers from which scores are derived. If it is small, many members have the same score.
     let scores: Int
     let members: Int
 
@@ -190,7 +190,7 @@ private struct Run {
         var removed = 5000
         repeat {
             cursor = value.scan(from: cursor, count: 20) { member, _ in seen.insert(member.withBytes { $0.text }) }
-            // The second half is removed during the scan, so the table shrinks.
+            // Half of the members are removed during the scan.
             if removed > 2500 {
                 removed -= 100
                 value.remove(removed..<removed + 100)

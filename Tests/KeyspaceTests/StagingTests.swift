@@ -1,4 +1,4 @@
-// Tests data that are loaded beside the present ones: nothing sees them before they replace the others.
+// Tests staged databases, which are loaded beside the live databases and stay invisible until they replace them.
 
 import Protocol
 import Testing

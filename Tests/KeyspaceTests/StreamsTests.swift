@@ -38,8 +38,8 @@ private struct Run {
     var entries: [Record] = []
     var groups: [String: Group] = [:]
     var (lastID, maxDeletedID, added) = (StreamID.zero, StreamID.zero, Int64(0))
-    /// Whether deleted entries may have greater ids than later ones, because the last id was set back. A trim by id
-    /// then stops early, as in Valkey 9.1.
+    /// Whether the stream's last id was ever lowered. If so, a deleted entry may have a greater id than the entries
+    /// after it, and a trim by id may stop early, as in Valkey 9.1.
     var wasSetBack = false
     let longest: Int
 
@@ -73,7 +73,7 @@ private struct Run {
         return (0..<2 * (1 + below(4))).map { _ in text() }
     }
 
-    /// Returns an id that exists or existed, or one next to or after the existing ones.
+    /// Returns the id of an entry, an id next to one, or a random id up to slightly above the last id.
     mutating func someID() -> StreamID {
         guard let entry = entries.randomElement(using: &random), below(5) > 0 else {
             return StreamID(UInt64(below(Int(lastID.milliseconds) + 3)), UInt64(below(3)))
@@ -175,7 +175,7 @@ private struct Run {
         }
     }
 
-    /// Replaces the stream by one that is loaded from its blocks.
+    /// Replaces the stream by one that is loaded from its blocks. The groups are dropped.
     private mutating func reload() {
         var blocks: [(StreamID, [UInt8])] = []
         value.forEachBlock { id, pack in pack.withFullBytes { blocks.append((id, $0.array)) } }
@@ -268,7 +268,8 @@ private struct Run {
         }
     }
 
-    /// Compares the oldest deliveries. From then on, the group keeps their order.
+    /// Compares the oldest pending entries with the model. The query makes the group build and maintain an index by
+    /// delivery time.
     private mutating func expectOldest(of group: StreamGroup, _ model: Group) {
         let (time, count) = (Int64(below(1000)), 1 + below(20))
         var found: [StreamID] = []
@@ -359,8 +360,7 @@ private struct Run {
         #expect(keyspace.usedBytes == before)
     }
 
-    /// The expected values come from Valkey 9.1 with the same five entries: the number of read entries, and how many
-    /// are left.
+    /// The expected values are `entries-read` and `lag` in Valkey 9.1 with the same five entries.
     @Test func `knows how many entries a group has read, unless deletions make it uncertain`() {
         func stream(_ body: (StreamValue, StreamGroup) -> Void) {
             let keyspace = Keyspace.standalone()
@@ -406,7 +406,7 @@ private struct Run {
         value.checkInvariants()
     }
 
-    /// A block with one entry, 1-0 with a field and a value. Each of the others has one error.
+    /// The first block is valid: it has the entry 1-0 with one field. Each further block has one error.
     @Test(arguments: [
         (
             "1d0000000a00" + "0101" + "0001" + "0101" + "816602" + "0001" + "0201" + "0001" + "0001" + "817602" + "0401"

@@ -123,8 +123,8 @@ import Testing
                 tags[Int(hash >> 56)] += 1
                 hashes.insert(hash)
             }
-            // Chi-squared of n cells has the mean n and the standard deviation √2n. Six deviations do not occur by
-            // chance.
+            // Chi-squared of n cells has a mean of about n and a standard deviation of about √(2n). The tolerance is
+            // six deviations.
             #expect(abs(chiSquared(buckets) - 1024) < 6 * 45, "kind \(kind)")
             #expect(abs(chiSquared(tags) - 256) < 6 * 23, "kind \(kind)")
             #expect(hashes.count == count, "kind \(kind)")
@@ -148,7 +148,7 @@ import Testing
                     let hash = key.withBytes { hasher.hash(of: $0) }
                     different += (hash ^ changed.withBytes { hasher.hash(of: $0) }).nonzeroBitCount
                 }
-                // Half of 4096 bits should change, ± 32 by chance.
+                // Half of the 64 × 64 hash bits should change. The standard deviation is 32.
                 #expect(abs(different - 2048) < 6 * 32, "\(byteCount) bytes, bit \(bit)")
             }
         }

@@ -44,11 +44,11 @@ import Testing
         keyspace.checkInvariants()
     }
 
-    /// A file tells how many keys follow. A wrong number must not cost much memory.
+    /// An RDB file announces its number of keys. A wrong number must not cause a huge allocation.
     @Test(arguments: [
         (100_000, 16_384, 3),  // The smallest power of two with room for all keys.
-        (Int.max, 32_768, 3),  // Eight times 4096, which is eight times the smallest size.
-        (0, 16_384, 15),  // It doubles from one bucket on.
+        (Int.max, 32_768, 3),  // The table grows at most eightfold per step: 512, 4096, 32,768.
+        (0, 16_384, 15),  // Without a hint, the table doubles, starting from one bucket.
     ])
     func `grows in few steps if the number of keys is known`(expected: Int, bucketCount: Int, mostResizes: Int) {
         let keyspace = Keyspace.standalone(databases: 1)

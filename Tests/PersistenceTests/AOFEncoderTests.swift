@@ -37,7 +37,7 @@ import Testing
         #expect(encoder.take().isEmpty)
     }
 
-    /// `redis-check-aof --truncate-to-timestamp` cuts a file there.
+    /// `redis-check-aof --truncate-to-timestamp` cuts a file at a timestamp, and the cut must not split a block.
     @Test func `writes timestamps between blocks`() throws {
         var encoder = AOFEncoder(hasTimestamps: true)
         for (index, seconds) in [5, 5, 6, 6].enumerated() {
@@ -76,7 +76,7 @@ import Testing
         return lines
     }
 
-    /// Redis 7.0.15, Redis 8.2.3 and Valkey 9.1.2 get the same data from such files as from the RDB files.
+    /// Redis 7.0.15, Redis 8.2.3 and Valkey 9.1.2 load the same data from these commands as from the RDB file.
     @Test func `creates every type again`() throws {
         let lines = try commands(for: try loaded(GoldenFile.redis8))
         let expected = [

@@ -9,7 +9,8 @@ private func parsed(_ text: String) throws(AOFManifestError) -> AOFManifest {
     try Array(text.utf8).withBytes { (text) throws(AOFManifestError) in try AOFManifest(parsing: text) }
 }
 
-/// Redis 7.0.15 was started with each of these texts. It accepts and refuses the same ones, with the same reasons.
+/// The fixed manifests in this suite were checked with Redis 7.0.15, which accepts and refuses the same ones for the
+/// same reasons.
 @Suite struct `The manifest of the append-only file` {
     @Test(arguments: [
         ("file a.incr seq 1 type i\n", "a.incr"),
@@ -69,7 +70,7 @@ private func parsed(_ text: String) throws(AOFManifestError) -> AOFManifest {
         #expect(throws: AOFManifestError(reason: .invalidFormat, line: (1, ""))) { try parsed(text) }
     }
 
-    @Test func `has Redis's names, and its order when it is written`() throws {
+    @Test func `is written with the file names and the line order of Redis`() throws {
         var manifest = AOFManifest()
         manifest.replaceBase(
             with: manifest.nextBase(for: "appendonly.aof", isRDB: true),

@@ -61,8 +61,8 @@ func read(_ file: [UInt8], pieces: Int = .max) throws(AOFError) -> (lines: [Stri
         #expect(end == .complete)
     }
 
-    /// The remaining file always begins with the same commands, and has no open transaction.
-    @Test func `cuts a file of Redis wherever it ends`() throws {
+    /// After truncation to the reported size, the file must be complete: no partial command and no open transaction.
+    @Test func `finds a valid prefix of a Redis file that is truncated at any byte`() throws {
         let file = GoldenFile.increment7
         for count in 0..<file.count {
             let start = Array(file.prefix(count))
@@ -120,7 +120,7 @@ func read(_ file: [UInt8], pieces: Int = .max) throws(AOFError) -> (lines: [Stri
         #expect(try read(Array(file)).end == .cut(to: size))
     }
 
-    /// File systems leave such ends after a loss of power.
+    /// After a power loss, a file system can leave zeros at the end of a file.
     @Test(arguments: ["", "#", "#[\r"], [1, 5000])
     func `cuts off zeros at the end`(begin: String, zeroCount: Int) throws {
         let file = Self.file + Array(begin.utf8) + [UInt8](repeating: 0, count: zeroCount)
@@ -155,7 +155,7 @@ func read(_ file: [UInt8], pieces: Int = .max) throws(AOFError) -> (lines: [Stri
         #expect(error?.description == "the file ends too early at byte 400, in the value of key 'stream'")
     }
 
-    /// A command of a million arguments would take minutes if the reader started again with each piece.
+    /// A reader that parsed the command from its start for each piece would need quadratic time.
     @Test func `reads a long command in small pieces`() throws {
         let count = 300_000
         let long = Array("*\(count)\r\n".utf8) + [[UInt8]](repeating: Array("$1\r\nx\r\n".utf8), count: count).joined()
@@ -168,7 +168,7 @@ func read(_ file: [UInt8], pieces: Int = .max) throws(AOFError) -> (lines: [Stri
 }
 
 @Suite struct `A block of an append-only file` {
-    /// Three blocks with two, one and two commands, and where each ends.
+    /// A file of three checksummed blocks with two, one and two SET commands, and the end offset of each block.
     private static let (file, ends) = {
         var encoder = AOFEncoder(hasTimestamps: false)
         var (file, ends): ([UInt8], [Int]) = ([], [])
@@ -230,7 +230,7 @@ func read(_ file: [UInt8], pieces: Int = .max) throws(AOFError) -> (lines: [Stri
         }
     }
 
-    @Test func `may be followed by commands of another server, which cuts its own end`() throws {
+    @Test func `may be followed by commands without a checksum, whose incomplete end is cut off`() throws {
         let foreign = command("SELECT 0") + command("SET f 6")
 
         #expect(try read(Self.file + foreign).lines == Self.lines + ["SELECT 0", "SET f 6"])
@@ -252,7 +252,7 @@ func read(_ file: [UInt8], pieces: Int = .max) throws(AOFError) -> (lines: [Stri
             let index = Int.random(in: 0..<changed.count, using: &random)
             changed[index] = UInt8.random(in: 0...255, using: &random)
         }
-        // The first lines of blocks are not protected.
+        // Restores the first line of each block, because the checksum does not protect that line.
         for start in [0] + Self.ends.dropLast() {
             changed.replaceSubrange(start..<start + 4, with: AOFBlock.begin)
         }

@@ -173,7 +173,7 @@ import Testing
         #expect(check(Array("#TS:abc\r\n".utf8), .truncate(to: 1)).lines == ["Invalid timestamp annotation"])
     }
 
-    /// redis-check-aof leaves the first half of a transaction.
+    /// This differs from redis-check-aof, which would keep the first half of the transaction.
     @Test func `does not cut a transaction in two`() {
         let transaction = command("MULTI") + Array("#TS:12\r\n".utf8) + command("EXEC")
 
@@ -224,7 +224,7 @@ import Testing
         }
         #expect(check(file).lines.last == "AOF a.aof is valid")
 
-        file[ends[1] - 40] ^= 1  // The digit 2.
+        file[ends[1] - 40] ^= 1  // Damages the second block.
         #expect(check(file, .fix).cut?.byteCount == ends[0])
     }
 

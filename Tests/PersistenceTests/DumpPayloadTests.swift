@@ -50,7 +50,7 @@ private func dump(_ value: [UInt8], compressing: Bool = true) -> [UInt8] {
         #expect(try decode(bytes(hex: valkey)) == Array(value.utf8))
     }
 
-    /// Two compressors may find different references. Everything else has only one form.
+    /// Only uncompressed values are compared, because two LZF compressors may encode the same bytes differently.
     @Test(arguments: vectors.filter { $0.value.utf8.count <= 20 })
     func `is identical to that of Redis, unless it is compressed`(value: String, redis: String, _: String) {
         #expect(dump(Array(value.utf8)) == bytes(hex: redis))
@@ -128,8 +128,8 @@ private func dump(_ value: [UInt8], compressing: Bool = true) -> [UInt8] {
             return (state >> 33) % limit
         }
         for _ in 0..<400 {
-            // Half of them are valid payloads with a few changed bytes. The others are random bytes after the type of a
-            // string.
+            // Half of the inputs are valid payloads with a few changed bytes. The other half are the type byte of a
+            // string, followed by random bytes.
             var content: [UInt8] = [0] + (0..<random(40)).map { _ in UInt8(random(256)) }
             if random(2) == 0 {
                 content = Array(dump([UInt8](repeating: UInt8(random(256)), count: Int(random(300)))).dropLast(10))

@@ -1,7 +1,7 @@
 // Files that real servers have written, in hexadecimal digits.
 //
-// The commands before SAVE were the same everywhere, except that Redis 7.0 has no fields that expire. `GoldenFileTests`
-// lists what the RDB files contain.
+// `redis7`, `redis8` and `valkey9` were saved after the same commands, except that Redis 7.0 has no TTLs for hash
+// fields. `GoldenFileTests` lists what these files contain.
 
 enum GoldenFile {
     /// Redis 7.0.15 with `maxmemory-policy allkeys-lfu`.
@@ -130,7 +130,7 @@ enum GoldenFile {
             """
     )
 
-    /// The numbers 0 … 250 in turn, 150,000 bytes in all, compressed by lz4 1.9.4 in the same way.
+    /// The bytes 0 … 250 repeated, 150,000 bytes in all, compressed by lz4 1.9.4 with linked blocks and all checksums.
     static let numbersInFrame = bytes(
         hex: """
             04224d185440ae05020000ffec000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f2021222324252627\

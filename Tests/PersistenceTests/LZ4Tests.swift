@@ -66,7 +66,7 @@ private func content(of frame: [UInt8], pieces: Int = .max) throws(LZ4Error) -> 
         #expect(Array(text.utf8).withBytes { XXHash32.checksum(of: $0) } == expected)
     }
 
-    /// As Valkey 9.2 writes a file with `rdbcompression lz4`.
+    /// The envelope is the one that Valkey 9.2 writes with `rdbcompression lz4`.
     @Test(arguments: [1, 50, .max])
     func `can contain an RDB file`(pieces: Int) throws {
         let envelope = Array("VCS".utf8) + [1, 1, 0, 1]

@@ -60,14 +60,14 @@ private func dump(_ elements: [String], nodeSize: Int = -2, compressDepth: Int =
         #expect(try decode(dump(elements, nodeSize: nodeSize, compressDepth: compressDepth)) == elements)
     }
 
-    /// A count without elements, a node of an unknown kind, an invalid listpack, an empty listpack, ziplists with wrong
-    /// headers or entries, counts that are too large, and a node for an empty element.
+    /// Lists without elements, a node of an unknown kind, an invalid listpack, an empty listpack, ziplists with wrong
+    /// headers or entries, counts that are too large, and a plain node with an empty element.
     @Test(arguments: [
         "0100", "1200", "120103" + "0161", "1201020461626364", "1201020707000000" + "0000ff",
         "0a0b0c0000000a0000000000ff",
         "0a0b0b0000000a0000000000ff", "0a0d0d0000000a0000000100" + "0501ff", "0a0d0d0000000a0000000100" + "003fff",
         "01" + "81ffffffffffffffff", "12" + "81ffffffffffffffff", "0e" + "80ffffffff",
-        // Two entries, but the header says three, or another place of the last one. Redis refuses them, too.
+        // Ziplists of two entries whose header has a count of three, or a wrong tail offset. Redis refuses them, too.
         "0e0113130000000e00000003000002610004026200ff", "0e0113130000000f00000002000002610004026200ff",
         "12010100",
     ])

@@ -26,7 +26,7 @@ extension RDBFileEncoder {
     }
 }
 
-/// Saves `keyspace` in blocks.
+/// Encodes `keyspace` as an RDB file. Returns the file, and the size of the largest block that the encoder emitted.
 private func save(
     _ keyspace: Keyspace,
     version: RDBVersion,
@@ -101,7 +101,7 @@ private func save(
         #expect(try lines(of: saved).last == "end")
     }
 
-    /// The writers of sets, of sorted sets and of strings must each pass their bytes on.
+    /// The encoder must flush its buffer while it writes a large set, sorted set or string.
     @Test func `passes large values on in small blocks`() throws {
         let keyspace = Keyspace(databaseCount: 4, seed: 1)
         func key(_ name: String, _ body: (Key) -> Void) { Array(name.utf8).withBytes { body(keyspace.key($0)) } }

@@ -60,7 +60,7 @@ func line(for item: RDBItem, in keyspace: Keyspace) throws -> String {
     }
 }
 
-/// A file with this content after its first bytes, and with the right checksum.
+/// Returns an RDB file that consists of `magic`, `content`, the EOF opcode and a correct checksum.
 func file(_ magic: String = "REDIS0010", _ content: [UInt8]) -> [UInt8] {
     let bytes = Array(magic.utf8) + content + [0xFF]
     let checksum = bytes.withBytes { CRC64.checksum(of: $0) }
@@ -232,7 +232,7 @@ func file(_ magic: String = "REDIS0010", _ content: [UInt8]) -> [UInt8] {
         #expect(try count == items(of: file).count)
     }
 
-    /// A reader that began again with the first field for every new piece would take minutes.
+    /// A reader that parsed the hash from its first field for each piece would need quadratic time.
     @Test func `needs twice the size of a value, however many pieces it arrives in`() throws {
         let count = 1_000_000
         let fields = [UInt8](repeating: 0, count: 2 * count)
@@ -252,7 +252,8 @@ func file(_ magic: String = "REDIS0010", _ content: [UInt8]) -> [UInt8] {
         #expect(greatest <= 2 * hash.count)
     }
 
-    /// The length of a string, of a list, and of a compressed string before and after the compression.
+    /// Each prefix ends where a length follows: that of a string, that of a list, and the compressed and the
+    /// uncompressed length of an LZF string.
     @Test(arguments: ["00 016b", "01 016b", "00 016b c3", "00 016b c3 05"])
     func `allocates nothing for a length without bytes`(start: String) throws {
         for length in ["80 ffffffff", "81 7fffffffffffffff", "81 ffffffffffffffff"] {

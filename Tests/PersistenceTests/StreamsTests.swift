@@ -51,8 +51,8 @@ extension StreamValue {
     }
 }
 
-/// Returns the payload of a stream with `count` entries, of which every fifth is deleted, and with two groups and their
-/// pending entries.
+/// Returns the payload of a stream to which `count` entries were added. Every fifth entry is deleted, unless its number
+/// is a multiple of 7. Group `g` has two consumers with pending entries, and group `h` has none.
 private func filled(_ count: Int) -> [UInt8] {
     dump(StreamValue.self) { stream in
         for index in 1...count {
@@ -87,9 +87,9 @@ private func filled(_ count: Int) -> [UInt8] {
     }
 }
 
-/// Returns the payload of a stream with a released entry. Its group has a consumer `c` with the first entry. The second
-/// entry is released. The third belongs to a consumer without a name, if `namelessSeen` is not nil and `delivery` is
-/// not 0.
+/// Returns the payload of a stream with three entries and one group. The first entry is pending with consumer `c`. The
+/// second is released (XNACK). The third is pending with a consumer whose name is empty, if `namelessSeen` is not nil
+/// and `delivery` is positive.
 private func givenBack(namelessSeen: Int64?, delivery: Int64) -> [UInt8] {
     dump(StreamValue.self) { stream in
         for number in 1...3 { stream.append(number, 1, "f", "v") }
@@ -239,8 +239,8 @@ private let pendingInValkey = """
         #expect(!isRead("01" + id + delivery + "02" + one + "01" + id + one + "00"))
     }
 
-    /// Redis 7.0 and Valkey 9.1 have no released entries. They read them as pending entries of a consumer without a
-    /// name.
+    /// Released entries are saved as pending entries of a consumer with an empty name, because Redis 7.0 and Valkey 9.1
+    /// do not have XNACK.
     @Test(
         arguments: [
             (nil, 0, ["g: 3-1, 3 read"]),

@@ -1,4 +1,4 @@
-// Helpers for the tests of DUMP payloads: hexadecimal text, footers, and random changes.
+// Helpers for the persistence tests: hexadecimal text, DUMP payloads, a stand-in for a file, and random damage.
 
 import Keyspace
 import Protocol
@@ -41,7 +41,7 @@ func dump<Value: AggregateValue>(
     }
 }
 
-/// Bytes that a closure passes to a reader, as from a file.
+/// A stand-in for a file, whose bytes can be read in pieces.
 struct Source {
     private var rest: ArraySlice<UInt8>
 
@@ -49,7 +49,7 @@ struct Source {
 
     var isEmpty: Bool { rest.isEmpty }
 
-    /// Writes the next bytes, and returns their number.
+    /// Copies up to `limit` of the next bytes to `destination`, and returns their number.
     mutating func read(to destination: UnsafeMutableRawPointer, atMost limit: Int) -> Int {
         let next = Array(rest.prefix(limit))
         next.withBytes { unsafe $0.copy(to: destination) }
@@ -59,7 +59,7 @@ struct Source {
 }
 
 extension [UInt8] {
-    /// Returns the content of a payload with up to four changed bytes. The type does not change.
+    /// Returns this DUMP payload without its footer, and with up to four bytes changed. The type byte is kept.
     func damaged(using random: inout some RandomNumberGenerator) -> [UInt8] {
         var content = Array(dropLast(10))
         for _ in 0...Int.random(in: 0..<4, using: &random) {

@@ -103,7 +103,7 @@ import Testing
                 }
                 #expect(bytes.count == byteCount)
             } catch {
-                // A typed error is also correct.
+                // Refusing the block with an `LZFError` is also correct.
             }
         }
     }

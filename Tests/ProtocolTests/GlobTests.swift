@@ -82,7 +82,7 @@ import Testing
         let pattern = String(repeating: "a*", count: 5_000) + "b"
         let text = String(repeating: "a", count: 10_000)
 
-        // If every star were tried at every position, this would never end. Redis 7.0 refuses such patterns.
+        // A matcher that tried every star at every position would need exponential time.
         #expect(!fits(pattern, text))
     }
 }

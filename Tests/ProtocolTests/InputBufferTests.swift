@@ -1,11 +1,11 @@
-// The buffer of received bytes that a client has while a request is incomplete.
+// Tests the buffer that keeps a client's received bytes while a request is incomplete.
 
 import Testing
 
 @testable import Protocol
 
 @Suite struct `An input buffer` {
-    @Test func `takes bytes, also none, and gives them back in order`() {
+    @Test func `returns appended bytes in order, and accepts empty input`() {
         let buffer = InputBuffer()
         for text in ["", "first", "second"] { Array(text.utf8).withBytes { buffer.append($0) } }
         buffer.consume(3)

@@ -1,4 +1,4 @@
-// Tests the parser of requests: arrays, lines, invalid input, and input that arrives in pieces.
+// Tests the parser of requests: RESP arrays, inline commands, invalid input, and input that arrives in pieces.
 
 import Testing
 
@@ -38,8 +38,8 @@ private final class Connection {
         }
     }
 
-    /// Overwrites the bytes that the parser has already understood, except for the first, which distinguishes arrays
-    /// from lines.
+    /// Overwrites the bytes that were already parsed, so that parsing them again would fail. The first byte is kept,
+    /// because it distinguishes arrays from inline commands.
     func spoilUnderstood() {
         for index in stride(from: 1, to: partial.position, by: 1) { kept[index] = UInt8(ascii: "!") }
     }
@@ -91,7 +91,7 @@ private func request(_ words: [String]) -> [UInt8] {
         #expect(Connection(receiving: request(words)).requests == [words])
     }
 
-    /// Replies of Redis 7.0.
+    /// Unusual inputs, and the requests that Redis 7.0 reads from them.
     @Test(arguments: [
         ("*0\r\n", []), ("*-5\r\n", []), ("*0\r\n*1\r\n$4\r\nPING\r\n", [["PING"]]),  // An empty array is ignored.
         ("*1\r\n$4\r\nPINGxx", [["PING"]]),  // The two bytes after an argument are not checked,
@@ -104,7 +104,7 @@ private func request(_ words: [String]) -> [UInt8] {
         #expect(connection.error == nil && connection.kept.isEmpty)
     }
 
-    @Test func `can be more than fit into a batch`() {
+    @Test func `are all parsed even if they exceed one batch`() {
         let requests = (0..<100).map { ["GET", "key:\($0)"] }
 
         #expect(Connection(receiving: requests.flatMap(request)).requests == requests)
@@ -194,7 +194,7 @@ private func request(_ words: [String]) -> [UInt8] {
     }
 }
 
-@Suite struct `Requests as lines` {
+@Suite struct `Inline requests` {
     /// Results of Redis 7.0.
     @Test(arguments: [
         ("PING\r\n", ["PING"]), ("PING\n", ["PING"]), ("  \t set  a\tb \r\n", ["set", "a", "b"]),

@@ -14,11 +14,11 @@ private func policy() -> DefragmentationPolicy {
     return policy
 }
 
-/// A defragmenter that can be changed inside of `#expect`.
+/// Wraps a `Defragmenter` in a class, because `#expect` cannot call mutating methods of a struct.
 private final class Subject {
     var defragmenter = Defragmenter(policy())
 
-    /// Returns whether a pass begins with `unused` lost and 10,000 used bytes.
+    /// Returns whether a pass begins when 10,000 bytes are in use and fragmentation wastes `unused` bytes.
     func begins(with unused: Int, at now: Int64) -> Bool {
         defragmenter.decide(unused: unused, used: 10_000, at: now)
     }
@@ -28,11 +28,12 @@ private final class Subject {
 
 @Suite struct `The effort of defragmentation` {
     @Test(arguments: [
-        // Lost bytes, used bytes, and the effort by Redis's linear rule with thresholds 10 and 100 and efforts 1 to 25.
+        // Wasted bytes, used bytes, and the expected effort in percent of a worker's time. As in Redis, the effort
+        // rises linearly from 1 to 25 while fragmentation rises from 10 % to 100 %.
         (999, 1000, 0), (1000, 20_000, 0), (1000, 10_000, 1), (5500, 10_000, 13), (10_000, 10_000, 25),
         (1_000_000, 10_000, 25), (5000, 0, 25),
     ])
-    func `increases with the lost memory`(unused: Int, used: Int, expected: Int) {
+    func `increases with the wasted memory`(unused: Int, used: Int, expected: Int) {
         #expect(policy().effort(unused: unused, used: used) == expected)
     }
 
@@ -42,7 +43,7 @@ private final class Subject {
 }
 
 @Suite struct `The defragmenter of a worker` {
-    @Test func `begins a pass if enough memory is lost, and can only make it faster`() {
+    @Test func `begins a pass if enough memory is wasted, and never lowers the effort during a pass`() {
         let subject = Subject()
 
         #expect(!subject.begins(with: 500, at: 0))
@@ -99,7 +100,7 @@ private final class Subject {
                 (now, spent) = (now + slice + 20_000, spent + slice + 20_000)
                 subject.defragmenter.noteSpent(slice + 20_000)
             }
-            // The worker sleeps for whole milliseconds, or takes a short turn.
+            // The worker sleeps for whole milliseconds. Without a pause, one iteration of its event loop takes 5 µs.
             let pause = (subject.defragmenter.pause + millisecond - 1) / millisecond * millisecond
             now += max(pause, 5000)
         }

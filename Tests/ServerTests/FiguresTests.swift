@@ -1,4 +1,4 @@
-// Tests the numbers and texts of INFO, LATENCY and the log, and the replacement of files.
+// Tests the rates and number formats of INFO, the replacement of files, and the lock on nodes.conf.
 
 import Testing
 

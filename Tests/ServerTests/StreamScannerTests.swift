@@ -1,4 +1,4 @@
-// Tests how the primary's stream is divided into parts that are applied as a whole.
+// Tests how a replica divides the replication stream into parts that it applies as a whole, such as transactions.
 
 import Protocol
 import Testing

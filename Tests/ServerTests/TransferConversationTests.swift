@@ -57,7 +57,7 @@ import Testing
         var expiring = conversation(transfer(keys: ["a"], expiry: Self.now + 5))
         #expect(said(&expiring) == restore("a", lifetime: "5"))
 
-        // A lifetime of 0 would mean no expiry.
+        // A key that expires right now gets a TTL of 1 ms, because RESTORE reads 0 as no expiry.
         var expiringNow = conversation(transfer(keys: ["a"], expiry: Self.now))
         #expect(said(&expiringNow) == restore("a", lifetime: "1"))
     }

@@ -1,5 +1,5 @@
-// Tests the codec of the bus: packets of real servers are decoded and encoded without changes, and invalid ones are
-// refused.
+// Tests the codec of the cluster bus: packets captured from Redis and Valkey survive a round trip, invalid packets are
+// refused, and a byte stream is split into packets.
 
 import Simulator
 import Testing
@@ -164,13 +164,13 @@ import Testing
         for _ in 0..<1000 {
             guard var bytes = originals.randomElement(using: &random) else { return }
             for _ in 0..<Int.random(in: 1...4, using: &random) {
-                // Any bits are valid in the bitmap of slots, so other bytes are changed.
+                // The mutation skips the slot bitmap (bytes 80 to 2127), because every bit pattern is valid there.
                 let isInSlots = bytes.count >= 2256 && Bool.random(using: &random)
                 let offset = Int.random(in: isInSlots ? 2128..<bytes.count : 8..<min(bytes.count, 80), using: &random)
                 bytes[offset] = UInt8.random(in: 0...255, using: &random)
             }
             let isLight = bytes[BusLayout.Header.type] & 0x80 != 0
-            guard isLight || bytes.count >= BusLayout.fullHeaderLength else { continue }  // The inbox refuses these.
+            guard isLight || bytes.count >= BusLayout.fullHeaderLength else { continue }  // `BusInbox` refuses these.
             guard let message = try? BusMessage(decoding: bytes[...]) else { continue }
             // A decoded message is the same after encoding and decoding.
             let again = try? BusMessage(decoding: message.encoded()[...])

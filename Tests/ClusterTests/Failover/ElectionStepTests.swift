@@ -39,7 +39,7 @@ import Testing
         #expect(election.isOver(at: start + retry + .milliseconds(1), configuration))
     }
 
-    @Test func `has another due time when the rank changes`() {
+    @Test func `is rescheduled when the rank changes`() {
         var rank = ElectionRank()
         rank.amongReplicas = 2
         var election = Election(due: start, rank: rank, isForced: false)

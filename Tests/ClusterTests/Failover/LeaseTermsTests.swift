@@ -1,4 +1,5 @@
-// Tests when the lease ends, and when contacts must be counted, without a cluster.
+// Tests `Lease`, the time during which a primary may serve clients: when it ends, and when the contacts (answers from
+// other primaries) must be counted again.
 
 import Testing
 
@@ -11,7 +12,7 @@ import Testing
         Lease.Terms(contactsNeeded: needed, ownsSlots: ownsSlots, nodeTimeout: .milliseconds(10_100))
     }
 
-    /// The end of the lease after contacts of this age in milliseconds.
+    /// The end of the lease, given the age of each contact in milliseconds.
     private func end(afterContacts ages: [Int], _ terms: Lease.Terms) -> Instant? {
         var lease = Lease()
         _ = lease.update(terms, at: start)

@@ -1,11 +1,12 @@
-// Tests which nodes heartbeats mention, which nodes get failure reports, and which heartbeats the limit delays.
+// Tests which nodes a heartbeat mentions, which nodes get failure reports, and which heartbeats the bandwidth limit
+// delays.
 
 import Simulator
 import Testing
 
 @testable import Cluster
 
-/// This node and `count` others. Each has a slot and was heard from just now.
+/// Returns a node under test with `count` peers. Each peer owns one slot and has just sent a PONG.
 private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfiguration) -> Void = { _ in }) -> Subject {
     var subject = Subject(nodeTimeout: .seconds(15), configure: configure)
     for number in 0..<count {

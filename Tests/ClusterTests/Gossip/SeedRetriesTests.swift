@@ -1,4 +1,4 @@
-// Tests when a node that reaches no other node meets its seeds, without a cluster.
+// Tests the retry schedule by which an isolated node sends MEET to its seed nodes (`cluster-seeds`).
 
 import Testing
 
@@ -17,7 +17,7 @@ import Testing
         #expect(areDue == [false, false, true])
     }
 
-    @Test func `are met after one second, then two, and at last every 30 to 37.5 seconds`() {
+    @Test func `are retried after one second, then two, and finally every 30 to 37.5 seconds`() {
         var random = SeededGenerator(seed: 1)
         var retries = SeedRetries()
         var now = start

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Cluster
 
-/// Files of running servers.
+/// nodes.conf files that Redis and Valkey have written.
 enum SavedFile {
     static let redis = """
         51740c3d2099a3857f6c648896c5f1653bdcd349 127.0.0.1:7402@17402 myself,master - 0 1795398374000 4 connected 10923-16383

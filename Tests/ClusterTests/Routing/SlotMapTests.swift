@@ -6,7 +6,8 @@ import Testing
 @testable import Cluster
 
 @Suite struct `A command` {
-    /// This node owns slots 0 to 4095. Slot 1 is migrating, and slot 4096 is being imported. Slot 16383 has no owner.
+    /// Returns the slot map of a primary that owns slots 0 to 4095, migrates slot 1 and imports slot 4096. With
+    /// `replica`, the node replicates its peer instead. The peer owns all remaining slots except 16383.
     private static func map(
         health: ClusterHealth = .ok,
         replica: Bool = false,
@@ -73,7 +74,7 @@ import Testing
         if map.servesHere(slot) { #expect(route == .here) }
     }
 
-    @Test func `is served at once if its slot is not open`() throws {
+    @Test func `is served at once if its slot is owned and not migrating`() throws {
         let map = try Self.map()
         #expect((0..<slotCount).filter(map.servesHere) == [0] + Array(2..<4096))
         #expect((0..<slotCount).filter(try Self.map(health: .fail).servesHere).isEmpty)

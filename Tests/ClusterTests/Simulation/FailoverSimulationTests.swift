@@ -14,7 +14,7 @@ import Testing
         let replicas = failover.replicas(of: 0)
 
         failover.cluster.crash(0, silently: seed % 2 == 0)
-        // It is suspected after at most one and a half node timeouts. Gossip and votes take another second.
+        // The primary is suspected within 1.5 node timeouts. Gossip and votes take another second.
         let isReplaced = failover.run(within: .seconds(5)) { failover in
             failover.owner(ofShare: 0).map { replicas.contains($0) && failover.serves($0) } ?? false
         }
@@ -157,7 +157,8 @@ import Testing
         for drift in [(-10_000, 10_000), (10_000, -10_000), (0, 0)] as [(Int64, Int64)] {
             let outcome = try cut(seed: seed, drift: (victim: drift.0, others: drift.1))
 
-            // 2 s × 99 ÷ 101, on a clock that may be 1 % too slow. Contacts are renewed after half a node timeout.
+            // The lease lasts 2 s × 99 ÷ 101 = 1960 ms, or 1980 ms on a clock that is 1 % too slow. It is renewed after
+            // half a node timeout, so about half of it may have passed before the primary is cut off.
             #expect(outcome.served <= .milliseconds(1981), "seed \(seed), drift \(drift)")
             #expect(outcome.served >= .milliseconds(700), "seed \(seed), drift \(drift)")
             #expect(outcome.isReplaced, "seed \(seed), drift \(drift)")

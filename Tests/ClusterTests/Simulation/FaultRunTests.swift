@@ -1,4 +1,5 @@
-// Tests of the simulator itself: a seed repeats a run exactly, and broken rules are reported.
+// Tests the cluster simulator: runs with random faults break no safety rule, a seed repeats a run exactly, broken rules
+// are reported, and simulated faults have the intended effect.
 
 import Simulator
 import Testing
@@ -72,7 +73,7 @@ import Testing
         cluster.start(0)
         #expect(cluster.violation == nil)
         #expect(cluster[0].lastVoteEpoch == 9)
-        cluster.run(for: .seconds(5))  // Its links are open again then.
+        cluster.run(for: .seconds(5))  // Lets node 0 reopen its links.
 
         let other = cluster[1].myself.id
         cluster.administer(0) { state, _ in
@@ -160,7 +161,7 @@ import Testing
 }
 
 @Suite struct `A simulated fault` {
-    @Test func `of the power sometimes loses what was not synced`() throws {
+    @Test func `that cuts the power sometimes loses unsynced data`() throws {
         let outcomes = try (0..<20 as Range<UInt64>).map { seed in
             var cluster = Simulation(seed: seed, nodeCount: 2)
             let synced = try #require(cluster.savedConfiguration(of: 0))

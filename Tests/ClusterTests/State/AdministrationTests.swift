@@ -1,4 +1,4 @@
-// Tests the CLUSTER commands that change nodes, epochs and slots, and their errors.
+// Tests the CLUSTER commands that change nodes, epochs and slots, their errors, and CLUSTER REPLICAS and INFO.
 
 import Protocol
 import Testing
@@ -67,7 +67,7 @@ import Testing
         #expect(cluster.subject.node(cluster.peers[0]) == nil)
         #expect(cluster.subject.state.slotMap.owner(of: 4096) == nil)
 
-        // Removing it again is not an error while it is in the blacklist.
+        // Forgetting the node again is not an error while the node is in the blacklist.
         try cluster.subject.state.forget(gone, at: cluster.subject.now)
         cluster.subject.now = cluster.subject.now + .seconds(60)
         #expect(throws: ClusterError.unknownNode(gone)) {
@@ -124,7 +124,7 @@ import Testing
         #expect(subject.effects.contains(.dropAllKeys))
     }
 
-    @Test func `opens and closes slots`() throws {
+    @Test func `marks slots as migrating, importing or stable, and assigns them`() throws {
         var cluster = try FourNodes()
         let now = cluster.subject.now
         let (own, other) = (7, 4096)
@@ -168,7 +168,7 @@ import Testing
         let steps: [(slot: Int, SlotAction, durably: Bool)] = [
             (7, .migrating(to: other), false), (7, .stable, false), (7, .node(other, holdsKeys: false), false),
             (4096, .importing(from: source), false), (4096, .node(myself, holdsKeys: false), true),
-            // The first import has made this node's epoch the greatest.
+            // The second import needs no new epoch, because the first has made this node's epoch the greatest.
             (4097, .importing(from: source), false), (4097, .node(myself, holdsKeys: false), false),
         ]
 

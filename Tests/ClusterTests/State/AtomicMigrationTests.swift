@@ -96,8 +96,7 @@ import Testing
         #expect(cluster.subject.effects.contains(.dropKeys(of: SlotSet([7]))))
     }
 
-    @Test func `that the target did not finish leaves the source with an epoch that a late claim does not have`() throws
-    {
+    @Test func `that was aborted leaves the slots with the source, even if the target claims them later`() throws {
         var cluster = try FourNodes()
         var target = cluster.peers[0]
         let newest = cluster.subject.state.currentEpoch
@@ -105,7 +104,7 @@ import Testing
 
         cluster.subject.state.endGrant(of: SlotSet([7]), to: target.id, at: cluster.subject.now)
         cluster.subject.settle()
-        // The target took the slot, saved this, and was killed. Now it is back.
+        // The target took the slot, saved nodes.conf, and was killed. After its restart, it claims the slot.
         target.header.slots.insert(7)
         target.header.configEpoch = newest + 1
         cluster.subject.receive(.ping(Heartbeat()), from: target, on: cluster.inbound[0])

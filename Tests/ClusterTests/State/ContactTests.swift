@@ -1,12 +1,12 @@
-// Tests how a primary asks others whether they receive its messages, without a PING. `LeaseTests` shows the purpose of
-// these contacts.
+// Tests `ContactQuery`, a small message that a primary sends instead of a PING to check that a peer receives its
+// messages. An answer counts as a contact, and contacts renew the primary's lease (see `LeaseTests`).
 
 import Testing
 
 @testable import Cluster
 
 @Suite struct `A contact query` {
-    /// A healthy cluster of four nodes, which understand light MODULE messages. Each has already got the first query.
+    /// A healthy cluster of four nodes that understand light MODULE messages. Each peer has been sent its first query.
     private func serving() throws -> FourNodes {
         var cluster = try FourNodes()
         for index in cluster.peers.indices { cluster.peers[index].header.flags.insert(.understandsLightModule) }
@@ -97,7 +97,8 @@ import Testing
             questions += sent.questions
         }
 
-        // Two contacts a second are needed. One random node per second gets a PING anyway, which makes one of them.
+        // The lease needs two contacts per second. The PING that goes to a random node every second provides one of
+        // them. The counts cover 20 seconds.
         if answering {
             #expect(questions >= 10 && pings <= 21, "\(questions) questions, \(pings) PINGs")
         } else {

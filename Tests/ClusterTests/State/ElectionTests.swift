@@ -6,7 +6,8 @@ import Testing
 
 @testable import Cluster
 
-/// Three primaries with slots. This node is a replica of the first one, which can have further replicas (`siblings`).
+/// A cluster of three primaries with slots. The node under test is a replica of the first primary, which can have
+/// further replicas (`siblings`).
 struct Shard {
     var subject: Subject
     var primaries: [Peer]
@@ -77,7 +78,7 @@ struct Shard {
     }
 }
 
-/// The milliseconds until votes are asked for, nil if that takes longer than `limit`.
+/// Advances the time until the replica asks for votes. Returns the elapsed milliseconds, or nil after `limit`.
 func timeUntilRequest(_ shard: inout Shard, within limit: Duration = .seconds(1)) -> Int64? {
     let start = shard.subject.now
     while shard.subject.sent(.authRequest).isEmpty {
@@ -182,7 +183,7 @@ func timeUntilRequest(_ shard: inout Shard, within limit: Duration = .seconds(1)
         #expect(shard.myself.isReplica)
     }
 
-    @Test func `follows the other replica if that has won`() throws {
+    @Test func `follows another replica that has won the election`() throws {
         var shard = try Shard(siblings: ["e"])
         shard.losePrimary()
         _ = timeUntilRequest(&shard)
@@ -248,7 +249,8 @@ func timeUntilRequest(_ shard: inout Shard, within limit: Duration = .seconds(1)
     }
 
     @Test(arguments: [
-        // The limit is 1 s + 2 × 3 s. The node timeout before the primary was declared dead does not count.
+        // The data may be 1 s (ping period) + 2 (factor) × 3 s (node timeout) old. One node timeout, the time to detect
+        // the failure, is subtracted from the age first. Factor 0 means no limit.
         (2, 9_800, true), (2, 11_000, false), (0, 1_000_000, true),
     ])
     func `does not ask for votes if its data is too old`(factor: Int, ageMilliseconds: Int, stands: Bool) throws {
@@ -265,7 +267,7 @@ func timeUntilRequest(_ shard: inout Shard, within limit: Duration = .seconds(1)
 }
 
 @Suite struct `The delay before an election` {
-    /// A thirtieth of the node timeout: 100 ms.
+    /// The unit of election delays in milliseconds: a thirtieth of the node timeout.
     private static let step: Int64 = 100
 
     @Test func `is zero for the first replica if all replicas know of the failure`() throws {
@@ -294,7 +296,7 @@ func timeUntilRequest(_ shard: inout Shard, within limit: Duration = .seconds(1)
 
     @Test(
         arguments: [
-            (["0"], 100, 1),  // As much data and a smaller id.
+            (["0"], 100, 1),  // The other replica has the same offset and a smaller id.
             (["f"], 101, 1), (["0", "1"], 100, 2), (["f", "1"], 101, 2),
         ] as [([Character], UInt64, Int64)]
     )

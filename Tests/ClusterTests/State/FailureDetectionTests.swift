@@ -1,10 +1,11 @@
-// Tests when a node is suspected, dead, and alive again, and when the cluster state is ok.
+// Tests when a node is suspected (PFAIL), dead (FAIL) and alive again, when the cluster state is ok, and that a node
+// with stuck worker threads sends no packets.
 
 import Testing
 
 @testable import Cluster
 
-/// This node and three others, each with a quarter of the slots.
+/// The node under test and three peers, each with a quarter of the slots.
 struct FourNodes {
     var subject: Subject
     var peers: [Peer]
@@ -55,7 +56,7 @@ struct FourNodes {
         #expect(!cluster.flags(of: 0).contains(.suspected))
 
         let alive = Array(cluster.peers.dropFirst())
-        // It may have answered just now. It gets a PING after half the timeout, and is suspected a timeout later.
+        // Peer 0 may have just answered. It gets a PING after half a node timeout, and is suspected one timeout later.
         cluster.subject.live(.milliseconds(1900), with: alive)
         #expect(!cluster.flags(of: 0).contains(.suspected))
         cluster.subject.live(.milliseconds(1500), with: alive)
@@ -145,8 +146,8 @@ struct FourNodes {
         #expect(cluster.flags(of: 0).contains(.failed))
     }
 
-    /// The simulator found with seed 99 that a node got PINGs from a dead node, never sent it one, and so never cleared
-    /// the failure.
+    /// Only a PONG clears the failure flag, so a dead node must get PINGs even while it sends PINGs itself. The
+    /// simulator found this case with seed 99.
     @Test func `gets a PING if it is dead and sends packets again`() throws {
         var cluster = try FourNodes()
         cluster.subject.live(.seconds(3), with: cluster.peers)

@@ -229,7 +229,7 @@ import Testing
         #expect(subject.node(Peer("c")) == nil)
     }
 
-    /// A host name would need a lookup, which can take seconds.
+    /// Host names are ignored, because a DNS lookup can take seconds.
     @Test func `of the socket is used if a packet contains a host name`() throws {
         var subject = Subject()
         var peer = Peer("b")

@@ -1,5 +1,5 @@
-// Tests when a primary stops serving clients by itself, and what counts as a contact. docs/cluster-lease.md has the
-// reasons.
+// Tests the lease: a primary stops serving clients unless it has recent contacts (answers to its own messages) with a
+// majority of the primaries. docs/cluster-lease.md has the reasons.
 
 import Protocol
 import Testing
@@ -15,7 +15,7 @@ import Testing
         configure(&configuration)
         cluster.subject.handle(.configured(configuration))
         cluster.subject.live(.seconds(5), with: cluster.peers)
-        // The PINGs from the time when the peers joined are still unanswered.
+        // Answers the PINGs that are outstanding since the peers joined.
         for peer in cluster.peers {
             guard let link = cluster.subject.node(peer)?.outbound else { continue }
             while !cluster.subject.state.links[link].unansweredSince.isEmpty {
@@ -47,7 +47,7 @@ import Testing
         }
         cluster.subject.handle(.tick)
 
-        // 2 s × 99 ÷ 101
+        // The lease lasts 99/101 of the node timeout of 2 s, which allows for 1 % of drift in each clock.
         #expect(cluster.subject.state.lease.end == sent + .milliseconds(1960))
         #expect(cluster.subject.effects.contains(.renewLease(until: sent + .milliseconds(1960))))
     }
@@ -128,7 +128,7 @@ import Testing
         #expect(cluster.subject.state.health == .ok)
     }
 
-    @Test func `has ended even if there are new contacts at the next tick`() throws {
+    @Test func `counts as lapsed even if new contacts arrive before the next tick`() throws {
         var cluster = try serving()
         cluster.subject.now = try #require(cluster.subject.state.lease.end) + .milliseconds(10)
         let links = try ping(cluster.peers, in: &cluster)
@@ -196,7 +196,7 @@ import Testing
         cluster.subject.wait(.milliseconds(2100))
         #expect(cluster.subject.state.lease.end == nil)
 
-        // Ticks of 100 ms cannot renew a lease that is hardly longer.
+        // A node timeout below 500 ms disables the lease, because ticks of 100 ms could not renew it in time.
         cluster = try serving { $0.nodeTimeout = .milliseconds(499) }
         #expect(cluster.subject.state.lease.end == nil)
 

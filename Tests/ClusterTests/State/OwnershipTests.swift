@@ -126,7 +126,7 @@ import Testing
 }
 
 @Suite struct `An epoch` {
-    @Test func `that two primaries share is replaced by the one with the smaller id`() throws {
+    @Test func `collision makes the primary with the smaller id take a new epoch`() throws {
         for (name, gives) in [("f" as Character, true), ("0", false)] {
             var subject = Subject()
             let peer = Peer(name)

@@ -25,7 +25,7 @@ import Testing
         let peer = member("b", 2, flags: [.understandsLightPublish])
         _ = try subject.join(peer)
         _ = try subject.join(member("c", 3))
-        // The PONG of the handshake does not show yet that the other node knows this one.
+        // Light messages need a second PONG, because the handshake's PONG does not prove that the peer knows this node.
         let index = try #require(subject.state.nodes.index(of: peer.id))
         subject.receive(.pong(Heartbeat()), from: peer, on: try #require(subject.state.nodes[index].outbound))
 

@@ -6,8 +6,8 @@ import Testing
 @testable import Cluster
 
 @Suite struct `A removed node` {
-    /// Five nodes. Node 4 is dead and removed. Node 3 cannot be reached for longer than removed nodes are in the
-    /// blacklist.
+    /// Simulates five nodes. Node 4 crashes, and node 0 forgets it while node 3 is down. Node 3 restarts after the
+    /// blacklist entries have expired. Returns the cluster and the id of node 4.
     private func clusterThatForgot(everywhere: Bool, seed: UInt64) throws -> (cluster: Simulation, gone: NodeID) {
         var cluster = try formedCluster(seed: seed, nodeCount: 5)
         let gone = cluster[4].myself.id

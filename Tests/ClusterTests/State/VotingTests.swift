@@ -27,7 +27,7 @@ struct Ballot {
 
 /// Sends the next request of the candidate, and returns whether it gets the vote.
 ///
-/// - Parameter epoch: nil: the next epoch.
+/// - Parameter epoch: the epoch of the request, or nil for the candidate's current epoch plus one.
 private func isGranted(_ ballot: inout Ballot, epoch: UInt64? = nil) -> Bool {
     ballot.candidate.header.currentEpoch = epoch ?? ballot.candidate.header.currentEpoch + 1
     ballot.cluster.subject.receive(.authRequest, from: ballot.candidate, on: ballot.inbound)

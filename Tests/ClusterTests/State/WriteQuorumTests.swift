@@ -1,4 +1,4 @@
-// Tests that no change is lost that clients know of (`replica-write-quorum`): which replica may replace a dead primary,
+// Tests the rules of `replica-write-quorum` that protect acknowledged writes: which replica may replace a dead primary,
 // and what a primary does after a restart.
 
 import Protocol
@@ -11,7 +11,7 @@ import Testing
         try Shard(siblings: names, offset: 100) { $0.replicaWriteQuorum = 1 }
     }
 
-    /// Receives a sibling's offset, in a packet that says whether it knows of the failure.
+    /// Delivers a PONG from another replica, with that replica's offset and whether it knows of the primary's failure.
     private func report(_ offset: UInt64, of sibling: Int, knowsOfFailure: Bool = true, in shard: inout Shard) {
         if knowsOfFailure { shard.siblings[sibling].header.flags.insert(.primaryFailed) }
         shard.siblings[sibling].header.replicationOffset = offset
@@ -98,7 +98,7 @@ import Testing
     }
 }
 
-@Test func `A restarted primary without replicas goes on at once`() throws {
+@Test func `A restarted primary without replicas does not wait for a failover`() throws {
     var cluster = try FourNodes()
     cluster.subject.state.configuration.replicaWriteQuorum = 1
 

@@ -59,7 +59,8 @@ struct FailoverCluster {
 
     var living: [Int] { cluster.running.filter { !isolated.contains($0) } }
 
-    /// The owner of the slots that primary `number` had at the start, as nodes that are not cut off see it.
+    /// The current owner of the first slot that primary `number` had at the start, as the first node in `living` sees
+    /// it. Nil if that node knows no running owner.
     func owner(ofShare number: Int) -> Int? {
         let slot = slotCount * number / primaryCount
         guard let witness = living.first, let owner = cluster[witness].slots.owner(of: slot) else { return nil }

@@ -87,7 +87,7 @@ struct Subject {
         handle(.received(BusMessage.full(peer.header, body).encoded(), on: link))
     }
 
-    /// Makes a peer a member: this node meets it, it answers, and it opens a link to this node.
+    /// Runs the handshake with `peer`: this node sends MEET, and the peer answers and opens a link to this node.
     ///
     /// - Returns: the link that the peer has opened.
     mutating func join(_ peer: Peer) throws -> LinkID {

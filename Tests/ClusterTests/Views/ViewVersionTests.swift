@@ -1,4 +1,4 @@
-// Tests that cached views are equal to new ones as long as their version has not changed.
+// Tests that the contents of CLUSTER NODES, SLOTS and SHARDS can be cached: a cached view always equals a fresh one.
 
 import Protocol
 import Simulator
