@@ -15,6 +15,10 @@ let rules: [SwiftSetting] = [
     .unsafeFlags(["-enforce-exclusivity=unchecked", "-cross-module-optimization"], .when(configuration: .release)),
 ]
 
+/// Compresses the relocations and merges equal functions, which saves a megabyte of resident memory.
+let compactLinking =
+    ["-use-ld=lld"] + ["-zpack-relative-relocs", "-znostart-stop-gc", "--icf=safe"].flatMap { ["-Xlinker", $0] }
+
 func floor(_ name: String, on floors: Target.Dependency...) -> Target {
     .target(name: name, dependencies: floors, swiftSettings: rules)
 }
@@ -39,7 +43,11 @@ let package = Package(
         floor("Scripting", on: "CLua", "Protocol"),
         floor("Simulator", on: "Protocol", "Cluster"),
         floor("Persistence", on: "Protocol", "Keyspace"),
-        floor("Configuration", on: "Protocol", "Cluster"),
+        .target(
+            name: "Configuration",
+            dependencies: ["Protocol", "Cluster"],
+            swiftSettings: rules + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
+        ),
         floor("Commands", on: "Protocol", "Keyspace", "Persistence"),
         floor(
             "Engine",
@@ -80,7 +88,7 @@ let package = Package(
             dependencies: ["Server"],
             swiftSettings: rules,
             // With Swift's libraries in the executable, an empty server needs less memory, and no toolchain.
-            linkerSettings: [.unsafeFlags(["-static-stdlib"], .when(configuration: .release))]
+            linkerSettings: [.unsafeFlags(["-static-stdlib"] + compactLinking, .when(configuration: .release))]
         ),
         .executableTarget(
             name: "apus-simulate",
