@@ -299,3 +299,13 @@ def test_memory_of_a_hash_depends_on_its_fields(limited):
 
     assert 5 * 14 < small < 5 * 60
     assert 1000 * 20 < large < 1000 * 60
+
+
+def test_fields_can_be_copied_in_the_order_of_a_scan(server):
+    """Neighbours in a scan of a large table share one bucket in a small table."""
+    with server.wire(timeout=60) as wire:
+        wire.call("EVAL", "for i = 1, 500000 do redis.call('HSET', KEYS[1], i, ARGV[1]) end", 1, "large", "v" * 100)
+        _, pairs = wire.call("HSCAN", "large", 0, "COUNT", 1000)
+
+        assert wire.call("HSET", "copy", *pairs) == len(pairs) // 2
+        assert wire.call("HMGET", "copy", *pairs[::2]) == pairs[1::2]

@@ -268,3 +268,16 @@ def test_migrate_moves_streams_with_their_groups(server, start, workers):
 
     assert Stream(target, 2).exchange(asked) == before
     assert server.call("EXISTS", "key") == 0
+
+
+@pytest.mark.apus_only
+def test_restore_refuses_entry_flags_in_a_wide_encoding(server):
+    """The flags are f4 02 00 …, which is 2 in nine bytes. Deleting the entry would move the bytes after them."""
+    payload = bytes.fromhex(
+        "1581000000000000000181000000000000001000000000000000010000000000000000810000000000000025250000000a000101000101"
+        "018166020001f4020000000000000009000100018176020401ff8100000000000000018100000000000000018100000000000000018100"
+        "000000000000018100000000000000008100000000000000008100000000000000008100000000000000018100000000000000000b00d9"
+        "99a7f163cf0092"
+    )
+
+    assert server.call("RESTORE", "stream", 0, payload) == "ERR Bad data format"

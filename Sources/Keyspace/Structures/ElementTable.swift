@@ -7,7 +7,7 @@
 // more than one or two buckets, and there is no second table during growth. The load, and with it the memory per
 // element, is the same at every size.
 //
-//     bucket     2   size of the bucket in bytes, including this field
+//     bucket     4   size of the bucket in bytes, including this field
 //                …   the elements; an empty bucket has no block
 //
 // Source of the idea: Witold Litwin, “Linear hashing” (1980).
@@ -68,10 +68,10 @@ struct ElementTable {
         }
     }
 
-    static let bucketHeadByteCount = 2
-    /// The maximum size of a bucket in bytes, which is hundreds of times the usual size. Only a client that knew the
-    /// hash seed could make a bucket this large.
-    private static let greatestBucket = Int(UInt16.max)
+    /// Two bytes would not be enough. SSCAN returns elements with equal low hash bits together, so a client that copies
+    /// or deletes in this order leaves thousands of them in one bucket for a while.
+    static let bucketHeadByteCount = 4
+    private static let greatestBucket = Int(UInt32.max)
 
     /// The table with an existing header.
     init(base: UnsafeMutableRawPointer) { unsafe self.base = base }
@@ -307,13 +307,13 @@ extension ElementTable {
         @unsafe
         init(base: UnsafeMutableRawPointer, byteCount: Int) {
             unsafe self.base = base
-            unsafe base.storeBytes(of: UInt16(byteCount), as: UInt16.self)
+            unsafe base.storeBytes(of: UInt32(byteCount), as: UInt32.self)
         }
 
         @unsafe
         func store(in slot: UnsafeMutablePointer<UInt>) { unsafe slot.pointee = UInt(bitPattern: base) }
 
-        var byteCount: Int { @inline(__always) get { Int(unsafe base.load(as: UInt16.self)) } }
+        var byteCount: Int { @inline(__always) get { Int(unsafe base.load(as: UInt32.self)) } }
 
         @inline(__always)
         func element(at offset: Int, holdsValue: Bool) -> StoredElement {

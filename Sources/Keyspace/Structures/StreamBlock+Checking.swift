@@ -35,7 +35,10 @@ private struct BlockCheck {
     }
 
     private mutating func isEntry(masterFieldCount: Int) -> Bool {
-        guard let flags = integer(), flags & ~StreamEntryFlags.all == 0, let milliseconds = integer(),
+        // The flags must have the shortest encoding, because XDEL overwrites them in place.
+        let start = offset
+        guard let flags = integer(), pack.contentEnd(of: start) == start + 1, flags & ~StreamEntryFlags.all == 0,
+            let milliseconds = integer(),
             let sequence = integer()
         else { return false }
         let isDeleted = flags & StreamEntryFlags.deleted != 0

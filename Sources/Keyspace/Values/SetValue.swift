@@ -317,7 +317,10 @@ extension SetValue {
     private func insert(text: Bytes, into integers: IntegerSet) -> Bool {
         let limits = keyspace.limits
         let longest = integers.count == 0 ? 0 : max(digits(integers[0]), digits(integers[integers.count - 1]))
-        if integers.count < limits.setListpackCount, max(text.count, longest) <= limits.setListpackByteCount {
+        // An integer takes at most ten bytes in a listpack.
+        if integers.count < min(limits.setListpackCount, Listpack.greatestByteCount / 11),
+            max(text.count, longest) <= limits.setListpackByteCount
+        {
             makeListpack(of: integers)
         } else {
             makeTable()

@@ -76,7 +76,10 @@ public struct SortedSetValue: AggregateValue {
             // Copies the member, because its bytes are in the listpack, which is about to change.
             let member = pack[offset].withBytes { $0.array }
             remove(found)
-            member.withBytes { insertSmall(.init($0), compared: $0, score) }
+            member.withBytes {
+                guard pack.hasRoom(for: $0.count + Self.overhead) else { return insert($0, score: score) }
+                insertSmall(.init($0), compared: $0, score)
+            }
         }
     }
 
@@ -217,19 +220,24 @@ public struct SortedSetValue: AggregateValue {
     public func compact() {
         let limits = keyspace.limits
         guard !isSmall, count <= limits.sortedSetListpackCount else { return }
-        var isTooLong = false
-        forEach { member, _ in if member.byteCount > limits.sortedSetListpackByteCount { isTooLong = true } }
-        guard !isTooLong else { return }
+        var (longest, total) = (0, 0)
+        forEach { member, _ in
+            (longest, total) = (max(longest, member.byteCount), total + member.byteCount + Self.overhead)
+        }
+        guard longest <= limits.sortedSetListpackByteCount, total <= Listpack.greatestByteCount else { return }
         let (large, aggregate) = (members, entry.aggregate)
         pack = Listpack(.bare, memory: keyspace.memory)
         large.tree.forEach(in: 0..<large.count) { insertSmall(.init($0.member), compared: $0.member, $0.score) }
         aggregate.free(to: keyspace.memory)
     }
 
+    /// The most bytes that a member needs in a listpack for its header and its score.
+    private static let overhead = 64
+
     private func hasRoom(for member: Bytes) -> Bool {
         let (pack, limits) = (pack, keyspace.limits)
         return pack.count / 2 < limits.sortedSetListpackCount && member.count <= limits.sortedSetListpackByteCount
-            && pack.hasRoom(for: member.count + 64)
+            && pack.hasRoom(for: member.count + Self.overhead)
     }
 
     /// - Parameter member: the bytes of `element`.
