@@ -113,6 +113,7 @@ private func save(
             let set = keyspace.make(SortedSetValue.self, under: name, in: 0)
             for number in 0..<20_000 { withIntegerText(Int64(number)) { set.insert($0, score: Double(number)) } }
         }
+        #expect(save(keyspace, version: .redis7, compressing: false).1 < 70_000)
         key("string") { name in
             [UInt8](repeating: 1, count: 1 << 20).withBytes { _ = keyspace.set(name, in: 0, to: $0) }
         }

@@ -254,7 +254,7 @@ class TestRunning:
 
         assert wait_for_end(source, target) == ["failed", "failed"]
         assert migrations(slow[number])[0]["message"] == "Data was flushed"
-        assert values(source, 300) == [None] * 300 if number == 0 else list(range(300))
+        assert values(source, 300) == ([None] * 300 if number == 0 else list(range(300)))
         assert target.call("DBSIZE") == 0
 
     @pytest.mark.parametrize("number", [0, 1], ids=["source", "target"])
@@ -349,7 +349,7 @@ class TestReplicas:
         source.call("CONFIG", "SET", "rdb-key-save-delay", 50_000)
         migrate(source, target, 3443, 3443)
         wait_for(lambda: state(target) == "receiving-snapshot", what="keys arrive")
-        target.call("DEBUG", "CHANGE-REPL-ID")
+        (replica.folder / "dump.rdb").unlink(missing_ok=True)  # Without its data, the replica needs a snapshot.
         time.sleep(1)
         replica.start()
         replica.wait_for_link()

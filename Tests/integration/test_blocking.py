@@ -240,7 +240,7 @@ def test_a_pause_delays_new_waits_but_not_the_timeouts_of_old_ones(node, pool):
 
     assert waiting.read() == Null("null array")
     node.call("CLIENT", "UNPAUSE")
-    wait_for(lambda: "brpop" not in node.call("CLIENT", "LIST").decode() and pool.blocked() == 1, what="it waits")
+    wait_for(lambda: pool.blocked() == 1, what="it waits")
     node.call("RPUSH", "a", 1)
     assert late.read() == [b"a", b"1"]
 

@@ -103,7 +103,7 @@ def test_errors_are_those_of_the_other_servers(mixed, words):
 
     # The channel belongs to the first node, and {a} to the last one.
     seen = [replies(node) for node in (mixed[0][1:] if CHANNEL in words else mixed[0][:2])]
-    ours = replies(next(node for node in mixed[1] if node.kind == "apus")) if CHANNEL not in words else seen[0]
+    ours = replies(next(node for node in mixed[1] if node.kind == "apus"))
 
     assert all(reply == seen[0] for reply in seen), seen
     assert ours == seen[0]

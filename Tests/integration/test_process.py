@@ -370,7 +370,7 @@ class TestSockets:
 
         with Wire(str(path)) as wire:
             assert wire.call("SET", "k", "v") == "OK"
-            assert b" addr=" in wire.call("CLIENT", "INFO") or f"{path.name}:0".encode() in wire.call("CLIENT", "INFO")
+            assert f"{path.name}:0".encode() in wire.call("CLIENT", "INFO")
         assert stat.S_IMODE(path.stat().st_mode) == 0o700
         node.stop()
         assert not path.exists()

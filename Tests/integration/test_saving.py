@@ -229,9 +229,9 @@ def fill_sets(node, *names):
 
 
 def test_a_large_key_that_has_expired_does_not_hold_up_a_save(start, workers):
-    node = start("apus", workers=workers)
+    node = start("apus", "--enable-debug-command", "yes", workers=workers)
     fill_sets(node, "large")
-    node.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    assert node.call("DEBUG", "SET-ACTIVE-EXPIRE", 0) == "OK"
     node.call("PEXPIRE", "large", 1)
     time.sleep(0.01)
 

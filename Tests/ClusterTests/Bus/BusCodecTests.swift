@@ -165,8 +165,11 @@ import Testing
             guard var bytes = originals.randomElement(using: &random) else { return }
             for _ in 0..<Int.random(in: 1...4, using: &random) {
                 // The mutation skips the slot bitmap (bytes 80 to 2127), because every bit pattern is valid there.
-                let isInSlots = bytes.count >= 2256 && Bool.random(using: &random)
-                let offset = Int.random(in: isInSlots ? 2128..<bytes.count : 8..<min(bytes.count, 80), using: &random)
+                let isAfterSlots = bytes.count >= 2256 && Bool.random(using: &random)
+                let offset = Int.random(
+                    in: isAfterSlots ? 2128..<bytes.count : 8..<min(bytes.count, 80),
+                    using: &random
+                )
                 bytes[offset] = UInt8.random(in: 0...255, using: &random)
             }
             let isLight = bytes[BusLayout.Header.type] & 0x80 != 0
