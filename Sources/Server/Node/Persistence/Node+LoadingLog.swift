@@ -103,7 +103,7 @@ extension Node {
         let end = Semaphore()
         let result = Mutex<Result<Int, SystemError>?>(nil)
         let path = "\(log.folder)/\(base.name)"
-        let thread = SnapshotThread(self, configuration, isBase: true) {
+        let thread = SnapshotThread(self, configuration, isBase: true, endsLoading: true) {
             ReplacementFile(path, temporaryName: "temp-rewriteaof-\(getpid()).aof")
         }
         thread.start(

@@ -27,6 +27,8 @@ final class SnapshotThread: Sendable {
     private let makeDestination: @Sendable () -> any SnapshotDestination
     /// Whether the file is the base of an append-only file.
     private let isBase: Bool
+    /// Whether the loading thread itself takes the snapshot. All other snapshots wait for the end of a loading.
+    private let endsLoading: Bool
     /// The slots to write as commands for another node. Nil: all keys are written.
     private let slots: SlotSet?
     private let isCancelled = Atomic<Bool>(false)
@@ -42,10 +44,11 @@ final class SnapshotThread: Sendable {
         _ node: Node,
         _ configuration: Configuration,
         isBase: Bool = false,
+        endsLoading: Bool = false,
         slots: SlotSet? = nil,
         to makeDestination: @escaping @Sendable () -> any SnapshotDestination
     ) {
-        (self.node, self.configuration) = (node, configuration)
+        (self.node, self.configuration, self.endsLoading) = (node, configuration, endsLoading)
         (self.isBase, self.slots, self.makeDestination) = (isBase, slots, makeDestination)
     }
 
@@ -96,17 +99,16 @@ final class SnapshotThread: Sendable {
     private func begin(_ snapshot: Snapshot, _ executor: Executor, _ atStart: @escaping @Sendable (Executor) -> Void) {
         guard !isCancelled.load(ordering: .relaxed) else { return snapshot.parts.post(.aborted) }
         // DEBUG RELOAD or a full resynchronization may have removed the data since `start`.
-        let hasBegun =
-            !node.isLoading
-            && executor.begin(snapshot) {
-                let facts = DumpHeader(executor.call, configuration, isBase: isBase)
-                header.withLock { $0 = facts }
-                if slots == nil {
-                    node.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } }
-                }
-                atStart(executor)
-            }
+        let hasData = endsLoading || !node.isLoading
+        let hasBegun = hasData && executor.begin(snapshot) { didBegin(executor, atStart) }
         if !hasBegun { executor.worker.afterNextTick { [self] in begin(snapshot, $0, atStart) } }
+    }
+
+    private func didBegin(_ executor: Executor, _ atStart: (Executor) -> Void) {
+        let facts = DumpHeader(executor.call, configuration, isBase: isBase)
+        header.withLock { $0 = facts }
+        if slots == nil { node.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } } }
+        atStart(executor)
     }
 
     private func makeWriter(_ header: DumpHeader, _ file: any SnapshotDestination) -> any DataWriter {
