@@ -71,12 +71,14 @@ public struct Simulation {
 
     /// - Parameter formed: how many of the first nodes start as members of one cluster, with equal shares of the slots.
     ///   The other nodes know no other node.
+    /// - Parameter replicas: how many of these members are replicas instead.
     public init(
         seed: UInt64,
         nodeCount: Int,
         nodeTimeout: Duration = .seconds(2),
         keepsHistory: Bool = true,
         formed: Int = 0,
+        replicas: Int = 0,
         configure: (Int, inout ClusterConfiguration) -> Void = { _, _ in }
     ) {
         self.keepsHistory = keepsHistory
@@ -89,7 +91,7 @@ public struct Simulation {
             return configuration
         }
         nodes = Array(repeating: Node(), count: nodeCount)
-        let former = FormedCluster(nodeCount: formed, using: &random)
+        let former = FormedCluster(nodeCount: formed, replicaCount: replicas, using: &random)
         for number in 0..<formed { nodes[number].disk.written = former.nodesConfiguration(of: number) }
         for number in nodes.indices { start(number) }
     }

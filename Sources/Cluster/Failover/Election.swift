@@ -36,13 +36,12 @@ struct Election: Sendable {
     }
 
     /// Applies a new rank, and shifts `due` accordingly. Must be called only before votes are requested.
-    ///
-    /// - Returns: whether the rank has changed.
-    mutating func adjust(to rank: ElectionRank, _ configuration: ClusterConfiguration) -> Bool {
-        guard let due, rank != self.rank else { return false }
-        self.due = due + (rank.delay(configuration) - self.rank.delay(configuration))
+    mutating func adjust(to rank: ElectionRank, at now: Instant, _ configuration: ClusterConfiguration) {
+        guard let due, rank != self.rank else { return }
+        let shifted = due + (rank.delay(configuration) - self.rank.delay(configuration))
+        // Shards that take turns stay a step apart. Otherwise many would become due together, and split the votes.
+        self.due = max(shifted, min(due, now + configuration.electionStep * rank.amongShards))
         self.rank = rank
-        return true
     }
 
     /// The next action of the candidate.

@@ -28,14 +28,19 @@ struct ElectionRank: Equatable, Sendable {
             guard index != .myself, rival.flags.isDisjoint(with: [.noFailover, .failed]) else { return false }
             return rival.replicationOffset > offset || (rival.replicationOffset == offset && rival.id < myself.id)
         }
-        // Shards with a smaller id that have also lost their primary and have replicas.
+        // Shards with a smaller id that have also lost their primary, and have a replica that may be elected. A
+        // suspected primary counts already, because FAIL reaches the candidates at different times.
         let recency = configuration.nodeTimeout * configuration.replicaValidityFactor
-        amongShards = nodes.indices.count { index in
-            let node = nodes[index]
-            guard node.isVotingPrimary, node.isFailed, node.shard < myself.shard else { return false }
-            let isRecent = recency == .zero || (node.failedAt.map { now - $0 < recency } ?? false)
-            return isRecent && nodes.indices.contains { nodes[$0].replicaOf == index }
+        var earlier: Set<NodeIndex> = []
+        for replica in nodes.indices {
+            guard let index = nodes[replica].replicaOf, nodes[index].isFailed || nodes[index].isSuspected,
+                nodes[index].isVotingPrimary, nodes[index].shard < myself.shard,
+                nodes[replica].flags.isDisjoint(with: [.noFailover, .failed])
+            else { continue }
+            let age = nodes[index].isFailed ? now - (nodes[index].failedAt ?? now) : .zero
+            if recency == .zero || age < recency { earlier.insert(index) }
         }
+        amongShards = earlier.count
     }
 
     var isFirst: Bool { amongReplicas == 0 && amongShards == 0 }

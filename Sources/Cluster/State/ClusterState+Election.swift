@@ -13,7 +13,9 @@ extension ClusterState {
         if election.epoch == nil, !election.isForced {
             // Compute the rank again, because the other replicas may have sent new offsets.
             let rank = rank(against: primary)
-            if election.adjust(to: rank, configuration) {
+            let former = election.rank.amongReplicas
+            election.adjust(to: rank, at: now, configuration)
+            if rank.amongReplicas != former {
                 log(.notice, "This node has rank \(rank.amongReplicas) in the election now")
             }
         }

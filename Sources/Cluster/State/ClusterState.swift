@@ -129,7 +129,8 @@ public struct ClusterState: Sendable {
     /// Appends the effects of all events since the last call, in the order in which they must be carried out.
     public mutating func settle(at now: Instant, into effects: inout [ClusterEffect]) {
         self.now = now
-        if deferred.election { advanceElection() }
+        // If another shard has just elected its primary, this one may be next.
+        if deferred.election || deferred.slotMap && election.rank.amongShards > 0 { advanceElection() }
         if deferred.healthCheck { updateHealth() }
         if deferred.pongBroadcast { broadcastPong() }
         if deferred.save || deferred.durableSave {

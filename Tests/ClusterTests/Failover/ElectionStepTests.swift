@@ -46,9 +46,19 @@ import Testing
 
         rank.amongReplicas = 1
         rank.amongShards = 1
-        let changes = [election.adjust(to: rank, configuration), election.adjust(to: rank, configuration)]
+        for _ in 0..<2 { election.adjust(to: rank, at: start - configuration.electionStep * 4, configuration) }
 
-        #expect(changes == [true, false])
         #expect(election.due == start - configuration.electionStep)
+    }
+
+    @Test func `stays behind the shards that still go first`() {
+        var rank = ElectionRank()
+        rank.amongShards = 10
+        var election = Election(due: start + configuration.electionStep * 10, rank: rank, isForced: false)
+
+        rank.amongShards = 1
+        election.adjust(to: rank, at: start + configuration.electionStep * 3, configuration)
+
+        #expect(election.due == start + configuration.electionStep * 4)
     }
 }
