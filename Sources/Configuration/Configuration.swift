@@ -211,6 +211,8 @@ public struct Configuration: Sendable {
     /// Whether syncs of the append-only file are skipped while a rewrite or another snapshot runs.
     public var skipsSyncDuringRewrite = false
     public var dumpVersionCheck = DumpVersionCheck.strict
+    public var leastDumpVersion = DumpVersion.redis7
+    public var skipsModuleData = false
     /// The maximum memory, in bytes, of the entries that a snapshot has copied but not yet written.
     public var snapshotMemoryLimit = 1 << 30
     /// When a script has run this long, it can be killed, and clients that it blocks get the error BUSY; 0 means never.

@@ -55,6 +55,8 @@ extension Directive {
         Directive("rdb-del-sync-files", \.deletesSyncFiles, .boolean),
         .ignored("rdb-save-incremental-fsync", .boolean, true),
         Directive("rdb-version-check", \.dumpVersionCheck, .choice),
+        Directive("rdb-min-version", \.leastDumpVersion, .choice),
+        Directive("rdb-skip-module-data", \.skipsModuleData, .boolean),
         .ignored("sanitize-dump-payload", .word("no", "yes", "clients"), "no"),
         Directive("stop-writes-on-bgsave-error", \.stopsWritesAfterFailedSave, .boolean),
         Directive("appendonly", \.isAppendOnly, .boolean, .fixedWhileLoading),

@@ -74,6 +74,15 @@ public enum AppendSync: String, Choice {
     case never = "no"
 }
 
+/// The RDB versions that this server can write.
+public enum DumpVersion: String, Choice {
+    case redis7 = "10"
+    case valkey8 = "11"
+    case valkey9 = "80"
+
+    public var number: Int { Int(rawValue) ?? 10 }
+}
+
 /// Whether RDB files and DUMP payloads of versions that are newer than this server are refused.
 public enum DumpVersionCheck: String, Choice {
     case strict

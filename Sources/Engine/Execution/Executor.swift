@@ -301,7 +301,8 @@ public final class Executor {
     @inline(__always)
     func requestLimits(of session: Session) -> RequestLimits {
         RequestLimits(
-            bulkByteCount: settings.bulkByteCount,
+            // A primary, or the server that wrote a file, may have had a higher limit.
+            bulkByteCount: isReplaying ? max(settings.bulkByteCount, 512 << 20) : settings.bulkByteCount,
             isAuthenticated: session.isAuthenticated,
             checksLineEnds: !settings.followsRedis70
         )

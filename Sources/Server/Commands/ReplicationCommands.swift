@@ -300,6 +300,12 @@ enum ReplicationCommands {
                 throw .text("ERR Unsupported rdb-filter-only option")
             }
             replica().wantedContent = parts.isEmpty ? .nothing : .functions
+        } else if option.isWord("version") {
+            let numbers = value.text.split(separator: ".", omittingEmptySubsequences: false).map { UInt8($0) }
+            guard numbers.count == 3, !numbers.contains(nil), let major = numbers[0] else {
+                throw .text("ERR Unrecognized version format")
+            }
+            replica().readsFieldExpiry = major >= 9
         } else if option.isWord("set-cluster-node-id") {
             try call.requireCluster()
             replica().nodeID = NodeID(value.text)

@@ -47,12 +47,16 @@ struct DumpHeader: Sendable {
                 volatileCount: keyspaces.reduce(0) { $0 + $1.volatileCount(in: database) }
             )
         }
-        let hasVolatileFields = keyspaces.contains { keyspace in
-            (0..<call.databaseCount).contains { keyspace.volatileHashCount(in: $0) > 0 }
-        }
         libraries = call.node.core.scripts.librarySources
-        version = hasVolatileFields ? .valkey9 : .redis7
+        version = call.hasVolatileFields ? .valkey9 : RDBVersion(configuration.leastDumpVersion.number)
         (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)
+    }
+}
+
+extension Call {
+    /// Whether any hash in the locked partitions has a field with an expiry.
+    var hasVolatileFields: Bool {
+        keyspaces.contains { keyspace in (0..<databaseCount).contains { keyspace.volatileHashCount(in: $0) > 0 } }
     }
 }
 

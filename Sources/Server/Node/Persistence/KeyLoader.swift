@@ -25,6 +25,7 @@ final class KeyLoader {
     private let backlogByteCount: Int
     private var batches: [Batch]
     private var delayedKeyCount = 0
+    private var skippedModules: Set<String> = []
     /// The database that is being read, and the number of keys that it has in each partition according to the file.
     private var expected = (database: 0, keyCount: 0)
     private let tasks: LoadingTasks<RDBFileError>
@@ -68,6 +69,10 @@ final class KeyLoader {
         case .slotImport(let job, let slots):
             let ranges = slots.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: " ")
             node.loading.withLock { $0.slotImports.append("\(job.text) \(ranges)") }
+        case .skippedModule(let name, _):
+            if skippedModules.insert(name).inserted {
+                node.log.warning("Skipping all data of the module type '\(name)'")
+            }
         default: break
         }
     }

@@ -94,6 +94,7 @@ extension Node {
         var rules = RDBReadingRules()
         rules.checksChecksum = !skipsChecksums.load(ordering: .relaxed)
         rules.acceptsNewerVersions = configuration.dumpVersionCheck == .relaxed
+        rules.skipsModuleData = configuration.skipsModuleData
         return rules
     }
 

@@ -227,8 +227,12 @@ final class ChangeLog: ChangeRecorder, Sendable {
 
     private func append(_ bytes: Bytes, to state: inout State) {
         var rest = bytes
+        let start = state.end
         while state.isKept, !rest.isEmpty {
             guard let block = state.blocks.last, block.count < block.capacity else {
+                // A replica that is too far behind is removed from the readers. Its worker then closes the connection.
+                // The present change does not count, because a single one may exceed the limit.
+                state.readers = state.readers.filter { start - $0.value <= Int64(state.limit) }
                 freeOldBlocks(&state)
                 state.blocks.append(ChangeBlock(at: state.end, byteCount: Self.blockByteCount))
                 continue
@@ -243,9 +247,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     }
 
     private func freeOldBlocks(_ state: inout State) {
-        let (end, backlogStart) = (state.end, state.end - Int64(state.backlogByteCount))
-        // A replica that is too far behind is removed from the readers. Its worker then closes the connection.
-        state.readers = state.readers.filter { end - $0.value <= Int64(state.limit) }
+        let backlogStart = state.end - Int64(state.backlogByteCount)
         let needed = min(backlogStart, state.readers.values.min() ?? .max)
         let old = state.blocks.prefix { $0.end <= needed }.count
         if old > 0 { state.blocks.removeFirst(old) }

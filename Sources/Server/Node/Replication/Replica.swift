@@ -24,6 +24,8 @@ final class Replica {
     var nodeID: NodeID?
     /// Whether the replica recognizes the end of a snapshot whose size is unknown at the beginning.
     var understandsEndMark = false
+    /// Whether the replica has announced a version whose RDB format has hash fields with an expiry.
+    var readsFieldExpiry = false
     /// Whether the replica wants only a snapshot, and no changes after it.
     var wantsOnlySnapshot = false
     var wantedContent = Content.everything

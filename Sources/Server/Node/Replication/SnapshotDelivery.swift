@@ -14,6 +14,7 @@ final class SnapshotReceiver: Sendable {
     let clientID: Int64
     let worker: Int
     let understandsEndMark: Bool
+    let readsFieldExpiry: Bool
     /// Whether the snapshot is announced with the replication ID and offset, as for PSYNC but not for SYNC.
     let wantsPosition: Bool
     let wantsOnlySnapshot: Bool
@@ -26,6 +27,7 @@ final class SnapshotReceiver: Sendable {
     init(_ client: Client, _ replica: Replica, wantsPosition: Bool) {
         (clientID, worker, self.wantsPosition) = (client.id, client.worker, wantsPosition)
         (understandsEndMark, wantsOnlySnapshot) = (replica.understandsEndMark, replica.wantsOnlySnapshot)
+        readsFieldExpiry = replica.readsFieldExpiry
         transport = client.transport.duplicate()
     }
 
@@ -91,6 +93,11 @@ final class SnapshotDelivery: Sendable {
 
     /// Runs at the moment of the snapshot, with all partitions locked.
     private func begin(_ executor: Executor) {
+        if executor.call.hasVolatileFields, !receivers.allSatisfy(\.readsFieldExpiry) {
+            node.log.warning(
+                "A replica may refuse the snapshot: hash fields with an expiry need the RDB format of Valkey 9"
+            )
+        }
         let log = node.changeLog
         log.keep(executor)
         log.selectAgain()

@@ -246,7 +246,7 @@ extension Worker {
     }
 
     private func checkQueryLimit(_ client: Client) {
-        guard client.input.count > executor.settings.queryBufferByteCount else { return }
+        guard client.input.count > executor.settings.queryBufferByteCount, !client.sendsChanges else { return }
         counters.queryLimitDisconnections += 1
         node.log.warning(
             "Closing client that reached max query buffer length: \(client.description(for: node.log)) (qbuf initial bytes: "
