@@ -153,3 +153,13 @@ def test_random_commands_have_the_same_replies_as_in_valkey(pair, version):
         *pair, COMMANDS, KEYS, version=version, avoid=is_far_north,
         epilogue=lambda key: [["ZRANGE", key, "0", "-1", "WITHSCORES"], ["OBJECT", "ENCODING", key]],
     )
+
+
+@pytest.mark.apus_only
+def test_the_distance_to_the_antipode_is_a_number(server):
+    server.call("GEOADD", "places", 10, "57.29777862960306", "member")
+    center = ("FROMLONLAT", "-169.99999791383743", "-57.297778629910816")
+
+    server.call("GEOSEARCHSTORE", "found", "places", *center, "BYRADIUS", 30000, "km", "STOREDIST")
+
+    assert 20_000 < float(server.call("ZSCORE", "found", "member")) < 20_040

@@ -23,7 +23,8 @@ struct GeoPosition: Equatable {
         let square =
             latitudes * latitudes
             + cos(latitude.inRadians) * cos(other.latitude.inRadians) * longitudes * longitudes
-        return 2 * Earth.radius * asin(square.squareRoot())
+        // Near the antipode, rounding can exceed 1, and `asin` would return NaN.
+        return 2 * Earth.radius * asin(min(1, square).squareRoot())
     }
 
     /// Returns the distance in metres between the parallels of the two positions.
