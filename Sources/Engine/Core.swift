@@ -124,8 +124,8 @@ public final class Core: @unchecked Sendable {
 
 /// A message from another thread to a worker.
 public enum Message: Sendable {
-    /// The reply to a command that waited for keys.
-    case served(Wait, reply: [UInt8], ticks: UInt64)
+    /// The reply to a command that waited for keys; nil if it has exceeded the output limit.
+    case served(Wait, reply: [UInt8]?, ticks: UInt64)
     /// The part of a reply that another thread has written.
     case answer(Ticket, [UInt8])
     /// Bytes for a client besides its replies; ignored if the client has gone.

@@ -230,6 +230,7 @@ public final class ReplyBuffer {
 
     @inline(never)
     private func bulkOnSlowPath(_ value: Bytes) {
+        guard !hasOverflowed else { return }
         reserve(Self.longestHeader &+ value.count &+ 2)
         putHeader(UInt8(ascii: "$"), Int64(value.count))
         put(value)

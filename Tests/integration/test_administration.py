@@ -274,3 +274,13 @@ def test_backup_writes_a_file_for_each_node(cluster, tmp_path):
     assert "[OK] Backup created into" in output
     assert len(list(tmp_path.glob("redis-node-*.rdb"))) == 3
     assert (tmp_path / "nodes.json").exists()
+
+
+def test_redis_cli_creates_a_cluster_with_replicas(start):
+    nodes = [start("apus", "--repl-diskless-sync-delay", 0, cluster=True) for _ in range(6)]
+
+    nodes[0].cli("--cluster", "create", *(f"127.0.0.1:{node.port}" for node in nodes), "--cluster-replicas", 1, "--cluster-yes")
+
+    for replica in nodes[3:]:
+        replica.wait_for_link()
+    wait_for(lambda: len({node.call("CLUSTER", "MYSHARDID") for node in nodes}) == 3)

@@ -135,3 +135,11 @@ def test_flushslots_refuses_if_a_key_was_written_at_the_same_time(node):
             node.call("DEL", "key")
     for client in clients:
         client.close()
+
+
+def test_a_transaction_ends_although_its_script_has_received_an_earlier_reply(start, workers):
+    node = start("apus", cluster=True, workers=workers)
+    with node.wire() as wire:
+        replies = wire.pipeline([("MULTI",), ("CLUSTER", "MYID"), ("EVAL", "return redis.call('CLUSTER', 'MYID')", 0), ("EXEC",)])
+
+    assert replies[-1] == [node.id.encode()] * 2

@@ -26,6 +26,7 @@ def saving(start, workers):
         with node.wire() as wire:
             wire.pipeline([("SET", f"{{a}}{number}", "x" * 100) for number in range(KEYS)])
             wire.call("SADD", "{a}large", *range(50_000))
+            wire.call("PFADD", "{a}unique", "a", "b")
             wire.pipeline([("HSET", "{a}hash", "a", 1), ("HEXPIRE", "{a}hash", 1000, "FIELDS", 1, "a")])
         node.digest = node.call("DEBUG", "DIGEST")
         node.call("BGSAVE")
@@ -43,7 +44,7 @@ def finish_and_restart(node):
 
 @pytest.mark.parametrize("commands", [
     ["FLUSHDB"], ["FLUSHDB ASYNC", "SET {a}1 new", "FLUSHDB"], ["SWAPDB 0 1", "SELECT 1", "SADD {a}large x", "FLUSHDB", "SWAPDB 0 1"],
-    ["CLUSTER FLUSHSLOT 15495"],
+    ["SELECT 1", "MULTI", "SWAPDB 0 1", *(f"DEL {{a}}{number}" for number in range(5)), "EXEC"], ["CLUSTER FLUSHSLOT 15495"],
 ], ids=", ".join)
 def test_the_file_has_the_keys_that_were_flushed_during_the_save(saving, commands):
     node = saving(cluster=commands[0].startswith("CLUSTER"))
@@ -73,7 +74,7 @@ def test_the_save_does_not_replace_the_newer_file_of_debug_reload(saving):
     node.call("DEBUG", "RELOAD")
     finish_and_restart(node)
 
-    assert node.call("DBSIZE") == KEYS + 3
+    assert node.call("DBSIZE") == KEYS + 4
 
 
 @pytest.mark.parametrize(("option", "files"), [("SAVE", ["dump.rdb"]), ("NOSAVE", [])])
@@ -85,3 +86,51 @@ def test_a_shutdown_leaves_no_incomplete_file(saving, option, files):
         node.wait()
 
     assert [path.name for path in node.folder.glob("*.rdb")] == files
+
+
+def test_flushed_keys_do_not_cause_evictions(saving):
+    node = saving()
+    limit = node.client().info("memory")["used_memory"] + 1_000_000
+    node.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", limit)
+
+    node.call("FLUSHDB")
+    with node.wire() as wire:
+        for number in range(2500):
+            wire.call("SET", number, "x" * 1000)
+
+    assert node.call("DBSIZE") == 2500
+
+
+def test_the_file_has_the_keys_that_were_evicted_or_read_during_the_save(saving):
+    node = saving()
+
+    with node.wire() as wire:
+        wire.pipeline([("EXEC",), ("SORT_RO", "{a}large", "LIMIT", 0, 1), ("PFCOUNT", "{a}unique")])
+    node.call("CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", 1)
+    wait_for(lambda: node.call("DBSIZE") == 0)
+    finish_and_restart(node)
+
+    assert node.call("DEBUG", "DIGEST") == node.digest
+
+
+def test_bgsave_cancel_leaves_no_file_and_no_error(saving):
+    node = saving()
+    last = node.call("LASTSAVE")
+
+    assert node.call("BGSAVE", "CANCEL") == "Background saving cancelled"
+
+    wait_for(lambda: not persistence(node)["rdb_bgsave_in_progress"], 5)
+    assert (list(node.folder.glob("*.rdb")), node.call("LASTSAVE"), persistence(node)["rdb_last_bgsave_status"]) == ([], last, "ok")
+
+
+@pytest.mark.parametrize("mode", ["swapdb", "disabled"])
+def test_a_full_resynchronization_ends_the_save(saving, start, mode):
+    node, primary = saving(), start("apus", "--repl-diskless-sync-delay", 0)
+    primary.call("SET", "new", 1)
+    node.call("CONFIG", "SET", "repl-diskless-load", mode)
+
+    node.call("REPLICAOF", "127.0.0.1", primary.port)
+    node.wait_for_link()
+
+    wait_for(lambda: not persistence(node)["rdb_bgsave_in_progress"], 5)
+    assert node.call("KEYS", "*") == [b"new"]

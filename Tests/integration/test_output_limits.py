@@ -112,3 +112,15 @@ def test_a_short_request_cannot_ask_for_terabytes_of_random_members(start):
 
         assert wire.until_closed() == b""
     assert node.call("PING") == "PONG"
+
+
+@pytest.mark.apus_only
+def test_the_limit_applies_to_a_blocked_command_that_another_client_serves(start, workers):
+    node = start("apus", "--client-output-buffer-limit", "normal 1mb 0 0", workers=workers)
+    with node.wire() as wire:
+        wire.send(command("XREAD", "BLOCK", 0, "STREAMS", *["stream"] * 300, *[0] * 300))
+        wait_for(lambda: node.client().info("clients")["blocked_clients"])
+        node.call("XADD", "stream", "*", "field", "x" * 1_000_000)
+
+        assert wire.until_closed() == b""
+    assert node.peak_megabytes() < 100

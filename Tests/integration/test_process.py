@@ -135,7 +135,7 @@ class TestCommandLine:
         node.start()
 
         named = re.findall("'(.*)' has no effect: ", node.log())
-        assert named.count("rdb-del-sync-files") == 1 and "timeout" not in named
+        assert named.count("rdb-save-incremental-fsync") == 1 and "timeout" not in named
 
 
 def after_title(errors):

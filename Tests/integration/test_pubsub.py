@@ -180,3 +180,12 @@ def test_messages_reach_replicas_but_not_the_append_only_file(start, workers):
     written = b"".join(path.read_bytes() for path in (primary.folder / "appendonlydir").glob("*.aof"))
     assert b"value" in written
     assert b"hello" not in written
+
+
+@pytest.mark.apus_only
+def test_a_message_does_not_overtake_a_transaction_that_waits_for_other_workers(server):
+    with server.wire() as wire:
+        commands = [("MULTI",), ("SUBSCRIBE", "c"), ("PUBLISH", "c", "m"), ("CLIENT", "LIST"), ("WAIT", 1, 1), ("EXEC",)]
+
+        assert wire.pipeline(commands)[-1][0] == [b"subscribe", b"c", 1]
+        assert wire.read() == [b"message", b"c", b"m"]

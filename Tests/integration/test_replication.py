@@ -253,3 +253,52 @@ def test_changes_for_a_slow_replica_evict_no_keys(start, workers):
         wait_for(lambda: memory()["mem_clients_slaves"] == 0, what="the changes for the replica are freed")
     finally:
         replica.resume()
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("limit", ["client-query-buffer-limit", "proto-max-bulk-len"])
+def test_limits_for_clients_do_not_apply_to_the_primary(start, workers, limit):
+    primary, replica = connected_nodes(start, workers, "--repl-backlog-size", "1mb", "--client-output-buffer-limit", "replica 2mb 0 0")
+    replica.call("CONFIG", "SET", limit, "1mb")
+
+    primary.call("SET", "large", "x" * 3_000_000)
+    wait_for_replica(replica, primary)
+
+    statistics = primary.client().info("stats")
+    assert (replica.call("STRLEN", "large"), statistics["sync_full"], statistics["sync_partial_ok"]) == (3_000_000, 1, 0)
+
+
+@pytest.mark.apus_only
+def test_a_replica_saves_one_moment_of_the_stream_and_continues_there(start, workers):
+    primary, replica = connected_nodes(start, workers)
+    write(primary, seed=1)
+    replica.call("CONFIG", "SET", "rdb-key-save-delay", 2000)
+    replica.call("BGSAVE")
+    write(primary, seed=2)
+    wait_for(lambda: replica.client().info("persistence")["rdb_saves"])
+
+    replica.kill()
+    replica.start().call("REPLICAOF", "127.0.0.1", primary.port)
+    wait_for_replica(replica, primary)
+
+    assert contents(replica) == contents(primary)
+    assert primary.client().info("stats")["sync_full"] == 1
+
+
+@pytest.mark.apus_only
+def test_a_replica_authenticates_and_announces_another_address(start):
+    primary = start("apus", "--repl-diskless-sync-delay", 0, "--user", "copier", "on", ">secret", "+@all")
+    options = ["--primaryuser", "copier", "--primaryauth", "secret", "--replica-announce-ip", "10.1.2.3", "--replica-announce-port", 99]
+
+    start("apus", "--replicaof", "127.0.0.1", primary.port, *options).wait_for_link()
+
+    assert info(primary)["slave0"].startswith("ip=10.1.2.3,port=99,")
+    assert b"user=copier" in primary.call("CLIENT", "LIST", "TYPE", "replica")
+
+
+@pytest.mark.apus_only
+def test_replconf_version_accepts_what_valkey_accepts(start):
+    nodes = start("apus"), start("valkey")
+    for version in ("9.1.0", "7.2.4", "9.1", "x", "256.0.0"):
+        ours, theirs = (node.call("REPLCONF", "version", version) for node in nodes)
+        assert type(ours) is type(theirs), version

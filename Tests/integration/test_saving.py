@@ -431,3 +431,30 @@ def test_info_has_the_fields_of_redis_and_the_progress_of_a_save(start, workers)
     wait_for(lambda: not client.info("persistence")["rdb_bgsave_in_progress"], what="the save has ended")
     final = client.info("persistence")
     assert final["current_save_keys_total"] == 0 and final["rdb_last_cow_size"] > 0
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize(("version", "magic"), [(10, b"REDIS0010"), (11, b"REDIS0011"), (80, b"VALKEY080")])
+def test_valkey_loads_each_version_that_can_be_chosen(start, version, magic):
+    node, valkey = start("apus", "--rdb-min-version", version), start("valkey", start=False)
+    fill(node)
+    node.call("SAVE")
+
+    shutil.copy(node.folder / "dump.rdb", valkey.folder)
+
+    assert (node.folder / "dump.rdb").read_bytes().startswith(magic)
+    assert contents(valkey.start()) == contents(node)
+
+
+@pytest.mark.apus_only
+def test_module_data_are_refused_or_skipped(start):
+    """The file has a key of type 7 with an expiry of 1 and a module's id, a string, and no checksum."""
+    file = b"REDIS0010\xfe\x00\xfc\x01" + bytes(7) + b"\x07\x01m\x81" + bytes(8) + b"\x00\x00\x01k\x01v\xff" + bytes(8)
+    strict, lenient = (start("apus", "--rdb-skip-module-data", choice, start=False) for choice in ("no", "yes"))
+    for node in (strict, lenient):
+        (node.folder / "dump.rdb").write_bytes(file)
+
+    strict.launch()
+
+    assert strict.wait() == 1 and "AAAAAAAAA" in strict.log()
+    assert lenient.start().call("KEYS", "*") == [b"k"]

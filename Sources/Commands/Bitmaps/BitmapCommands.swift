@@ -120,7 +120,7 @@ public enum BitmapCommands {
         for index in 3..<call.arguments.count {
             let entry = call.read(call.key(index))
             if let entry, !entry.isString { throw .wrongType }
-            byteCount += entry?.string.byteCount ?? 0
+            byteCount += max(result.byteCount, entry?.string.byteCount ?? 0)
             try call.prepareToVisit(byteCount / 1024)
             (entry?.string ?? .bytes(call.arguments[0][0..<0])).withBytes { result.add($0) }
         }

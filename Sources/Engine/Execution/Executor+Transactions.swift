@@ -29,7 +29,8 @@ extension Executor {
     /// result, which another thread sends later.
     private func runQueue(_ transaction: Transaction, from start: Int, _ session: Session) {
         isInTransaction = true
-        defer { isInTransaction = false }
+        let exec = session.lastCommand
+        defer { (isInTransaction, session.lastCommand) = (false, exec) }
         for index in start..<transaction.queued.count {
             let queued = transaction.queued[index]
             if session.obstacles.contains(.restricted), refuseIfForbidden(queued, session) { continue }
@@ -38,8 +39,8 @@ extension Executor {
                 redirect(queued.command, session, refusal)
                 continue
             }
-            // A snapshot may have begun during the pause.
-            if start > 0 { _ = preserveKeys(of: queued.command, queued.arguments.arguments, nil) }
+            // Earlier commands may have exchanged databases, and a snapshot may have begun during a pause.
+            if isInSnapshot { _ = preserveKeys(of: queued.command, queued.arguments.arguments, nil) }
             performInside(queued.command, queued.arguments.arguments, session)
             if isTransactionPaused {
                 isTransactionPaused = false
@@ -111,13 +112,9 @@ extension Executor {
         let next = lateReply
         lateReply = nil
         guard isThere, !isHeld else { return }
-        if let next, !reply.hasOverflowed {
-            next.setWritten(reply.unsent)
-            session.suspension = .parts(next)
-        } else {
-            session.suspension = nil
-            resume(session)
-        }
+        session.suspension = nil
+        if let next { suspend(session, until: next) }
+        if session.suspension == nil { resume(session) }
     }
 
     /// Continues paused transactions that had to wait for the end of CLIENT PAUSE. Called when conditions have changed.

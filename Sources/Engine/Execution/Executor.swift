@@ -528,5 +528,5 @@ extension Call {
 
 extension Command {
     /// Whether the command is EXEC.
-    var runsTransaction: Bool { if case .transaction = scope { true } else { false } }
+    public var runsTransaction: Bool { if case .transaction = scope { true } else { false } }
 }

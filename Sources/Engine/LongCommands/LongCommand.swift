@@ -68,8 +68,11 @@ public final class LongCommand: CallHost, @unchecked Sendable {
     func borrow(from original: Call, during snapshot: Snapshot?) {
         self.snapshot = snapshot
         if let snapshot {
-            for key in keys { original.keyspace(of: key).preserveIfLarge(key, in: database, for: snapshot) }
+            for key in keys { original.keyspace(of: key).preserve(key, in: database, for: snapshot) }
         }
+        // All must agree on which keys have expired, because the workspace does not record removals.
+        let now = original.keyspaces.map(\.now).max() ?? original.now
+        for keyspace in original.keyspaces { keyspace.now = now }
         call.keyspace.adoptSettings(of: original.keyspace)
         for key in keys where original.keyspace(of: key).lend(key, in: database, to: call.keyspace) {
             lentKeys.insert(key.bytes.array)

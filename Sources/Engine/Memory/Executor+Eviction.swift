@@ -153,6 +153,11 @@ extension Executor {
     }
 
     private func reclaimStep(in keyspace: Keyspace) -> Bool {
+        if keyspace.hasRetiredKeys {
+            // Keys that exist must not be evicted for keys that were flushed.
+            snapshot?.cancel()
+            keyspace.endSnapshot()
+        }
         guard keyspace.hasGarbage else { return keyspace.evict() }
         _ = keyspace.collectGarbage(budget: 200)
         return true

@@ -8,15 +8,21 @@ extension Executor {
     /// Begins a snapshot of all data. Only one can run at a time. No command may be running.
     ///
     /// - Parameter body: runs at the moment of the snapshot, with all partitions locked.
-    /// - Returns: false if long commands or MIGRATE are using some keys. Then the call must be repeated.
-    public func begin(_ snapshot: Snapshot, _ body: () -> Void) -> Bool {
-        withAllValues {
+    /// - Parameter whileLoading: whether the snapshot may begin before loading has ended.
+    /// - Returns: false if data are being loaded, or if long commands or MIGRATE are using some keys. Then the call must
+    ///   be repeated.
+    public func begin(_ snapshot: Snapshot, whileLoading: Bool = false, _ body: () -> Void) -> Bool {
+        var hasData = false
+        _ = withAllValues {
+            hasData = whileLoading || !core.conditions.current.isLoading
+            guard hasData, snapshot.isOpen else { return }
             abortSnapshot()  // The workers may not have cleaned up after a cancelled snapshot yet.
             for keyspace in call.keyspaces { keyspace.beginSnapshot(of: snapshot.slots) }
             core.conditions.change { $0.snapshot = snapshot }
             confirmConditions()
             body()
         }
+        return hasData
     }
 
     /// Calls `body` with all partitions locked, unless long commands or MIGRATE are using some keys.
@@ -110,6 +116,8 @@ extension Executor {
         guard let snapshot else { return nil }
         let commands = writes(of: command, arguments, session)
         if let session, snapshot.slowsCommands(at: now), mustSlowDown(commands, session) { return .busy }
+        // EXEC preserves the keys of each command just before it runs.
+        guard !command.runsTransaction else { return nil }
         forEachChangedKey(of: commands) { preserve($0, in: $1) }
         return nil
     }
@@ -117,30 +125,18 @@ extension Executor {
     /// The command if it writes, or the writes of a transaction that it runs.
     private func writes(of command: Command, _ arguments: Arguments, _ session: Session?) -> [WriteCommand] {
         guard command.runsTransaction else {
-            return command.flags.contains(.write) ? [WriteCommand(command, arguments)] : []
+            return command.flags.contains(.write) ? [(command, arguments)] : []
         }
         let queued = session?.transaction?.queued ?? []
-        let selects = queued.contains { $0.command.name == "select" }
-        return queued.filter { $0.command.flags.contains(.write) }
-            .map { WriteCommand($0.command, $0.arguments.arguments, followsSelect: selects) }
+        return queued.filter { $0.command.flags.contains(.write) }.map { ($0.command, $0.arguments.arguments) }
     }
 
-    private struct WriteCommand {
-        let command: Command
-        let arguments: Arguments
-        /// Whether the command may run in any database.
-        let usesAnyDatabase: Bool
-
-        init(_ command: Command, _ arguments: Arguments, followsSelect: Bool = false) {
-            (self.command, self.arguments) = (command, arguments)
-            usesAnyDatabase = command.usesOtherDatabases || followsSelect
-        }
-    }
+    private typealias WriteCommand = (command: Command, arguments: Arguments)
 
     private func forEachChangedKey(of commands: [WriteCommand], _ body: (Key, _ database: Int) -> Void) {
         for write in commands {
             let databases =
-                write.usesAnyDatabase ? 0..<core.partitions.databaseCount : call.database..<call.database + 1
+                write.command.usesOtherDatabases ? 0..<core.partitions.databaseCount : call.database..<call.database + 1
             write.command.forEachChangedKey(in: write.arguments) { index in
                 let key = core.partitions.key(write.arguments[index])
                 for database in databases { body(key, database) }

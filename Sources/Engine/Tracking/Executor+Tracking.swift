@@ -100,9 +100,16 @@ extension Executor {
     /// Tells the clients with BCAST about the changes since the last call.
     func broadcastChanges() {
         guard !changedKeys.isEmpty else { return }
-        var last: [[UInt8]: Int] = [:]
-        for (index, key) in changedKeys.enumerated() { last[key.bytes] = index }
-        let keys = changedKeys.enumerated().filter { last[$1.bytes] == $0 }.map(\.element)
+        var (keys, indices): ([ChangedKey], [[UInt8]: Int]) = ([], [:])
+        for key in changedKeys {
+            guard let index = indices[key.bytes] else {
+                indices[key.bytes] = keys.count
+                keys.append(key)
+                continue
+            }
+            // NOLOOP must not hide the change of another client.
+            if keys[index].changer != key.changer { keys[index] = ChangedKey(bytes: key.bytes, changer: nil) }
+        }
         changedKeys.removeAll(keepingCapacity: true)
         core.broadcasts.tell(keys) { invalidation, client in
             post(

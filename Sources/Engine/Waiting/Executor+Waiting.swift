@@ -39,12 +39,7 @@ extension Executor {
         let (command, arguments) = (call.command, call.arguments)
         serveReady()
         call.restore(command, arguments)
-        if let lateReply {
-            self.lateReply = nil
-            lateReply.setWritten(reply.bytes(since: replyStart))
-            reply.rewind(to: replyStart)
-            session.suspension = .parts(lateReply)
-        }
+        if let late = lateReply.take() { suspend(session, until: late) }
         readCounter()
         return session.suspension != nil
     }
@@ -57,6 +52,15 @@ extension Executor {
             core.observers[partition].waits.add(wait, partition: partition)
             observersDidChange(of: partition)
         }
+    }
+
+    /// Moves the command's reply to `late`, and suspends the session until other threads have filled the gaps.
+    func suspend(_ session: Session, until late: LateReply) {
+        guard !reply.hasOverflowed else { return }  // The connection is going to be closed.
+        late.setWritten(reply.bytes(since: replyStart))
+        reply.rewind(to: replyStart)
+        // The parts can arrive early, while a script of the same transaction lets the worker handle messages.
+        if late.isComplete { late.write(to: reply) } else { session.suspension = .parts(late) }
     }
 
     /// Reads the clock again, for the executor and for the locked partitions.
@@ -118,11 +122,11 @@ extension Executor {
         (call.notesAccess, retriedSessionID) = (wait.notesAccess, wait.session.id)
         defer { retriedSessionID = nil }
         let start = apus_ticks()
-        let bytes = writingApart(version: wait.version) {
+        let bytes = writingApart(version: wait.version) { () -> [UInt8]? in
             if isGone, followsRedis70 { return Array("-UNBLOCKED the stream key no longer exists\r\n".utf8) }
             call.run(wait.command, wait.arguments)
             log()
-            return reply.unsent.array
+            return reply.hasOverflowed ? nil : reply.unsent.array
         }
         let ticks = apus_ticks() &- start
 
@@ -148,7 +152,7 @@ extension Executor {
             reply.clear()
             reply.exchange(with: otherReply)
         }
-        (reply.version, reply.hasNewError) = (version, false)
+        (reply.version, reply.hasNewError, reply.limit) = (version, false, settings.outputByteLimit)
         return body()
     }
 
@@ -158,7 +162,8 @@ extension Executor {
     public func handle(_ message: Message) {
         switch message {
         case .served(let wait, let bytes, let ticks):
-            if isWaiting(wait) { finish(wait, ticks: ticks) { reply in bytes.withBytes { reply.append($0) } } }
+            if bytes == nil { wait.session.obstacles.insert(.killed) }
+            if isWaiting(wait) { finish(wait, ticks: ticks) { reply in bytes?.withBytes { reply.append($0) } } }
         case .answer(let ticket, let part): fill(ticket, with: part)
         case .publish(let delivery): deliver(delivery)
         case .perform(let body), .performWithoutKeys(let body): body(self)

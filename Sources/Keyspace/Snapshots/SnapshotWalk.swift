@@ -111,6 +111,11 @@ extension Keyspace {
     /// The number of the database that keeps the flushed keys of the database `original` until the snapshot ends.
     func retired(_ original: Int) -> Int { 2 * databaseCount + original }
 
+    /// Whether flushed keys are kept for the running snapshot.
+    public var hasRetiredKeys: Bool {
+        snapshotWalk != nil && (0..<databaseCount).contains { self[retired($0)].keyCount > 0 }
+    }
+
     /// If the snapshot still needs keys of `database`, empties it by moving its tables to a retired database, where the
     /// walk continues. Returns whether it did so.
     func retire(_ database: Int) -> Bool {
@@ -137,16 +142,6 @@ extension Keyspace {
             }
         }
         snapshotWalk?.preserved.insert(mark)
-    }
-
-    /// Begins to copy the value of `key` if it is large and the snapshot has not seen it yet. Otherwise the walk would
-    /// have to wait for a value that a long command borrows.
-    public func preserveIfLarge(_ key: Key, in database: Int, for output: any SnapshotOutput) {
-        guard let entry = self[database][key.slot].entry(of: key.bytes, hash: key.hash), isLargeForSnapshot(entry)
-        else {
-            return
-        }
-        preserve(key, in: database, for: output)
     }
 
     /// Whether a change of `key` may add copies to the running snapshot.

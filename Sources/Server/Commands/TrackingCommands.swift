@@ -204,7 +204,7 @@ private struct TrackingRequest: Sendable {
         }
         let (prefix, other) = pair.0.offset < pair.1.offset ? pair : (pair.1, pair.0)
         // BCAST without PREFIX adds the empty prefix, which may overlap with existing ones.
-        guard prefix.offset < prefixes.count else { return prefixes.isEmpty ? nil : overlap(with: [prefix.element]) }
+        guard prefix.offset < prefixes.count else { return prefixes.isEmpty ? nil : overlap(with: [pair.0.element]) }
         let kind = other.offset < prefixes.count ? "another provided" : "an existing"
         return "Prefix '\(prefix.element.text)' overlaps with \(kind) prefix '\(other.element.text)'. "
             + "Prefixes for a single client must not overlap."

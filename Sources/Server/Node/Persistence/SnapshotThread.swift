@@ -98,17 +98,13 @@ final class SnapshotThread: Sendable {
     /// Begins the snapshot on a worker. If long commands have borrowed the values of some keys, tries again soon.
     private func begin(_ snapshot: Snapshot, _ executor: Executor, _ atStart: @escaping @Sendable (Executor) -> Void) {
         guard !isCancelled.load(ordering: .relaxed) else { return snapshot.parts.post(.aborted) }
-        // DEBUG RELOAD or a full resynchronization may have removed the data since `start`.
-        let hasData = endsLoading || !node.isLoading
-        let hasBegun = hasData && executor.begin(snapshot) { didBegin(executor, atStart) }
+        let hasBegun = executor.begin(snapshot, whileLoading: endsLoading) {
+            atStart(executor)  // This may create the replication ID for the header.
+            let facts = DumpHeader(executor.call, configuration, isBase: isBase)
+            header.withLock { $0 = facts }
+            if slots == nil { node.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } } }
+        }
         if !hasBegun { executor.worker.afterNextTick { [self] in begin(snapshot, $0, atStart) } }
-    }
-
-    private func didBegin(_ executor: Executor, _ atStart: (Executor) -> Void) {
-        let facts = DumpHeader(executor.call, configuration, isBase: isBase)
-        header.withLock { $0 = facts }
-        if slots == nil { node.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } } }
-        atStart(executor)
     }
 
     private func makeWriter(_ header: DumpHeader, _ file: any SnapshotDestination) -> any DataWriter {

@@ -62,7 +62,9 @@ struct IncomingSnapshot {
         }
         let isPersistent = configuration.isAppendOnly || !configuration.savePoints.isEmpty
         guard isPersistent || !configuration.deletesSyncFiles else { return file.discard() }
-        do throws(SystemError) { try file.complete() } catch { throw .system(error) }
+        do throws(SystemError) { try file.complete() } catch {
+            link.node.log.warning("The snapshot cannot be kept as the RDB file: \(error)")
+        }
     }
 
     private func receive(_ body: (Bytes) throws(PrimaryLinkError) -> Void) throws(PrimaryLinkError) {

@@ -79,7 +79,10 @@ extension PrimaryLink {
     ///
     /// - Parameter servesOldData: whether clients can use the old data until the end.
     private func loadBesideOldData(_ snapshot: IncomingSnapshot, servesOldData: Bool) throws(PrimaryLinkError) {
-        try whenAllValuesAreHere { [node] in node.beginLoading($0, servesPresentData: servesOldData) }
+        try whenAllValuesAreHere { [node] executor in
+            node.beginLoading(executor, servesPresentData: servesOldData)
+            node.loading.withLock { $0.keepsOldData = true }
+        }
         var hasNewData = false
         defer { node.endLoading(hasNewData: hasNewData) }
         do throws(PrimaryLinkError) {

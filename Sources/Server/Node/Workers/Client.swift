@@ -35,7 +35,7 @@ final class Client: Session {
     /// The waiting message, if there is only one. Several messages are copied to `pending`.
     var onlyPush: PushedFrame?
     /// Invalidations and other messages that must follow a reply that is not complete yet.
-    var deferredPushes: [PushedFrame] = []
+    var deferredPushes: ReplyBuffer?
     /// When the pending output first passed the soft limit, in Unix milliseconds.
     var softLimitSince: Int64?
     /// The number of the client's bytes that its worker is handling in the read buffer, without a copy in `input`.
@@ -108,7 +108,7 @@ final class Client: Session {
     /// Whether the client has sent SYNC or PSYNC. Replies would be mixed with the snapshot or the changes.
     var isSynchronized: Bool { replica.map { $0.phase != .introducing } ?? false }
     var isPrimary: Bool { primaryLink != nil }
-    var pendingByteCount: Int { pending?.count ?? 0 }
+    var pendingByteCount: Int { (pending?.count ?? 0) + (deferredPushes?.count ?? 0) }
 
     /// Whether the client waits for keys, for replicas, for the disk or for changed conditions, as INFO and CLIENT LIST
     /// show it. A client that only waits for a partition does not count: its command has not begun, and begins soon.

@@ -14,6 +14,7 @@ extension Client {
         if isSubscriber { sum += subscriptionByteCount }
         if let tracking { sum += tracking.byteCount }
         if let pending { sum += pending.allocatedByteCount }
+        if let deferredPushes { sum += deferredPushes.allocatedByteCount }
         if let transaction { sum += transaction.byteCount }
         for watch in watches { sum += watch.byteCount }
         return sum

@@ -185,7 +185,7 @@ extension Node {
         var isSaved = true
         // Nothing is saved during loading, because incomplete data would replace a complete file.
         let saves = options.contains(.save) || !options.contains(.noSave) && !configuration.savePoints.isEmpty
-        if saves, !isLoading {
+        if saves, !isLoading || loading.withLock({ $0.keepsOldData }) {
             log.notice("Saving the final RDB snapshot before exiting.")
             do throws(SystemError) {
                 try saver.saveNow(self, configuration, executor)

@@ -13,26 +13,37 @@ extension Worker {
     func push(_ frame: PushedFrame, to session: Session) {
         let client = unsafe unsafeDowncast(session, to: Client.self)
         guard !client.isClosed else { return }
-        guard client.tracking == nil || !hasIncompleteReply(client) else { return client.deferredPushes.append(frame) }
-        guard client.hasPushes else {
-            client.hasPushes = true
+        let isFirst = !client.hasPushes
+        addToBatch(client)
+        if client.deferredPushes != nil || hasIncompleteReply(client) {
+            let deferred = client.deferredPushes ?? ReplyBuffer(capacity: 256)
+            frame.bytes(version: client.version).withBytes { deferred.append($0) }
+            client.deferredPushes = deferred
+        } else if isFirst {
             client.onlyPush = frame
-            return pushedClients.append(client)
+        } else {
+            keepPushes(for: client)
+            frame.bytes(version: client.version).withBytes { client.keep($0) }
         }
-        keepPushes(for: client)
-        frame.bytes(version: client.version).withBytes { client.keep($0) }
     }
 
-    /// Whether the client has read values that it gets only later. If their invalidation arrived first, the client would
-    /// cache the old values forever.
+    private func addToBatch(_ client: Client) {
+        if !exchange(&client.hasPushes, with: true) { pushedClients.append(client) }
+    }
+
+    /// Whether commands have run whose replies the client gets only later. A message must not overtake the reply to
+    /// SUBSCRIBE, and an invalidation must not overtake the old value.
     private func hasIncompleteReply(_ client: Client) -> Bool {
         if case .parts = client.suspension { !client.waitsForConfirmation } else { client === executor.stalledSession }
     }
 
     /// Sends the messages that have waited for a reply.
     func pushDeferred(to client: Client) {
-        guard !client.deferredPushes.isEmpty else { return }
-        for frame in exchange(&client.deferredPushes, with: []) { push(frame, to: client) }
+        guard let deferred = client.deferredPushes, !hasIncompleteReply(client) else { return }
+        client.deferredPushes = nil
+        keepPushes(for: client)
+        client.keep(allOf: deferred)
+        addToBatch(client)
     }
 
     /// Copies the message that waits for the next batch to the client's own buffer, since more bytes will follow it.
@@ -66,6 +77,10 @@ extension Worker {
     private func sendBatch() {
         for client in pushedClients {
             client.hasPushes = false
+            if client.deferredPushes != nil, !client.isClosed {
+                checkOutputLimit(client)
+                noteMemory(of: client)
+            }
             guard !client.isClosed else { continue }
             guard let frame = client.onlyPush else {
                 flush(client)

@@ -235,7 +235,9 @@ extension Worker: ExecutorHost {
         guard !client.obstacles.contains(.killed) else { return close(client) }
         // A write that began before the disk failed must not be confirmed with `appendfsync always`.
         let isUnsaved = isDiskFailing && node.appendOnlyFile.holdsReplies
-        if isUnsaved, client.lastCommand?.flags.contains(.write) == true { return close(client) }
+        if isUnsaved, let command = client.lastCommand, command.flags.contains(.write) || command.runsTransaction {
+            return close(client)
+        }
         let followsOthers = client.pending != nil
         client.keep(allOf: reply)
         pushDeferred(to: client)
