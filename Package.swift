@@ -15,9 +15,10 @@ let rules: [SwiftSetting] = [
     .unsafeFlags(["-enforce-exclusivity=unchecked", "-cross-module-optimization"], .when(configuration: .release)),
 ]
 
-/// Compresses the relocations and merges equal functions, which saves a megabyte of resident memory.
+/// Compresses the relocations, merges equal functions and exports no symbols, which saves a megabyte of resident memory.
 let compactLinking =
-    ["-use-ld=lld"] + ["-zpack-relative-relocs", "-znostart-stop-gc", "--icf=safe"].flatMap { ["-Xlinker", $0] }
+    ["-use-ld=lld"]
+    + ["-zpack-relative-relocs", "-znostart-stop-gc", "--icf=safe", "--no-export-dynamic"].flatMap { ["-Xlinker", $0] }
 
 func floor(_ name: String, on floors: Target.Dependency...) -> Target {
     .target(name: name, dependencies: floors, swiftSettings: rules)

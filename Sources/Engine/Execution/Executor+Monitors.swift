@@ -9,7 +9,7 @@ extension Executor {
     func feedMonitors(_ command: Command, _ arguments: Arguments, _ session: Session) {
         // Redis shows EXEC after the commands of its transaction. Here every command is shown when it ends, which gives
         // the same order.
-        guard !command.flags.contains(.admin), !command.flags.contains(.skipMonitor) || command.runsTransaction else {
+        guard !command.flags.contains(.admin), !command.flags.contains(.skipMonitor) else {
             return
         }
         showMonitors(command, arguments, session)

@@ -88,8 +88,8 @@ enum Words {
     /// The typical range bounds for `command`: stream IDs, members, scores or indices.
     private static func bounds(of command: Command) -> [[UInt8]] {
         if command.group == .stream { return streamIDs }
-        if command.name.contains("lex") { return memberBounds }
-        return command.name.contains("score") ? scoreBounds : numbers + scoreBounds + memberBounds
+        if command.name.hasSuffix("lex") || command.name == "zlexcount" { return memberBounds }
+        return command.name.hasSuffix("score") ? scoreBounds : numbers + scoreBounds + memberBounds
     }
 
     // MARK: Keys
