@@ -6,8 +6,10 @@ project. The first run downloads it from Debian's source package of redis.
 """
 
 import argparse
+import concurrent.futures
 import os
 import pathlib
+import queue
 import re
 import shlex
 import shutil
@@ -75,6 +77,8 @@ FILES = {
     "unit/tls": 120,
     "unit/aofrw": 240,
     "integration/aof": 240,
+    "integration/aof-race": 120,
+    "unit/shutdown": 60,
     "integration/aof-multi-part": 300,
     "integration/rdb": 240,
     "integration/shutdown": 120,
@@ -208,11 +212,11 @@ def source_indexes():
     return found
 
 
-def install_server(command, options):
+def install_server(suite, command, options):
     """Installs the server under test, and Debian's tools, in the places where the suite expects its own."""
-    source = SUITE / "src"
+    source = suite / "src"
+    source.mkdir()
     server = source / "redis-server"
-    server.unlink(missing_ok=True)
     # `exec` replaces the shell, so that the suite sees the id and the name of the server.
     if command[1:] == ["server"]:
         command = command[:1]
@@ -224,7 +228,6 @@ def install_server(command, options):
     server.chmod(0o755)
     for tool in ("redis-cli", "redis-benchmark", "redis-check-aof", "redis-check-rdb"):
         link = source / tool
-        link.unlink(missing_ok=True)
         if path := shutil.which(tool):
             link.symlink_to(path)
 
@@ -249,7 +252,7 @@ def make_certificates():
 
 
 def read_later():
-    """Returns the tests that are left out, by file: names, tags, or "*" for the whole file, each with the missing part."""
+    """Returns the tests that are left out, by file: names or tags, each with the missing part."""
     later = {}
     for line in LATER.read_text().splitlines():
         if line and not line.startswith("#"):
@@ -263,21 +266,20 @@ def unit_command(name, limit, port):
     return command + ["--baseport", str(port), "--portcount", str(PORT_COUNT), "--timeout", str(limit)]
 
 
-def cluster_command(name, port):
+def cluster_command(suite, name, port):
     """Returns the command for a cluster test. Its runner has no option for the ports, so a separate script sets them."""
-    script = SUITE / "tests/cluster/run.tcl"
+    script = suite / "tests/cluster/run.tcl"
     anchor = "set ::instances_count 20"
     text = script.read_text().replace(anchor, f"set ::redis_base_port {port}\n{anchor}", 1)
     script.with_name("run-at-port.tcl").write_text(text)
     return ["tclsh", "tests/cluster/run-at-port.tcl", "--single", name.removeprefix("cluster/")]
 
 
-def run_file(name, limit, port, left_out=(), tls=False):
+def run_file(suite, name, limit, port, left_out=(), tls=False):
     """Returns the result of each test in a file by name, and how the whole file ended."""
     is_cluster = name.startswith("cluster/")
-    command = cluster_command(name, port) if is_cluster else unit_command(name, limit, port)
+    command = cluster_command(suite, name, port) if is_cluster else unit_command(name, limit, port)
     if tls and name not in PLAIN_FILES or name == TLS_FILE:
-        make_certificates()
         command.append("--tls")
     log = ROOT / ".cache" / "conformance" / (name.replace("/", "-") + ".log")
     log.parent.mkdir(parents=True, exist_ok=True)
@@ -291,7 +293,7 @@ def run_file(name, limit, port, left_out=(), tls=False):
     environment = {**os.environ, "TERM": "dumb"}
     with open(log, "wb") as output:
         process = subprocess.Popen(
-            command, cwd=SUITE, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, env=environment,
+            command, cwd=suite, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, env=environment,
             start_new_session=True,
         )
         try:
@@ -304,6 +306,26 @@ def run_file(name, limit, port, left_out=(), tls=False):
             stop_group(process)
     text = log.read_text(errors="replace")
     return (parse_cluster(text, left_out) if is_cluster else parse(text, name)), ending
+
+
+def run_files(files, later, arguments):
+    """Yields the name, the results, the ending and the seconds of each file. Each job has its own ports and folder."""
+    ports = queue.SimpleQueue()
+    for job in range(arguments.jobs):
+        ports.put(arguments.port + job * PORT_COUNT)
+
+    def run(file):
+        port, started = ports.get(), time.monotonic()
+        with tempfile.TemporaryDirectory(prefix="apus-suite-") as folder:
+            suite = pathlib.Path(folder)
+            shutil.copytree(SUITE / "tests", suite / "tests", ignore=lambda path, names: names if path.endswith("/tmp") else [])
+            install_server(suite, *server_command(arguments.workers))
+            results = run_file(suite, file, FILES.get(file, DEFAULT_LIMIT), port, later.get(file, {}), arguments.tls)
+        ports.put(port)
+        return file, *results, time.monotonic() - started
+
+    with concurrent.futures.ThreadPoolExecutor(arguments.jobs) as pool:
+        yield from pool.map(run, files)
 
 
 def stop_group(process):
@@ -388,24 +410,20 @@ def main():
     parser.add_argument("--tls", action="store_true", help="uses TLS for clients, replication and the cluster bus")
     parser.add_argument("--record", type=pathlib.Path, default=RECORD, help="another record file")
     parser.add_argument("--workers", "--shards", type=int, help="runs the servers with this number of workers")
-    parser.add_argument("--port", type=int, default=21200, help=f"the first of {PORT_COUNT} ports to use")
+    parser.add_argument("--jobs", type=int, default=1, help="the number of files that run at the same time")
+    parser.add_argument("--port", type=int, default=21200, help=f"the first of {PORT_COUNT} ports for each job")
     arguments = parser.parse_args()
 
     fetch_suite()
-    command, options = server_command(arguments.workers)
     tolerate_missing_debugger()
-    install_server(command, options)
+    make_certificates()
 
     recorded = read_record(arguments.record)
     later = {} if arguments.all else read_later()
     passing, lost, total, waiting = set(), [], 0, 0
-    for file in arguments.files or (QUICK if arguments.quick else FILES):
+    files = arguments.files or (QUICK if arguments.quick else FILES)
+    for file, outcomes, ending, seconds in run_files(files, later, arguments):
         left_out = later.get(file, {})
-        if "*" in left_out:
-            print(f"{file:34} left out, needs {left_out['*']}", flush=True)
-            continue
-        started = time.monotonic()
-        outcomes, ending = run_file(file, FILES.get(file, DEFAULT_LIMIT), arguments.port, left_out, arguments.tls)
         ok = {name for name, outcome in outcomes.items() if outcome == "ok"}
         failed = [name for name, outcome in outcomes.items() if outcome in ("err", "exception")]
         passing |= {(file, name) for name in ok}
@@ -413,7 +431,6 @@ def main():
         total += len(ok) + len(failed)
         skipped = {name for name, outcome in outcomes.items() if outcome == "skip"}
         waiting += len(skipped)
-        seconds = time.monotonic() - started
         print(f"{file:34} {len(ok):4} ok {len(failed):4} failed {len(skipped):4} later {seconds:6.0f} s  {ending}", flush=True)
         for name in failed:
             print(f"    failed: {name.splitlines()[0]}")
