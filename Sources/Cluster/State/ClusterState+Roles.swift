@@ -41,6 +41,9 @@ extension ClusterState {
         }
         // The packet was sent before a failover that this node knows of already.
         guard nodes[claimed].configEpoch <= header.configEpoch else { return false }
+        // The sender has replaced its dead primary since. Its two links can deliver packets in the wrong order.
+        let hasReplaced = nodes[claimed].isFailed && nodes[claimed].slots.isEmpty && !nodes[sender].slots.isEmpty
+        guard !hasReplaced || nodes[sender].configEpoch <= header.configEpoch else { return false }
         // If the packet names this node as primary although this node is a replica, the packet is outdated.
         guard claimed != .myself || myself.isPrimary else { return false }
         guard nodes[claimed].isReplica else {

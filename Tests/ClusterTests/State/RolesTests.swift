@@ -135,6 +135,17 @@ extension Peer {
 }
 
 @Suite struct `A packet from before a failover` {
+    @Test func `does not demote the replica that has replaced a dead primary`() throws {
+        var shard = try Shard(siblings: ["e", "f"])
+        let winner = shard.siblings[0].promoted(over: shard.primaries[0], epoch: 14)
+        shard.receive(.fail(shard.primaries[0].header.sender), from: shard.primaries[1])
+        shard.receive(.pong(Heartbeat()), from: winner)
+
+        shard.receive(.pong(Heartbeat()), from: shard.siblings[0])
+
+        #expect(shard.subject.node(winner)?.slots == winner.header.slots)
+    }
+
     @Test func `changes nothing`() throws {
         var shard = try Shard(siblings: ["e", "f"])
         let stale: [Peer] = [shard.primaries[0], shard.siblings[0], shard.siblings[1]]
