@@ -34,7 +34,7 @@ struct CombinedBits {
         byteCount = max(byteCount, string.count)
         let wordCount = (byteCount + 7) / 8
         words.append(contentsOf: repeatElement(0, count: wordCount - words.count))
-        // Each operation has its own loop, because a branch inside the loop would cost as much as the operation.
+        // Each operation has its own loop, so that the operation is not chosen again for each word.
         switch operation {
         case .not: for index in words.indices { words[index] = ~string.word(at: index * 8) }
         case .and where !isEmpty: for index in words.indices { words[index] &= string.word(at: index * 8) }

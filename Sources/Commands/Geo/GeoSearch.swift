@@ -92,7 +92,7 @@ struct GeoSearch {
         } else if let outline, let center {
             shape = GeoShape(outline, around: center)
         }
-        // COUNT without ANY means the nearest members, so the result must be sorted.
+        // COUNT without ANY or DESC means the nearest members, so the result must be sorted.
         if count > 0, order == .any, !takesAny { order = .ascending }
     }
 

@@ -260,7 +260,7 @@ extension Call {
         propagate("HSETEX", key, "PXAT", expiry, "FIELDS", 1, field, found.value)
     }
 
-    /// Whether a field that expires at `time` must be removed at once. It is false on a replica and during the replay
-    /// of the append-only file, where a later command removes the field.
+    /// Whether a field that expires at `time` must be removed at once. It is false while the node keeps expired data,
+    /// for example on a replica and during the replay of the append-only file.
     func isPast(_ time: Int64) -> Bool { time <= keyspace.now && keyspace.lazyExpiry == .remove }
 }

@@ -1,4 +1,4 @@
-// Parses `FIELDS numfields field [field ...]`, the last arguments of commands about the expiry of fields.
+// Parses `FIELDS numfields field [field ...]`, the last arguments of HEXPIRE, HSETEX, HGETDEL and similar commands.
 
 internal import Protocol
 

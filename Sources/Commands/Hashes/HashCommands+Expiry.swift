@@ -46,7 +46,8 @@ extension HashCommands {
         call.reply.integer(1)
     }
 
-    /// Records the new values and expiries of `fields`. One command is enough if all of them expire at the same time.
+    /// Records the new values and expiries of `fields`. This takes one command if `rule` sets a time, and otherwise one
+    /// per field.
     private static func propagate(_ fields: FieldList, of hash: HashValue, _ key: Key, _ rule: ExpiryRule, _ call: Call)
     {
         guard case .at(let time) = rule else {
@@ -59,8 +60,8 @@ extension HashCommands {
         }
     }
 
-    /// Removes `fields` because HSETEX gave them an expiry in the past. Fields that had expired earlier are removed
-    /// too.
+    /// Removes `fields` because HSETEX gave them an expiry in the past. This includes those of `fields` that had
+    /// already expired.
     private static func remove(_ fields: FieldList, from hash: HashValue, _ key: Key, _ call: Call) {
         var hasChanged = false
         call.propagating("HDEL", key) { effect in

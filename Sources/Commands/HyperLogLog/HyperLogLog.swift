@@ -131,10 +131,9 @@ struct HyperLogLog {
         return UInt8((UInt16(bytes[low]) | high) >> shift & 0x3F)
     }
 
-    /// Returns the value of a register in sparse bytes; nil if they are corrupted.
+    /// Returns the value of a register in sparse bytes; nil if the runs end before this register.
     ///
-    /// This lookup is all that PFADD does for an element that raises no register, which is the common case. For speed,
-    /// the loop creates no `Run` values.
+    /// This lookup is the main work of a PFADD that raises no register. For speed, the loop creates no `Run` values.
     static func sparseRegister(_ index: Int, of bytes: Bytes) -> UInt8? {
         var (offset, end) = (headerByteCount, 0)
         while offset < bytes.count {

@@ -18,7 +18,7 @@ public enum HyperLogLogCommands {
     ) { call throws(CommandError) in
         let key = call.key(1)
         let entry = try call.hyperLogLog(key, isRead: false)
-        // Most calls raise no register. This check avoids copying the string for them.
+        // This check avoids copying the string for a call that raises no register.
         if let entry, !call.raisesAny(of: entry, from: 2) { return call.reply.integer(0) }
 
         var log = entry.map { entry in entry.string.withBytes { HyperLogLog($0) } } ?? HyperLogLog()

@@ -80,8 +80,8 @@ extension KeyCommands {
         tips: ["request_policy:all_shards", "nondeterministic_output"],
         scope: .everything
     ) { call throws(CommandError) in
-        // Partitions are weighted by their number of keys. If all keys of the chosen one have expired, the lookup has
-        // removed them. So the next attempt does not choose this partition.
+        // Partitions are weighted by their number of keys. If all keys of the chosen one have expired, a primary
+        // normally removes them during the lookup. The next attempt then does not choose this partition.
         var total = count(call)
         // A replica keeps expired keys until its primary removes them. After 100 attempts that find only expired keys,
         // the replica returns an expired key, as Redis does.
@@ -268,7 +268,7 @@ struct ScanOptions {
         }
     }
 
-    /// Returns how many elements a call of SCAN wants to visit.
+    /// Estimates how many keys a call of SCAN will visit: the first integer after a word COUNT, or the default.
     static func count(in arguments: Arguments) -> Int {
         for index in 2..<max(2, arguments.count - 1) where arguments[index].isWord("COUNT") {
             if let count = parseInteger(arguments[index + 1]) { return Int(count) }

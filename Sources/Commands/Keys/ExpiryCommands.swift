@@ -167,11 +167,11 @@ extension KeyCommands {
 /// The options of EXPIRE and its variants: conditions for the change.
 struct ExpiryCondition: OptionSet {
     let rawValue: Int
-    /// The key has no expiry.
+    /// The key or field has no expiry.
     static let isMissing = ExpiryCondition(rawValue: 1)
-    /// The key has an expiry.
+    /// The key or field has an expiry.
     static let isPresent = ExpiryCondition(rawValue: 2)
-    /// The new expiry is later. A key without an expiry counts as expiring later than any other.
+    /// The new expiry is later. A missing expiry counts as later than any time.
     static let isLater = ExpiryCondition(rawValue: 4)
     /// The new expiry is earlier.
     static let isEarlier = ExpiryCondition(rawValue: 8)
@@ -223,8 +223,8 @@ extension ReplyBuffer {
 }
 
 extension Call {
-    /// Sets the expiry of `key`, which must exist, to `time` in Unix milliseconds. If that time has passed, a primary
-    /// removes the key instead. The caller must not use an `Entry` of the key afterwards.
+    /// Sets the expiry of `key`, which must exist, to `time` in Unix milliseconds. If that time has passed and the node
+    /// removes expired keys, the key is removed instead. The caller must not use an `Entry` of the key afterwards.
     func expire(_ key: Key, at time: Int64) {
         let keyspace = keyspace(of: key)
         // On a replica and during the replay of the append-only file, an expired key stays until a DEL arrives.

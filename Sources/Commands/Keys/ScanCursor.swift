@@ -48,7 +48,7 @@ public struct ScanCursor: Equatable, Sendable {
 }
 
 extension Call {
-    /// Returns the argument at `index` as a cursor. An empty text and negative numbers are accepted only with
+    /// Returns the argument at `index` as a cursor. An empty text and negative 64-bit integers are accepted only with
     /// `compatible-version 7.0`.
     func scanCursor(_ index: Int) throws(CommandError) -> ScanCursor {
         let text = arguments[index]

@@ -73,7 +73,7 @@ struct RangeRequest {
         }
     }
 
-    /// Whether the range is given by rank. The number of members is then known before the search.
+    /// Whether the range is given by rank.
     var isByRank: Bool { if case .ranks = bounds { true } else { false } }
 
     /// Whether the range is lexicographical. If the scores are not all equal, a replica may find other members in such
@@ -120,8 +120,7 @@ extension Call {
     private func scoreBound(_ index: Int) throws(CommandError) -> (Double, isIncluded: Bool) {
         let argument = arguments[index]
         let isExcluded = !argument.isEmpty && argument[0] == UInt8(ascii: "(")
-        // Parses like C's `strtod`, as Valkey does: a zero byte ends the text, an empty text is 0, and numbers that are
-        // too large become infinite.
+        // As in Valkey, a zero byte ends the text, an empty text is 0, and numbers that are too large become infinite.
         let start = isExcluded ? 1 : 0
         let text = argument[start..<max(start, argument.firstIndex(of: 0) ?? argument.count)]
         guard !text.isEmpty else { return (0, !isExcluded) }

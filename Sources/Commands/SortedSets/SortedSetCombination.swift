@@ -88,7 +88,7 @@ struct SortedSetCombination {
             }
         }
 
-        /// Calls `body` with each member and its score until `body` returns false.
+        /// Calls `body` with each member and its weighted score until `body` returns false.
         func visit(_ body: (Bytes, Double) -> Bool) {
             switch members {
             case .none: break
@@ -214,7 +214,7 @@ struct SortedSetCombination {
         }
     }
 
-    /// Returns the number of members in the intersection, but at most `limit`.
+    /// Returns the number of members in the intersection, but at most `limit`, unless that is 0.
     func countCommon() -> Int {
         var count = 0
         visitCommon { _, _ in

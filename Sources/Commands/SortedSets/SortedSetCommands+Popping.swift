@@ -164,8 +164,8 @@ extension SortedSetCommands {
                 call.reply.bulk(member)
                 found += 1
                 guard !options.omitsValues else { return }
-                // The score is a bulk string in both protocol versions, and has all its digits if the set is large.
-                // Redis and Valkey do the same.
+                // The score is a bulk string in both protocol versions, and has up to 17 significant digits if the set
+                // is large. Redis and Valkey do the same.
                 if value.isSmall {
                     withDoubleText(score) { call.reply.bulk($0) }
                 } else {

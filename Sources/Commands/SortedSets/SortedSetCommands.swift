@@ -88,7 +88,6 @@ public enum SortedSetCommands {
             case .changed: changed += 1
             case .kept, .refused: break
             case .notANumber:
-                // The previous changes are kept, so they must be reported.
                 if added + changed > 0 { call.didChange(key, event) }
                 throw .text("ERR resulting score is not a number (NaN)")
             }

@@ -1,7 +1,7 @@
 // Collects and sorts the elements for SORT.
 //
-// Integers are stored as numbers. The bytes of all other elements and weights (the values that BY looks up) share one
-// array. Sorting moves only 16 bytes per element, and nearly every comparison compares two integers.
+// Integer-encoded values stay numbers. The bytes of all other elements and weights (the values that BY looks up) share
+// one array. Sorting moves only 16 bytes per element, and compares texts only if their 64-bit sort keys are equal.
 
 internal import Keyspace
 internal import Protocol
@@ -15,7 +15,8 @@ struct SortElements {
     }
 
     private struct Item {
-        /// The sort key: the weight's numeric value, or its first eight bytes with ALPHA. A lower rank sorts first.
+        /// The sort key: the weight's numeric value, or its first eight bytes with ALPHA; inverted with DESC. A lower
+        /// rank sorts first.
         var rank: UInt64 = 0
         /// The index of the element in `elements`.
         let index: Int
@@ -232,7 +233,7 @@ extension Double {
 }
 
 extension Bytes {
-    /// The first eight bytes as a big-endian integer, padded with zeros, so that it sorts like these bytes.
+    /// The first eight bytes as a big-endian integer, padded with zeros, so that a lower rank means a lower text.
     fileprivate var rank: UInt64 {
         guard count < 8 else { return word64(at: 0).byteSwapped }
         var rank: UInt64 = 0

@@ -43,7 +43,8 @@ struct SortPattern {
         name.append(text[asterisk + 1..<end])
     }
 
-    /// Whether every key that the pattern can form is in the slot of the sorted key. Always true outside cluster mode.
+    /// Whether the pattern's text proves that its keys are in the slot of the sorted key. Always true outside cluster
+    /// mode.
     func staysInSlot(of call: Call) -> Bool {
         !call.isClusterEnabled || (hasFixedSlot && hashSlot(of: text) == call.key(1).slot)
     }

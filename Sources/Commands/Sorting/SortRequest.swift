@@ -11,7 +11,7 @@ struct SortRequest {
     var fetches: [SortPattern] = []
     /// The argument index of the key after STORE; nil without STORE.
     private(set) var destination: Int?
-    /// Whether elements are sorted. They are not if the BY pattern contains no asterisk.
+    /// Whether elements are sorted. A BY pattern without an asterisk turns this off, until `sortAlphabetically`.
     private(set) var isSorted = true
     private(set) var isDescending = false
     /// Whether elements are compared as bytes, not as numbers.

@@ -1,4 +1,4 @@
-// XCLAIM and XAUTOCLAIM, which give pending entries to another consumer if their own consumer does not process them.
+// XCLAIM and XAUTOCLAIM, which give pending entries to a consumer if they have been idle for long enough.
 
 internal import Keyspace
 internal import Protocol
@@ -147,7 +147,7 @@ struct ClaimTerms {
     /// The new delivery time in Unix milliseconds; nil for now.
     var deliveryTime: Int64?
     var deliveryCount: Int64?
-    /// Whether only ids are replied. The delivery count then does not increase.
+    /// Whether only ids are replied. The claim then does not count as a delivery.
     var repliesOnlyIDs = false
 
     /// Whether the last delivery was too recent for a claim. Entries that XNACK has released can always be claimed.

@@ -212,7 +212,7 @@ extension StreamCommands {
     }
 
     /// Replies with the pending entries of `consumer`. If `consumer` is nil, replies with those of the whole group,
-    /// each with the name of its owner.
+    /// each with the name of its owner. `most` limits their number unless it is 0.
     private static func replyPending(
         _ reply: ReplyBuffer,
         of group: StreamGroup,

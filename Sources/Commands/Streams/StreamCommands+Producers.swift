@@ -1,5 +1,5 @@
 // Idempotent XADD: the options IDMP and IDMPAUTO, XCFGSET and XIDMPRECORD. A stream remembers the ids of each
-// producer's messages for a limited time, so that a message that is sent again is stored only once.
+// producer's latest messages for a limited time, so that a message that is sent again meanwhile is stored only once.
 //
 // - Source: the documentation of Redis 8.6 and 8.8, which introduced this.
 
@@ -80,7 +80,7 @@ struct ProducerOptions {
     static let emptyProducerName = CommandError.text("ERR IDMP requires a non-empty producer ID")
     static let emptyMessageName = CommandError.text("ERR IDMP requires a non-empty idempotent ID")
 
-    /// Parses the option at `index`. Returns the position of the next one; nil if this is not an option about
+    /// Parses the option at `index`. Returns the position of the next one; nil if this is not a complete option about
     /// producers.
     mutating func read(_ call: Call, at index: Int) throws(CommandError) -> Int? {
         let namesMessage = call.arguments[index].isWord("IDMP")

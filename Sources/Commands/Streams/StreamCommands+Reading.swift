@@ -204,8 +204,8 @@ private struct ReadRequest {
         let text = call.arguments[idIndex(of: index)]
         if text.isOnly("$") { return value?.state.lastID ?? .zero }
         if text.isOnly("+") {
-            // `+` reads from the stream's last id on, so the id before it is returned. If the stream is empty, the
-            // client gets the next new entry.
+            // `+` reads from the stream's last id on, so the id before it is returned. An empty stream has nothing to
+            // read yet.
             guard let value else { return .zero }
             return value.count > 0 ? value.state.lastID.previous ?? .zero : value.state.lastID
         }
@@ -296,7 +296,8 @@ private struct GroupReader {
         consumer = call.consumer(request.group + 1, of: group, in: value, under: index)
     }
 
-    /// Replies with the entries that were not delivered to the group yet. They become pending, unless NOACK is given.
+    /// Replies with the entries that were not delivered to the group yet, up to COUNT. They become pending, unless
+    /// NOACK is given.
     func replyNew() {
         let now = call.now
         if !isAcknowledged { consumer.activeTime = now }
@@ -311,8 +312,8 @@ private struct GroupReader {
         call.propagateDelivery(of: id, in: group, under: call.arguments[keyIndex])
     }
 
-    /// Claims the entries that XNACK has released or that have been idle for `leastIdle`. Returns their state before
-    /// the claim.
+    /// Claims the entries that XNACK has released or that have been idle for `leastIdle`, up to COUNT. Returns their
+    /// state before the claim.
     ///
     /// A deleted entry is acknowledged, since it cannot be delivered any more.
     func claimIdle() -> [PendingEntry] {
@@ -361,7 +362,8 @@ private struct GroupReader {
         call.reply.closeArray(opening, count: replied)
     }
 
-    /// Replies with the entries that are pending for the consumer. A deleted entry has null instead of its fields.
+    /// Replies with the consumer's pending entries after `start`, up to COUNT. A deleted entry has null instead of its
+    /// fields.
     func replyPending(after start: StreamID) {
         let now = call.now
         let opening = call.reply.openArray()

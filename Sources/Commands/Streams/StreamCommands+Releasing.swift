@@ -81,7 +81,7 @@ private struct ReleaseRequest {
     }
 }
 
-/// The reason for the release, which determines the delivery count.
+/// The reason for the release, which determines the delivery count unless RETRYCOUNT is given.
 private enum ReleaseMode {
     /// The failure has nothing to do with the entry. The delivery count is decremented.
     case silent

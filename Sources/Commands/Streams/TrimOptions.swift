@@ -10,7 +10,8 @@ struct TrimOptions {
     private var limit: Int?
     private var rule = ReferenceRule.keep
 
-    /// Parses the option at `index`. Returns the position after it; nil if this is not a trimming option.
+    /// Parses the option at `index`. Returns the position after it; nil if this is not a trimming option, or its value
+    /// is missing.
     mutating func read(_ call: Call, at index: Int) throws(CommandError) -> Int? {
         let word = call.arguments[index]
         if let rule = ReferenceRule(word) {
@@ -68,7 +69,8 @@ struct TrimOptions {
     /// Removes entries according to the options. Returns their number.
     func trim(_ value: StreamValue, _ limits: ValueLimits) -> Int {
         guard let goal else { return 0 }
-        // The default LIMIT of an approximate trim is the entries of 100 nodes, as in Redis. It bounds the trim's time.
+        // As in Redis, the default LIMIT of an approximate trim is the entries of 100 nodes, but at most a million. It
+        // is 10,000 if nodes have no entry limit.
         let usual = limits.streamNodeCount == 0 ? 10_000 : 100 * min(limits.streamNodeCount, 10_000)
         return value.trim(
             to: goal,

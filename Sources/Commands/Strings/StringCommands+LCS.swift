@@ -15,7 +15,6 @@ extension StringCommands {
         complexity: "O(N*M) where N and M are the lengths of the strings",
         syntax: "<key1:key> <key2:key> [LEN] [IDX] [MINMATCHLEN <min-match-len:integer>] [WITHMATCHLEN]"
     ) { call throws(CommandError) in
-        // The strings are copied, because the second lookup may invalidate a pointer to the first string.
         let first = try text(call, 1)
         let second = try text(call, 2)
         let options = try LCSOptions(call)

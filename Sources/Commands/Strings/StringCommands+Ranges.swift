@@ -107,12 +107,12 @@ extension StringCommands {
 }
 
 /// Whether both positions count from the end and are in the wrong order. Redis checks this before it clamps them to the
-/// string, so -1 to -100 is empty, not the first byte.
+/// string, so -100 to -200 of a short string is empty, not the first byte.
 func endsBeforeItBegins(_ first: Int, _ last: Int) -> Bool { first < 0 && last < 0 && first > last }
 
 extension Range<Int> {
     /// The positions from `first` through `last` in a sequence of `count` elements. Negative positions count from the
-    /// end. Positions outside the sequence are clamped.
+    /// end. Positions before the start become 0, and the range is cut off at the end.
     init(from first: Int, through last: Int, of count: Int) {
         let lower = Swift.max(0, first < 0 ? count + first : first)
         let upper = Swift.min(count - 1, Swift.max(0, last < 0 ? count + last : last))

@@ -27,8 +27,7 @@ public struct WaitRequest {
 extension Call {
     /// Makes the client wait until the command can be served. At the deadline, the reply is a null array.
     ///
-    /// - Returns: false if the client cannot wait, as in a transaction. The body must then send the reply for a
-    ///   timeout.
+    /// - Returns: false if the client cannot wait, as in a transaction. The body must then reply at once.
     public func waits(
         for keys: Range<Int>,
         of type: ValueType,

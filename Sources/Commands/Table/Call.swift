@@ -6,13 +6,13 @@ public import Protocol
 
 /// The functions that a call needs from its worker, apart from access to keys.
 public protocol CallHost: AnyObject {
-    /// A key was created, changed or removed. Called only while `Call.isObserved` is true.
+    /// A key was created, changed or removed. `Call` reports this only while `isObserved` is true.
     func keyDidChange(_ key: Key, database: Int)
-    /// Publishes a keyspace notification. Called only while `Call.isObserved` is true.
+    /// Publishes a keyspace notification. `Call` requests this only while `isObserved` is true.
     func keyEvent(_ event: KeyEvent, of key: Key, database: Int)
     /// A key has changed, so the commands that are blocked on it must be retried.
     func keyMayServe(_ key: Key, database: Int)
-    /// All keys of a database were removed or exchanged; those of all databases if `database` is nil.
+    /// All keys of a database are being removed or exchanged; those of all databases if `database` is nil.
     func databaseDidChange(_ database: Int?)
     /// FLUSHALL is about to remove all keys.
     func willFlushAll()
@@ -44,7 +44,8 @@ extension CallHost {
     public var followsRedis70: Bool { false }
 }
 
-/// The command that a worker is running. There is one object per worker, which is reused for each command.
+/// A running command. A worker reuses one object for its commands. A long command that moves to a thread of its own
+/// gets a separate object.
 ///
 /// Thread: the one that runs the command. A command's body must not keep the call or anything borrowed from it.
 public final class Call {
@@ -60,20 +61,20 @@ public final class Call {
     public var database = 0
     /// The number of changes to the data, for `rdb_changes_since_last_save`.
     public internal(set) var changeCount = 0
-    /// The numbers of key lookups by reading commands that have found the key (hits) or not (misses).
+    /// The numbers of lookups by `read` and `peek` that have found the key (hits) or not (misses).
     public private(set) var hitCount: Int64 = 0
     public private(set) var missCount: Int64 = 0
     /// Whether lookups count as accesses. CLIENT NO-TOUCH turns this off.
     public var notesAccess = true
-    /// Whether changes must be reported, because clients watch or wait for keys in the locked partitions, keys store
-    /// the time of their last change, changes are recorded, or key events are published.
+    /// Whether changes must be reported, for example because clients watch, track or wait for keys, changes are
+    /// recorded, or key events are published.
     public var isObserved = false
     /// The changes since the executor last recorded them; nil while changes are not recorded.
     public var effects: Effects?
-    /// The keys that the last command wants to wait for. The worker resets it to nil.
+    /// The keys that the last command wants to wait for. The executor resets it to nil.
     public var waitRequest: WaitRequest?
-    /// Whether the executor has more to do after the command's body: block the client, serve other blocked clients,
-    /// record effects, or move the command to a thread of its own.
+    /// Whether the executor has more to do after the command's body, such as blocking the client, serving other blocked
+    /// clients, or recording effects.
     public var mustHandleWaits = false
     /// Whether the body has ended early because it would take long.
     public var takesLong = false
@@ -100,7 +101,7 @@ public final class Call {
     /// Sets the host. Must be called before a command runs.
     public func connect(to host: any CallHost) { self.host = host }
 
-    /// Runs `command`. If it throws an error, replies with this error.
+    /// Runs `command`. If it throws an error other than `takesLong`, replies with this error.
     ///
     /// - Parameter preparedKey: the index of the command's first key in `preparedKeys`, or `.none`.
     @inline(__always)
@@ -135,8 +136,8 @@ public final class Call {
         if elementCount > Self.longVisit, host.mayLeaveWorker { throw .takesLong }
     }
 
-    /// Announces that the body will copy the value of `entry`. If that takes long, the command runs again on a thread
-    /// of its own, as with `prepareToVisit`.
+    /// Announces that the body will copy the value of `entry`. If that takes long and the host allows it, the command
+    /// runs again on a thread of its own, as with `prepareToVisit`.
     func prepareToCopy(_ entry: Entry, of key: Key) throws(CommandError) {
         if keyspace(of: key).takesLongToCopy(entry), host.mayLeaveWorker { throw .takesLong }
     }
@@ -148,7 +149,7 @@ public final class Call {
     public var isClusterEnabled: Bool { host.isClusterEnabled }
     /// The maximum length of a string in bytes.
     public var longestString: Int { host.longestString }
-    /// Whether replies must be those of Redis 7.0 where later versions differ.
+    /// Whether `compatible-version` is 7.0, which selects some replies of Redis 7.0 that later versions have changed.
     public var followsRedis70: Bool { host.followsRedis70 }
 
     // MARK: Keys
@@ -308,7 +309,7 @@ public final class Call {
         withKeyspace(of: key) { $0.noteChange(of: key, in: database) }
     }
 
-    /// Reports that `count` keys of a database, or of all databases, were removed or exchanged.
+    /// Reports that `count` keys of a database, or of all databases, are being removed or exchanged.
     public func didChangeDatabase(_ database: Int?, count: Int) {
         changeCount &+= count
         guard isObserved else { return }

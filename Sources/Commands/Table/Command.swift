@@ -35,16 +35,16 @@ public final class Command: Sendable {
         /// The partition of the slot whose number is this argument.
         case slot(at: Int)
         /// The partition in which a scan continues, according to the cursor at this argument. If that partition has
-        /// fewer than `keyCount` keys, all later partitions are locked as well.
+        /// fewer than `keyCount` keys in the selected database, all later partitions are locked as well.
         case cursor(at: Int, keyCount: @Sendable (Arguments) -> Int)
         /// The partitions of the queued commands and of the watched keys.
         case transaction
         /// All partitions. In a cluster, usually only that of the script's keys.
         case script(ScriptNaming)
         case everything
-        /// All partitions, for a command that reads or removes the values of all keys.
+        /// All partitions, for a command that may read or remove the values of whole databases.
         case allValues
-        /// All partitions, for a command that moves all keys without a change of their values.
+        /// All partitions, for a command that moves whole databases without a change of their values.
         case allKeys
     }
 
@@ -85,7 +85,7 @@ public final class Command: Sendable {
     /// Whether clients should use the command: the source of `doc_flags` in COMMAND DOCS.
     public enum Status: Sendable {
         case current
-        /// For other servers and for tests only.
+        /// Meant for other servers, debugging and tests.
         case system
         /// Kept for old clients.
         case deprecated(since: StaticString, replacedBy: StaticString)
@@ -93,7 +93,7 @@ public final class Command: Sendable {
 
     /// The full name, such as `get`, or `config|get` for a subcommand. A hidden subcommand has its container's name.
     public let name: String
-    /// The part of a subcommand's name after the bar. The whole name for other commands.
+    /// The part of a subcommand's name after the bar or space. The whole name for other commands.
     public let ownName: String
     /// Whether this subcommand appears only in the HELP of its container (parent command). Statistics and COMMAND show
     /// only the container.
@@ -116,8 +116,8 @@ public final class Command: Sendable {
     /// Hints for clients and proxies, such as how to combine the replies of several nodes.
     public let tips: [StaticString]
     public let scope: Scope
-    /// Whether the command may read or change keys, so that its reply waits for `replica-write-quorum`. False for
-    /// server commands such as INFO that are allowed on stale data.
+    /// Whether the command may read or change keys, so that its reply may have to wait for `replica-write-quorum`.
+    /// False for server commands such as INFO that are allowed on stale data.
     public var usesData: Bool {
         if case .nothing = scope { return false }
         return group != .server || !flags.contains(.stale)
@@ -130,10 +130,10 @@ public final class Command: Sendable {
     @usableFromInline let body: Body
     /// The key positions as first, last and step. If `isComplete` is true, this is the fastest way to find the keys.
     public let keyRange: KeyRange
-    /// Whether a usual call takes little longer than reading the clock. Successive calls of such a command are timed
+    /// Whether a usual call takes little longer than reading the clock. Successive calls of such a command may be timed
     /// together.
     public let isQuick: Bool
-    /// Whether a call may change keys of other databases than the selected one.
+    /// Whether a key argument may refer to another database than the selected one, as in COPY and MOVE.
     public let usesOtherDatabases: Bool
 
     private let number = Atomic<Int>(-1)
@@ -307,7 +307,7 @@ public struct CommandFlags: OptionSet, Sendable {
 
     public static let write = CommandFlags(rawValue: 1 << 0)
     public static let readonly = CommandFlags(rawValue: 1 << 1)
-    /// Refused when the memory limit is exceeded.
+    /// Refused when the memory limit is exceeded and eviction cannot free enough memory.
     public static let denyoom = CommandFlags(rawValue: 1 << 2)
     public static let admin = CommandFlags(rawValue: 1 << 4)
     public static let pubsub = CommandFlags(rawValue: 1 << 5)
@@ -321,7 +321,7 @@ public struct CommandFlags: OptionSet, Sendable {
     public static let asking = CommandFlags(rawValue: 1 << 12)
     public static let fast = CommandFlags(rawValue: 1 << 13)
     public static let noAuth = CommandFlags(rawValue: 1 << 14)
-    /// The command only reads, but may replicate a change, such as a cached count. A pause of writes delays it.
+    /// The command lacks the flag `write`, but may send something to replicas, as PFCOUNT, PUBLISH and EVAL do.
     public static let mayReplicate = CommandFlags(rawValue: 1 << 15)
     /// The command runs a script, and may have no keys. The flags in the script's header decide when it may run.
     @inlinable public static var runsScript: CommandFlags { CommandFlags(rawValue: 1 << 16) }  // checked for every call

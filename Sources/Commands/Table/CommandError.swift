@@ -1,4 +1,4 @@
-// The errors that a command can reply with, and their texts, which match Redis byte for byte.
+// The errors that a command can throw, and their texts, which follow Redis and Valkey.
 
 public import Protocol
 
@@ -22,7 +22,7 @@ public enum CommandError: Error {
     case sameObject
     case databaseOutOfRange
     case notA32BitInteger
-    /// An expiry that is not positive, or too large for a time in milliseconds.
+    /// An expiry that is below the command's minimum, or that overflows as a time in milliseconds.
     case invalidExpireTime
     case wrongArity
     /// The command combines keys, but its call names none.
@@ -48,7 +48,7 @@ public enum CommandError: Error {
     /// Not sent to the client: the command takes long, and must run again on a thread of its own
     /// (`Call.prepareToVisit`).
     case takesLong
-    /// A fixed text that begins with its error code, for errors of a single command.
+    /// A fixed text that begins with its error code, for errors without a case of their own.
     case text(StaticString)
 
     /// The error reply without its leading minus sign. Nil for `takesLong`, and if the text contains the command's name

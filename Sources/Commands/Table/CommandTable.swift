@@ -99,7 +99,7 @@ public final class CommandTable: @unchecked Sendable {
     /// Like `command(for:)`, but faster: the command is not retained, since it lives as long as the table.
     @unsafe @inline(__always)
     public func find(_ arguments: Arguments) -> Unmanaged<Command>? {
-        // The first slot is nearly always the right one. This path makes no calls, so that no registers must be saved.
+        // The first slot is nearly always the right one.
         let folded = FoldedName(arguments[0])
         let slot = unsafe slots + (folded.place(multiplier) & mask)
         if unsafe slot.pointee.plainName == folded { return unsafe slot.pointee.command }
@@ -154,7 +154,7 @@ public final class CommandTable: @unchecked Sendable {
     }
 }
 
-/// A command's name in a form that is quick to compare: its length, and its first and last eight bytes in lower case.
+/// A command's name in a form that is quick to compare: its length, and up to eight bytes from each end in lower case.
 private struct FoldedName: Equatable {
     var head: UInt64 = 0
     var tail: UInt64 = 0

@@ -1,7 +1,7 @@
 // Records the changes of a command as commands that make the same changes to a copy of the data.
 //
-// Replicas and the append-only file get these commands. Their effect does not depend on the time, on random numbers or
-// on the client. If a command changes something but propagates nothing, its own arguments are recorded.
+// Replicas and the append-only file get these commands. Relative expiries become absolute times, and random choices are
+// replaced by their results. If a command changes something but propagates nothing, its own arguments are recorded.
 
 public import Keyspace
 public import Protocol
@@ -38,6 +38,7 @@ public final class Effects {
     /// Whether the running command has recorded its effects itself.
     var areRecorded = false
     /// The destinations of the effects that are added from now on. A script can limit them with `redis.set_repl`.
+    /// Removals of expired or evicted data ignore this limit.
     public var readers = Readers.all
 
     public init() {}
@@ -81,7 +82,7 @@ public final class Effects {
         end(start, in: database)
     }
 
-    /// Adds the removal of an expired or evicted key, or of a field.
+    /// Adds the removal of an expired or evicted key, or of an expired field.
     func addRemoval<each Word: EffectWord>(_ name: StaticString, _ words: repeat each Word, in database: Int) {
         let start = begin(name)
         repeat add(each words)
@@ -183,7 +184,8 @@ extension Call {
         return effects
     }
 
-    /// Records that `key` now holds the string `value` and expires according to `rule`.
+    /// Records that `key` now holds the string `value` and expires according to `rule`. Records DEL if that time has
+    /// passed.
     func propagateString(_ key: Key, _ value: Bytes, _ rule: ExpiryRule) {
         switch rule {
         case .discard: propagate("SET", key, value)

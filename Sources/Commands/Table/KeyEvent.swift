@@ -26,7 +26,7 @@ public struct KeyEvent: Sendable {
     @inline(__always) public static func sortedSet(_ name: StaticString) -> Self { Self(.sortedSet, name) }
     @inline(__always) public static func stream(_ name: StaticString) -> Self { Self(.stream, name) }
 
-    /// A key was removed, by whatever command.
+    /// A command has deleted a key, for example with DEL or by removing the last element.
     @inline(__always) public static var deleted: Self { Self(.generic, "del") }
     /// The expiry of a key was set.
     @inline(__always) public static var expirySet: Self { Self(.generic, "expire") }

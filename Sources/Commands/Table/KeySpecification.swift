@@ -50,7 +50,7 @@ public struct KeySpecification: Sendable {
 
     public let begin: Begin
     public let find: Find
-    /// Everything that the command may do with the keys.
+    /// The access flags of the keys in COMMAND INFO.
     public let access: Access
     /// Returns the access of one call, if `access` has `variableFlags`.
     private let accessOfCall: (@Sendable (Arguments) -> Access)?
@@ -109,7 +109,7 @@ public struct KeySpecification: Sendable {
     /// How a call with `arguments` uses the keys.
     public func access(in arguments: Arguments) -> Access { accessOfCall?(arguments) ?? access }
 
-    /// The positions of the keys in `arguments`; empty if the arguments are invalid.
+    /// The positions of the keys in `arguments`; empty if none can be found.
     public func positions(in arguments: Arguments) -> [Int] {
         if let positionsOfCall { return positionsOfCall(arguments) }
         guard let start = start(in: arguments) else { return [] }
@@ -146,7 +146,7 @@ public struct KeySpecification: Sendable {
 
 /// Evenly spaced keys. This describes the keys of most commands completely.
 public struct KeyRange: Sendable, Equatable {
-    /// The position of the first key, or 0 if there are no keys.
+    /// The position of the first key, or 0 if no key has a fixed position.
     public let first: Int
     /// The position of the last key. A negative number counts from the end of the arguments.
     public let last: Int
@@ -206,7 +206,7 @@ public struct KeyRange: Sendable, Equatable {
 }
 
 extension Command {
-    /// Calls `visit` with the position of every key of a call.
+    /// Calls `visit` with the position of every key among the arguments. Shard channels count as keys here.
     @inlinable
     public func forEachKey(in arguments: Arguments, _ visit: (Int) -> Void) {
         guard keyRange.isComplete else { return allKeyPositions(in: arguments).forEach(visit) }

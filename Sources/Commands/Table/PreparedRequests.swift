@@ -1,6 +1,6 @@
 // Finds the commands and the first keys of a batch of requests before the requests run.
 //
-// One loop handles the whole batch, because a separate call for each request would cost as much as the work itself.
+// One loop handles the whole batch, which saves a call for each request.
 
 public import Keyspace
 public import Protocol
@@ -34,13 +34,13 @@ public final class PreparedRequests {
         return unsafe base[index]
     }
 
-    /// Whether any command of the batch may read or change keys.
+    /// Whether `Command.usesData` is true for any command of the batch.
     public var useData: Bool {
         (0..<count).contains { unsafe self[$0].command?._withUnsafeGuaranteedRef(\.usesData) ?? false }
     }
 
-    /// Finds the commands of `requests`. For prefetching, fills `keys` with the first key of each request that has one,
-    /// and with the field or member that the request names.
+    /// Finds the commands of `requests`. For prefetching, fills `keys` with the arguments at `Command.prefetchedKey`
+    /// and `Command.element`, for the requests that have them.
     public func prepare(_ requests: RequestBatch, by table: CommandTable, _ keys: KeyBatch) {
         keys.removeAll()
         count = requests.count
