@@ -1,8 +1,8 @@
 // An index of a consumer group's pending entries by delivery time. It serves claims for the entries that have been idle
 // longest.
 //
-// Entries that their consumers have released come first, in the order of their release. A group builds the index at its
-// first such claim, because the index costs 24 bytes for each pending entry.
+// Entries that their consumers have released sort by the number of their release (`PendingEntry.stamp`). A group builds
+// the index at its first such claim, because the index costs at least 24 bytes for each pending entry.
 
 /// The sort key of a pending entry.
 struct Delivery: BitwiseCopyable, Comparable {
@@ -24,7 +24,7 @@ enum DeliveryOrder: TreeContent {
 }
 
 extension StreamGroup {
-    /// Creates the tree of deliveries. From now on it is kept up to date.
+    /// Creates the tree of deliveries if there is none. From now on it is kept up to date.
     func orderDeliveries(memory: Memory) {
         guard deliveries == nil else { return }
         var order = OrderedTree<DeliveryOrder>()

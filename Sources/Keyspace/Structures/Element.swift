@@ -9,7 +9,7 @@
 //     outside    1   tag
 //                1   bits 0–6: 127; bit 7: has an expiry
 //                8   address of a block: size of the field (8), size of the value (8), expiry or unused (8), field,
-// value
+//                    value
 //
 // Long elements have their own blocks, so that a search through a bucket reads only a few cache lines.
 

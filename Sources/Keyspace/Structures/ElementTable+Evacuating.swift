@@ -2,7 +2,7 @@
 // directory, the buckets, and long elements.
 
 extension ElementTable {
-    /// Moves the buckets whose chunks are being defragmented. Begins at the bucket `index`, and stops when `budget` is
+    /// Moves the blocks whose chunks are being defragmented. Begins at the bucket `index`, and stops when `budget` is
     /// spent.
     ///
     /// - Returns: whether the end was reached.

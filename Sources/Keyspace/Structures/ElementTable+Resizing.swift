@@ -1,7 +1,8 @@
-// Grows and shrinks a table of elements by single buckets, and manages the directory of the buckets.
+// Grows and shrinks a table of elements by single buckets, and manages the directory of the buckets. Also copies and
+// frees a table.
 //
 // With up to 512 buckets, the directory is one page of addresses, which grows by doubling. With more buckets, it is a
-// list of such pages. So growth never moves more than 4 KiB, or the addresses of the pages if the table is huge.
+// list of such pages. So growing the directory copies at most one page (4 KiB) or the list of pages.
 
 internal import Protocol
 
@@ -155,7 +156,7 @@ extension ElementTable {
 
     @inline(never)
     private func grow(in environment: TableEnvironment) {
-        // An insertion adds less than a bucket can hold. So two new buckets are more than enough.
+        // An insertion adds one element of less than `mostBytes` bytes, so two new buckets keep up with it.
         split(in: environment)
         if isCrowded { split(in: environment) }
     }

@@ -1,5 +1,5 @@
-// Iterates over a table of elements: all at once, with a cursor while the table changes, or at random. Also finds
-// expired elements.
+// Iterates over a table of elements: all at once, with a cursor while the table changes, or at random. Also finds and
+// removes expired elements, and checks the invariants.
 
 internal import Protocol
 
@@ -18,7 +18,7 @@ extension ElementTable {
     ///
     /// The cursor is incremented at its highest bit first, like that of `Table.scan`. So a bucket and the one that was
     /// or will be split off it directly follow each other. No element that exists the whole time is missed, however
-    /// often the table grows and shrinks between two calls. Some elements may be visited twice.
+    /// often the table grows and shrinks between two calls. Some elements may be visited more than once.
     func scan(from cursor: UInt64, _ body: (Element) -> Void) -> UInt64 {
         // A bucket that was already split uses one more bit of the hash than the others.
         let largeMask = UInt64(Int.max >> ((bucketCount - 1).leadingZeroBitCount - 1))
@@ -34,7 +34,7 @@ extension ElementTable {
         return Table.successor(of: cursor, mask: mask)
     }
 
-    /// Continues a scan until about `count` elements were visited or ten times as many buckets were examined.
+    /// Continues a scan until it ends, about `count` elements were visited, or ten times as many buckets were examined.
     func scan(from cursor: UInt64, count: Int, _ body: (Element) -> Void) -> UInt64 {
         var (cursor, left) = (cursor, count)
         var bucketsLeft = count.multipliedReportingOverflow(by: 10).overflow ? Int.max : count * 10
@@ -48,7 +48,7 @@ extension ElementTable {
         return cursor
     }
 
-    /// The place of a random element, each with the same probability. The table must not be empty.
+    /// The place of a random element, each with nearly the same probability. The table must not be empty.
     ///
     /// Uses rejection sampling: draws a random bucket and a random position until the position has an element. Taking
     /// any element of a random bucket would favour elements in small buckets. A slight bias remains for the rare
@@ -65,7 +65,7 @@ extension ElementTable {
                 return unsafe ElementPosition(slot: slot, offset: bucket.offset(of: rank, holdsValue: holdsValues))
             }
         }
-        // All attempts have failed, because the table is very sparse. Falls back to the next bucket with elements.
+        // All attempts have failed, so most buckets are probably empty. Falls back to the next bucket with elements.
         var index = Int.random(in: 0..<bucketCount, using: &random)
         while unsafe slot(at: index).pointee == 0 { index = (index + 1) % bucketCount }
         return unsafe ElementPosition(slot: slot(at: index), offset: Self.bucketHeadByteCount)

@@ -1,11 +1,11 @@
 // A hash table of elements: the members of large sets, and the fields of large hashes with their values.
 //
-// A bucket is one block that contains its elements side by side (see `Element.swift` for their layout). So an element
-// costs its bytes, two or three more, and its share of one allocation. Most hash tables spend an allocation and a
-// pointer on each element. The table grows by linear hashing: when it is crowded, one bucket is added. The new bucket
-// takes its elements from the one bucket whose number differs only in the highest bit. So a change never has to move
-// more than one or two buckets, and there is no second table during growth. The load, and with it the memory per
-// element, is the same at every size.
+// A bucket is one block that contains its elements side by side (see `Element.swift` for their layout). So a short
+// element without an expiry costs its bytes, two or three more, and its share of one allocation. Most hash tables spend
+// an allocation and a pointer on each element. The table grows by linear hashing: when it is crowded, one bucket is
+// added. The new bucket takes its elements from the one bucket whose number differs only in the highest bit. So an
+// insertion splits at most two buckets, and there is no second table during growth. While the table grows, its load
+// stays about the same.
 //
 //     bucket     4   size of the bucket in bytes, including this field
 //                …   the elements; an empty bucket has no block
@@ -321,7 +321,7 @@ extension ElementTable {
             return unsafe StoredElement(base: base + offset, holdsValue: holdsValue)
         }
 
-        /// Visits the elements in order until `body` returns false. Returns whether all were visited.
+        /// Visits the elements in order until `body` returns false. Returns false if `body` did.
         @inline(__always)
         func forEach(holdsValue: Bool, while body: (_ offset: Int, StoredElement) -> Bool) -> Bool {
             var offset = ElementTable.bucketHeadByteCount

@@ -20,7 +20,7 @@ struct ListNodeLimit {
 
     /// Whether `element` fits into `pack`, which has `count` elements.
     ///
-    /// The sizes are those of a listpack in the full form, so that lists have as many nodes as in Redis.
+    /// The sizes are those of a listpack in the full form, as in Redis.
     @inline(__always)
     func hasRoom(in pack: Listpack, count: Int, for element: ListpackElement) -> Bool {
         let elementByteCount = element.byteCount(in: .full)
@@ -28,7 +28,7 @@ struct ListNodeLimit {
             && pack.hasRoom(for: elementByteCount, inFull: byteCount)
     }
 
-    /// Whether `element` is too large for any listpack.
+    /// Whether `element` is so large that it needs its own node.
     func isExceeded(by element: ListpackElement) -> Bool {
         let elementByteCount = element.byteCount(in: .full)
         return Listpack.headerByteCount + elementByteCount + 1 > byteCount || elementByteCount >= aloneFrom
@@ -82,7 +82,7 @@ struct ListNode {
 
     private init(_ kind: Kind, _ base: UnsafeMutableRawPointer, count: Int) {
         word = UInt(bitPattern: base) | kind.rawValue
-        storedCount = UInt32(truncatingIfNeeded: count)  // The count fits, because a block has less than 4 GiB.
+        storedCount = UInt32(truncatingIfNeeded: count)  // The count fits, because a listpack is below 1 GiB.
     }
 
     /// The number of elements.
@@ -217,8 +217,8 @@ struct ListNode {
     private static let leastByteCount = 48
     private static let leastSaving = 8
 
-    /// Returns the node in compressed form, and frees the old block. Nil if the node is already compressed, or if
-    /// compression saves too little.
+    /// Returns the node in compressed form, and frees the old block. Nil if the node is already compressed or too
+    /// small, or if compression saves too little.
     func compressed(memory: Memory) -> ListNode? {
         guard !isCompressed else { return nil }
         let isListpack = kind == .listpack
@@ -236,7 +236,7 @@ struct ListNode {
         return CompressedBlock(copying: compressed, plainByteCount: bytes.count, memory: memory)
     }
 
-    /// Returns the node in uncompressed form, and frees the old block.
+    /// Returns the node in uncompressed form. If it was compressed, the old block is freed.
     func expanded(memory: Memory) -> ListNode {
         guard isCompressed else { return self }
         let expanded = withContent { content in

@@ -1,10 +1,10 @@
-// Converts listpacks between the full, bare and marked forms (see `Listpack.swift`), and computes their size in each
-// form. RDB files contain the full form.
+// Converts listpacks to the full or the bare form (see `Listpack.swift`), and computes their size in these forms. RDB
+// files contain the full form.
 
 public import Protocol
 
 extension Listpack {
-    /// The size in the given form. Takes O(*n*) between the full and the bare form.
+    /// The size in the given form, bare or full. Takes O(*n*) between the full and the bare form.
     func byteCount(in form: Form) -> Int {
         guard form != self.form else { return byteCount }
         if self.form == .marked { return form == .full ? marked.fullByteCount : marked.bareByteCount }
@@ -20,7 +20,7 @@ extension Listpack {
         return sum
     }
 
-    /// The minimum and maximum of `byteCount(in: .full)`, without reading the elements.
+    /// A lower and an upper bound of `byteCount(in: .full)`, without reading the elements.
     var fullByteCountBounds: ClosedRange<Int> {
         let (byteCount, count) = (byteCount, storedCount)
         if form == .full { return byteCount...byteCount }

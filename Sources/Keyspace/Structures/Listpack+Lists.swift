@@ -1,8 +1,9 @@
 // Listpack operations for lists: changes at both ends, iteration in both directions, access by index, and search for
 // equal elements.
 //
-// The listpack of a list has the bare form up to 256 bytes, because a search for the last element then costs almost
-// nothing. A larger listpack has the marked form (`MarkedListpack`), which stores the offset of every 64th element.
+// The listpack of a list keeps the bare form until it exceeds 256 bytes, because a search for the last element then
+// costs almost nothing. A larger listpack, up to 64 KiB, has the marked form (`MarkedListpack`), which stores the
+// offset of every 64th element.
 
 public import Protocol
 
@@ -74,7 +75,7 @@ extension Listpack {
 // MARK: - Changing
 
 extension Listpack {
-    /// The maximum size of a list's listpack without marks.
+    /// A bare listpack gets marks above this size, unless it is too large for them.
     private static let greatestUnmarkedByteCount = 256
     /// A marked listpack loses its marks at this size. The gap to `greatestUnmarkedByteCount` keeps the form from
     /// switching back and forth.
@@ -95,7 +96,7 @@ extension Listpack {
         if form == .marked, byteCount(in: .bare) <= Self.leastMarkedByteCount { self = marked.unmark(memory: memory) }
     }
 
-    /// Removes the marks, calls `body`, and adds the marks again.
+    /// Removes the marks, calls `body`, and adds marks again if the new size calls for them.
     ///
     /// - Parameter body: receives the distance by which all elements have moved towards the head.
     private mutating func changeWithoutMarks(_ memory: Memory, _ body: (inout Listpack, _ shift: Int) -> Void) {
@@ -189,7 +190,7 @@ extension Listpack {
     /// Removes up to `most` elements that are equal to `sought`, starting at the first or the last one. Returns their
     /// number.
     mutating func remove(_ sought: SearchText, atMost most: Int, backwards: Bool, memory: Memory) -> Int {
-        // Offsets are relative to the first element, because the block may move.
+        // Offsets are relative to the first element, because a removal may shift the elements within the block.
         var found: [Int] = []
         var offset = first
         while let here = offset, backwards || found.count < most {

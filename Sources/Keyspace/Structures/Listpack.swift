@@ -1,4 +1,4 @@
-// A listpack stores elements side by side in one block. Small collections, nodes of lists and blocks of streams are
+// A listpack stores elements side by side in one block. Small collections, nodes of lists and blocks of streams use
 // listpacks. There are three forms: full, bare and marked.
 //
 //     offset   bytes
@@ -21,8 +21,8 @@
 //
 // The full form is identical to the RDB format. The lengths after the elements only serve to read them backwards, and
 // take a tenth of the memory if elements have eight bytes. So a listpack that is mostly read from the front is bare.
-// One that is read at both ends and in the middle is marked (`MarkedListpack`). `Listpack+Forms` converts one form into
-// another.
+// The larger listpacks of lists, which are read at both ends and in the middle, are marked (`MarkedListpack`).
+// `Listpack+Forms` converts to the full and the bare form.
 //
 // Source: the listpack specification. The bytes in `ListpackTests` were taken from redis-server 7.0.
 
@@ -213,7 +213,7 @@ public struct Listpack {
     @inline(__always)
     func offset(_ count: Int, elementsAfter offset: Int, upTo endOffset: Int) -> Int {
         var (here, left) = (offset, count)
-        // Each form has its own loop, since this loop determines the cost of access by index.
+        // The full form has a separate loop, since this loop determines the cost of access by index.
         if form != .full {
             while left > 0, here < endOffset {
                 here = contentEnd(of: here)
@@ -333,8 +333,7 @@ public struct Listpack {
 
     /// The end of the content of the element at `offset`. In the full form, the length follows there.
     ///
-    /// Every iteration calls this function. The additions need no overflow check, because a block is far smaller than
-    /// `Int.max`.
+    /// The additions need no overflow check, because a block is far smaller than `Int.max`.
     @inline(__always)
     func contentEnd(of offset: Int) -> Int {
         let head = byte(offset)

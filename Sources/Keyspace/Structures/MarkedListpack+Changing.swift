@@ -1,5 +1,5 @@
 // Changes a marked listpack (see `MarkedListpack.swift` for marks and ordinals). A change at either end moves the other
-// elements only if the block has too little or too much free space.
+// elements only if that end has too little free space, or the block has too much.
 
 extension MarkedListpack {
     // MARK: The ends
@@ -178,10 +178,10 @@ extension MarkedListpack {
         moveElements(toMakeRoomFor: byteCount, at: end, memory)
     }
 
-    /// Moves the elements so that all free space is at `end`. Allocates a larger block if necessary.
+    /// Moves the elements to gather the free space at `end`. Allocates a larger block if necessary.
     ///
     /// If there is enough free space, but at the opposite end, the list is probably used as a queue. The block then
-    /// gets a sixteenth of spare capacity, so that elements are moved less often.
+    /// gets at least a sixteenth of spare capacity, so that elements are moved less often.
     @inline(never)
     private mutating func moveElements(toMakeRoomFor byteCount: Int, at end: ListEnd, _ memory: Memory) {
         let needed = neededByteCount + byteCount + Self.markByteCount
@@ -196,8 +196,7 @@ extension MarkedListpack {
     @inline(__always)
     private mutating func giveBackRoom(_ memory: Memory) {
         let byteCount = byteCount
-        // The threshold exceeds the spare capacity that `moveElements` adds, so the block does not grow and shrink in
-        // turn.
+        // The threshold is well above the sixteenth that `moveElements` adds, to avoid growing and shrinking in turn.
         guard byteCount &- neededByteCount > byteCount >> 2 else { return }
         relocate(to: SizeClass.byteCount(neededByteCount), first: Listpack.headerByteCount, memory)
     }
@@ -237,8 +236,8 @@ extension MarkedListpack {
 // MARK: - Sizes of the last elements
 
 extension MarkedListpack.MarksEnd {
-    /// The index of the element at `offset`, counted from the last one, which has 0. Nil if its size is not stored. All
-    /// sizes from an unknown one on are forgotten, because the change may make them wrong.
+    /// The index of the element at `offset`, counted from the last one, which has 0. Nil if its size is not stored. If
+    /// the search meets an unknown size, the sizes from there on are forgotten, because the change may make them wrong.
     mutating func indexOfLast(at offset: Int) -> Int? {
         var (position, index) = (Int(end), 0)
         while index < Self.knownCount {

@@ -16,8 +16,7 @@
 //     whole − 2   2        the ordinal of the last element
 //
 // Elements have consecutive ordinals. The first ordinal is 1 … 64, and the marks are at 64, 128 and so on. A change at
-// one end does not move the other elements, and changes their ordinals only by multiples of 64. So such a change needs
-// no search.
+// one end changes the ordinals of the other elements only by multiples of 64. So the marks stay on the same elements.
 //
 // `whole` is the size of the block, which fills its size class. The rounding provides free space at no extra cost.
 
@@ -62,7 +61,7 @@ struct MarkedListpack {
     static let markShift = 6
     static let markStride = 1 << markShift
     static let markByteCount = 2
-    /// A listpack whose full form would be larger than this is never marked. The nodes of a growing list stay smaller.
+    /// A listpack whose full form would be larger than this does not get marks. It is the largest `ListNodeLimit`.
     static let greatestFullByteCount = 1 << 16
 
     @inline(__always)

@@ -1,9 +1,10 @@
 // Changes an ordered tree: splits and joins nodes, and updates the nodes above them.
 //
-// A full leaf first moves elements to its emptier neighbour, and is only split if both neighbours are nearly full. So
-// leaves are seven eighths full even if elements are inserted in random order. With insertions at one end, as with
-// rising scores, leaves stay full. A node is joined with a neighbour when both together fill at most three quarters of
-// a node. If nodes were joined as soon as they fit, the next insertion would split them again.
+// A full leaf moves elements to its emptier adjacent sibling, and is split if these siblings are nearly full. So leaves
+// are about seven eighths full after insertions in random order. At an end of the tree, as with rising scores, a full
+// leaf is split at the new element instead, and stays nearly full. After a removal, a node that is less than half full
+// is joined with a sibling if both together fill at most three quarters of a node. If nodes were joined as soon as they
+// fit, the next insertion would split them again.
 
 extension OrderedTree {
     mutating func insertFirst(_ element: Element, memory: Memory) {
@@ -56,8 +57,8 @@ extension OrderedTree {
         return leaf
     }
 
-    /// Whether `path` leads to the last quarter of the last leaf or to the first quarter of the first leaf. This is the
-    /// usual case if scores mostly rise.
+    /// Whether `path` leads to the last quarter of the last leaf or to the first quarter of the first of several
+    /// leaves. This is the usual case if scores mostly rise.
     private func isAtAnEnd(_ path: Path) -> Bool {
         if path.leaf.next == nil { return path.index >= Leaf.capacity * 3 / 4 }
         return path.leaf.previous == nil && path.index <= Leaf.capacity / 4
@@ -163,7 +164,7 @@ extension OrderedTree {
             let right = unsafe Leaf(base: parent.child(index + 1))
             var moved = (roomRight + 1) / 2
             // If the tree grows at its end, the last leaf fills up by itself. In this case the current leaf should stay
-            // full.
+            // as full as possible.
             if right.next == nil { moved = min(moved, max(1, leaf.count - path.index)) }
             leaf.moveEnd(from: leaf.count - moved, toFrontOf: right)
             noteMoved(moved, from: index, to: index + 1, under: parent)

@@ -31,7 +31,8 @@ extension OrderedTree {
         return true
     }
 
-    /// Moves the leaf, and the nodes above for which it is the first leaf. So each node is moved only once.
+    /// Moves the leaf, and the nodes above for which it is the first leaf. So an inner node is not examined again for
+    /// each of its leaves.
     private mutating func evacuateNodes(on path: inout Path, memory: Memory) {
         // Parents are moved first, so that a child's new address is written into the parent's final block.
         for level in stride(from: height, through: 1, by: -1) {

@@ -2,12 +2,12 @@
 //
 // Elements have a fixed size and are in leaves, which are linked. Above them are inner nodes (`TreeNodes.swift`).
 // Sorted sets store pointers to their members in such a tree, and streams their blocks and pending entries. The
-// comparison is known at compile time, so it takes only a few inlined instructions.
+// comparison is known at compile time, so it can be inlined.
 
 /// The kind of a tree's elements: their layout in leaves, and how inner nodes compare them.
 protocol TreeContent {
     associatedtype Element: BitwiseCopyable
-    /// The part of an element that an inner node stores. So a comparison does not have to read the element itself.
+    /// What an inner node stores about the first element of a child, so that a comparison need not read the leaf.
     associatedtype Separator: BitwiseCopyable
 
     static func separator(of element: Element) -> Separator
@@ -65,8 +65,9 @@ struct SeparatorBound<Content: TreeContent>: TreeBound where Content.Separator: 
 
 /// An ordered tree.
 ///
-/// Memory: owns its nodes, but not what elements point to. The nodes come from the `Memory` that every change receives.
-/// They must be freed before the tree is discarded. Invariant: see `checkInvariants`. Thread: that of the keyspace.
+/// Memory: owns its nodes, but not what elements point to. The nodes come from the `Memory` that insertions and
+/// removals receive. They must be freed before the tree is discarded. Invariant: see `checkInvariants`. Thread: that of
+/// the keyspace.
 @safe
 struct OrderedTree<Content: TreeContent> {
     typealias Element = Content.Element
@@ -81,8 +82,7 @@ struct OrderedTree<Content: TreeContent> {
     var leafCount = 0
     var innerCount = 0
 
-    /// The maximum number of levels. No tree in memory reaches it, because a node seldom has fewer than twenty
-    /// children.
+    /// The maximum number of levels. It is ample, because an inner node has dozens of children before it is split.
     static var greatestHeight: Int { 12 }
 
     var isEmpty: Bool { count == 0 }

@@ -1,4 +1,4 @@
-// Inserts and removes elements of a long list. Nodes are filled, split, joined and compressed.
+// Inserts, replaces and removes elements of a long list. Nodes are filled, split, joined and compressed.
 
 internal import Protocol
 
@@ -88,7 +88,7 @@ extension Quicklist {
         insert(text, at: index, limit: limit, memory: memory)
     }
 
-    /// Removes the elements in `range`. Nodes that are removed completely are not read.
+    /// Removes the elements in `range`. Nodes that are removed completely are not decoded.
     func remove(_ range: Range<Int>, limit: ListNodeLimit, memory: Memory) {
         guard !range.isEmpty else { return }
         var (node, position) = locate(range.lowerBound)
@@ -163,7 +163,7 @@ extension Quicklist {
         changePack(index, by: -range.count) { $0.removeElements(range, memory: memory) }
     }
 
-    /// - Returns: the number of removed elements. If all elements match, the node stays as it is, and the caller must
+    /// - Returns: the number of removed elements. If that is all of them, the node stays as it is, and the caller must
     ///   remove it.
     private func removeMatches(
         of sought: SearchText,
@@ -213,8 +213,8 @@ extension Quicklist {
         updateCompression(max(0, index - 2)..<index + 3, memory)
     }
 
-    /// Moves the elements of the next node to the end of the node at `index` if both together fill at most half a node.
-    /// With a higher limit, the next insertion might split them again.
+    /// Moves the elements of the next node to the end of the node at `index` if both are uncompressed listpacks and
+    /// together fill at most half a node. With a higher limit, the next insertion might split them again.
     private func joinNext(to index: Int, _ limit: ListNodeLimit, _ memory: Memory) -> Bool {
         let (node, next, room) = (self[index], self[index + 1], limit.byteCount / 2)
         guard node.kind == .listpack, next.kind == .listpack, node.count + next.count <= limit.count / 2,
@@ -231,7 +231,7 @@ extension Quicklist {
 // MARK: - Compression
 
 extension Quicklist {
-    /// Whether the node at `index` is near enough to an end to stay uncompressed.
+    /// Whether the node at `index` stays uncompressed: compression is off, or the node is near an end.
     @inline(__always)
     func isOpen(_ index: Int) -> Bool {
         compressDepth == 0 || index < compressDepth || index >= nodeCount - compressDepth
@@ -244,7 +244,7 @@ extension Quicklist {
         exchange(index, for: self[index].expanded(memory: memory), previousBytes: previousBytes)
     }
 
-    /// Compresses the node at `index` if it exists and is not near an end.
+    /// Compresses the node at `index` if it exists, is not near an end, and shrinks enough.
     private func compress(_ index: Int, _ memory: Memory) {
         guard index >= 0, index < nodeCount, !isOpen(index) else { return }
         let previousBytes = self[index].usedBytes

@@ -205,7 +205,8 @@ extension Quicklist {
         listCopy?.didInsertNode(at: index)
     }
 
-    /// Frees the nodes in `range`, and moves the nodes on the shorter side to close the gap.
+    /// Removes the nodes in `range`, and moves the nodes on the shorter side to close the gap. A removed node is freed
+    /// unless a snapshot's copy takes it over.
     func removeNodes(_ range: Range<Int>, _ memory: Memory) {
         guard !range.isEmpty else { return }
         let copy = listCopy

@@ -1,7 +1,7 @@
-// A block of a stream: up to some hundred entries in one listpack, with the same elements as in RDB files. The last
-// block, to which entries are appended, has the full form (see `Listpack`). All others are bare.
+// A block of a stream: consecutive entries in one listpack, with the same elements as in RDB files. The last block has
+// the full form (see `Listpack`) when entries are appended to it. All others are bare.
 //
-//     count  deleted  n  field 1 … field n  0                the master entry, with the fields of most entries
+//     count  deleted  n  field 1 … field n  0                the master entry, with the first entry's fields
 //     flags  ms  sequence  value 1 … value n  size           an entry with the fields of the master entry
 //     flags  ms  sequence  m  field 1  value 1 … value m  size     an entry with its own fields
 //
@@ -291,7 +291,7 @@ extension StreamBlock {
         pack.replace(at: first, with: ListpackElement(Int64(reader.count + count)), memory: memory)
         let second = pack.end(of: first)
         pack.replace(at: second, with: ListpackElement(Int64(reader.deletedCount + deleted)), memory: memory)
-        // The counts may take one byte more or less than before.
+        // The counts may take more or fewer bytes than before.
         let moved = lastOffset == 0 ? 0 : Int(lastOffset) + pack.byteCount - previous
         return StreamBlock(id: id, pack: pack, lastOffset: UInt32(moved))
     }

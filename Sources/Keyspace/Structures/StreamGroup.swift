@@ -2,8 +2,8 @@
 // acknowledged.
 //
 // Pending entries are in two trees. The tree of the group contains their full records, and the tree of their consumer
-// only their ids. An entry that a consumer has released (XNACK) has no consumer. Such an entry is only in the tree of
-// the group until a consumer claims it. Groups that need the order of the deliveries have a third tree for it
+// only their ids. An entry that a consumer has released (XNACK) has no consumer. Such an entry is in no consumer's tree
+// until a consumer claims it. Groups that need the order of the deliveries have a third tree for it
 // (`DeliveryOrder.swift`).
 
 public import Protocol
@@ -90,7 +90,7 @@ enum IDOrder: TreeContent {
 public struct StreamConsumer: NamedRecord, Equatable {
     private struct Parts {
         var name: StringBlock
-        /// The times of the last request and of the last delivery. −1: never.
+        /// See the properties of `StreamConsumer` with the same names.
         var seenTime: Int64
         var activeTime: Int64
         var pending = OrderedTree<IDOrder>()
@@ -111,7 +111,7 @@ public struct StreamConsumer: NamedRecord, Equatable {
         get { unsafe base.pointee.seenTime }
         nonmutating set { unsafe base.pointee.seenTime = newValue }
     }
-    /// The time of the last delivery, in Unix milliseconds. −1: never.
+    /// The time at which the consumer last got a new or claimed pending entry, in Unix milliseconds. −1: never.
     public var activeTime: Int64 {
         get { unsafe base.pointee.activeTime }
         nonmutating set { unsafe base.pointee.activeTime = newValue }
@@ -153,7 +153,7 @@ public struct StreamGroup: NamedRecord, Equatable {
         var lastID: StreamID
         /// The number of entries up to `lastID` that were ever added to the stream. Nil if it is unknown.
         var entriesRead: Int64?
-        /// The number of entries that were released so far.
+        /// The sequence number of the latest release.
         var releases: Int64 = 0
         var pending = OrderedTree<PendingOrder>()
         var deliveries: OrderedTree<DeliveryOrder>?
@@ -247,8 +247,8 @@ public struct StreamGroup: NamedRecord, Equatable {
         return moved
     }
 
-    /// Moves the pending entries and the names of the consumers if their chunks are being defragmented, until `budget`
-    /// is spent.
+    /// Moves the nodes of the trees and the names of the consumers if their chunks are being defragmented, until
+    /// `budget` is spent.
     ///
     /// - Returns: whether the end was reached.
     func evacuateSlice(from place: inout EvacuationProgress, budget: inout Int, memory: Memory) -> Bool {

@@ -4,8 +4,8 @@ internal import Protocol
 
 /// The structure of a stream.
 ///
-/// Deleted entries are only marked, so the others keep their offsets. A block is removed when its last entry is
-/// deleted. Only the first block can have no live entries, after exact trimming has marked them as deleted.
+/// Deleted entries stay in their block with a flag. `StreamValue.delete` removes a block with its last live entry. Only
+/// the first block can have no live entries, after exact trimming has marked them as deleted.
 ///
 /// Memory: owned by the entry of the key, and freed by `free`. Invariant: see `checkInvariants`. Thread: that of the
 /// keyspace.
@@ -50,8 +50,8 @@ struct StreamLog {
         nonmutating set { parts.producers = newValue }
     }
 
-    /// The bytes of partition memory that the stream uses. Groups and consumers are few, so their sizes are added up in
-    /// each call.
+    /// The bytes of partition memory that the stream uses. Each call adds up the sizes of the groups, consumers and
+    /// producers.
     var usedBytes: Int {
         var sum = SizeClass.byteCount(MemoryLayout<Parts>.size) + parts.blocks.usedBytes + parts.packBytes
         sum += parts.groups.usedBytes
@@ -125,7 +125,7 @@ struct StreamLog {
     static var headByteCount: Int { MemoryLayout<Parts>.size }
 
     /// Moves blocks, groups and their pending entries if their chunks are being defragmented, until `budget` is spent.
-    /// The idempotent ids of producers are not moved, because they are removed soon anyway.
+    /// The idempotent ids of producers are not moved.
     ///
     /// - Returns: whether the end was reached.
     func evacuateSlice(from place: inout EvacuationProgress, budget: inout Int, memory: Memory) -> Bool {
@@ -239,10 +239,10 @@ public struct StreamState: Equatable, Sendable {
     public internal(set) var count = 0
     /// The id of the first entry. 0-0 if there is none.
     public internal(set) var firstID = StreamID.zero
-    /// The last id that was assigned.
+    /// The last id that was assigned, unless XSETID has set another one.
     public internal(set) var lastID = StreamID.zero
-    /// The greatest id of all entries that were deleted individually. 0-0 if there are none.
+    /// The greatest id of all entries that were deleted individually. 0-0 if there are none. XSETID can set it.
     public internal(set) var maxDeletedID = StreamID.zero
-    /// The number of entries that were ever added. It wraps around, because a command can set it to any number.
+    /// The number of entries that were ever added. It wraps around, because a command can set it to `Int64.max`.
     public internal(set) var entriesAdded: Int64 = 0
 }

@@ -1,9 +1,9 @@
 // The messages of XADD IDMP: their idempotent ids (*names* in this code), and the entries that they were added as. A
-// message that is sent again is not added again.
+// message that is sent again is not added again while its name is remembered.
 //
 // A name is remembered for a limited time, and each producer has a limited number of names. The oldest ones are
-// forgotten first. When a producer sends a message, its stale names are removed, and also those of one other producer:
-// a different one each time. So no search for stale names is necessary.
+// forgotten first. When a producer sends a message, its stale names are removed, and also those of one producer that is
+// chosen round-robin. There is no background search for stale names.
 
 internal import Protocol
 
@@ -30,7 +30,7 @@ struct StreamProducers: BitwiseCopyable {
         var limits: MessageLimits
         var counts = MessageCounts()
         var producers = OrderedTree<NameOrder<StreamProducer>>()
-        /// The rank of the producer whose stale names are removed next. It may be one past the end.
+        /// The rank of the producer whose stale names are removed next. It may be past the end.
         var turn = 0
     }
 
@@ -90,7 +90,7 @@ struct StreamProducers: BitwiseCopyable {
 
     // MARK: Removing stale messages
 
-    /// Removes the stale messages of the producer `name`, and of one other producer in turn.
+    /// Removes the stale messages of the producer `name`, and of one producer that is chosen round-robin.
     func forgetStale(of name: Bytes, now: Int64, memory: Memory) {
         let cutoff = limits.cutoff(at: now)
         if let producer = producer(named: name), producer.forget(through: cutoff, memory: memory) {
@@ -141,8 +141,8 @@ struct StreamProducers: BitwiseCopyable {
     }
 }
 
-/// The numbers of XADD IDMP messages that were added, and that were recognized as duplicates, since the stream was
-/// created.
+/// The numbers of XADD IDMP messages that were added, and that were recognized as duplicates, in this stream. They are
+/// not saved in snapshots.
 public struct MessageCounts: Equatable, Sendable {
     public internal(set) var added: Int64 = 0
     public internal(set) var repeated: Int64 = 0

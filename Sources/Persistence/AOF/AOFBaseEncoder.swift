@@ -1,4 +1,5 @@
-// Writes all data as commands, for a base file without the RDB format (`aof-use-rdb-preamble no`).
+// Writes keys and function libraries as commands: for a base file without the RDB format (`aof-use-rdb-preamble no`),
+// or for another node.
 
 public import Keyspace
 public import Protocol
@@ -15,7 +16,7 @@ public struct AOFBaseEncoder {
     private static let itemsPerCommand = 64
 
     /// - Parameters:
-    ///   - logOffset: the offset of the change log (the stream of all writes) at the time of the snapshot. Nil omits
+    ///   - logOffset: the change log offset that is written in each checksum line (`AOFBlock`). Nil omits
     ///     the checksum lines, for commands that are sent to another node.
     ///   - output: gets the bytes of the file. They are valid during the call.
     public init(logOffset: Int64?, output: @escaping (Bytes) -> Void) {

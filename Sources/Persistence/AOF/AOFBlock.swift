@@ -1,7 +1,7 @@
 // The comment lines that enclose a block: commands that were written to the append-only file together.
 //
 //     #[                                       the beginning
-//     *3 …                                     commands, which no mark interrupts
+//     *3 …                                     commands, and possibly an `AOFPosition`
 //     #]1234 98765 e9c6d914c4b8d9ca            the end
 //
 // The last line contains the number of bytes between both lines, the offset in the change log (the stream of all
@@ -9,7 +9,7 @@
 // skip both lines, because they begin with `#`.
 //
 // So a reader detects a block that is incomplete or corrupted. The first line tells the reader to expect a checksum.
-// Commands outside blocks were appended by another server, and have no checksum.
+// Commands outside blocks, such as those that Redis has written, have no checksum.
 
 internal import Protocol
 

@@ -12,8 +12,8 @@ struct AOFBlockSearch {
     /// Whether the beginning of the current line was consumed already.
     private var isInsideLine = false
 
-    /// The maximum length of a line that begins or ends a block. The bytes of longer lines need not be kept until the
-    /// end of the line has arrived.
+    /// An upper bound for the length of a line that begins or ends a block. The bytes of longer lines need not be kept
+    /// until the end of the line has arrived.
     private static let longestMark = 128
 
     /// Searches the next bytes, as far as their lines are complete.

@@ -1,4 +1,5 @@
-// Encodes commands for an append-only file, and adds SELECT, timestamps and the checksum lines of `AOFBlock`.
+// Encodes commands for an append-only file, and adds SELECT, timestamps, replication positions and the checksum lines
+// of `AOFBlock`.
 
 public import Protocol
 
@@ -15,11 +16,11 @@ public struct AOFEncoder {
     private var database: Int?
     /// Whether a timestamp is written before the first command of each second.
     public var hasTimestamps: Bool
-    /// The time of the last timestamp in the file.
+    /// The time of the last timestamp that this encoder has written.
     private var seconds: Int64?
     /// The offset in the change log after the last command.
     private var logOffset: Int64 = 0
-    /// The position in the replication history after the last command; nil if it is not known.
+    /// The replication position to write at the end of the open block; nil if it is unknown or no block is open.
     private var position: AOFPosition?
 
     /// Begins a file, or continues one.

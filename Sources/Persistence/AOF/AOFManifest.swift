@@ -1,8 +1,8 @@
 // The manifest of the append-only file: a text that lists the parts of the file.
 //
-//     file appendonly.aof.1.base.rdb seq 1 type b      the data when the log began: an RDB file, or commands
-//     file appendonly.aof.1.incr.aof seq 1 type i      commands, in the order of their numbers
-//     file appendonly.aof.0.base.rdb seq 0 type h      a part that is no longer needed and can be deleted
+//     file appendonly.aof.2.base.rdb seq 2 type b      the data when the log began: an RDB file, or commands
+//     file appendonly.aof.2.incr.aof seq 2 type i      commands, in the order of their numbers
+//     file appendonly.aof.1.base.rdb seq 1 type h      a part that is no longer needed and can be deleted
 //
 // The rules are those of Redis 7.0, as far as its tests and a running server show them.
 
@@ -72,7 +72,8 @@ public struct AOFManifest: Equatable, Sendable {
     }
 }
 
-/// Quotes and escapes `name` if it would not be parsed as one word otherwise.
+/// Quotes and escapes `name` if it is empty, or contains a space, a quote, a backslash or a byte that is not printable
+/// ASCII.
 private func quoted(_ name: String) -> String {
     let isPlain = name.utf8.allSatisfy { (0x21...0x7E).contains($0) && !#""'\"#.utf8.contains($0) }
     guard name.isEmpty || !isPlain else { return name }

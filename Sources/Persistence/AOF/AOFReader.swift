@@ -36,7 +36,7 @@ public final class AOFReader {
         case block
         /// In a block whose checksum is right. `end` is where its last line begins in the file.
         case intactBlock(end: Int, lastLineByteCount: Int, logOffset: Int64)
-        /// After a damaged block.
+        /// After a damaged block, or after a syntax error in a file that has blocks.
         case search
         /// In zeros at the end of the file. A power loss leaves such zeros if the file's new size reached the disk, but
         /// its last bytes did not.
@@ -48,7 +48,7 @@ public final class AOFReader {
     private let buffer = InputBuffer()
     /// The position of the buffer's first byte in the file.
     private var bufferPosition = 0
-    /// The offset in the buffer after the last command or comment that was returned.
+    /// The offset in the buffer after the last command or comment that was consumed.
     private var readEnd = 0
     private var scanner = AOFScanner()
     private var search = AOFBlockSearch()
@@ -88,7 +88,7 @@ public final class AOFReader {
         return written
     }
 
-    /// RDB files begin with "REDIS" or "VALKEY". Everything else must be commands.
+    /// RDB files begin with "REDIS", "VALKEY" or, if compressed, "VCS". Any other first byte means commands.
     private func chooseFormat(_ first: UInt8) {
         let isRDB = first == UInt8(ascii: "R") || first == UInt8(ascii: "V")
         phase = isRDB ? .preamble(RDBFileReader(rules)) : .commands

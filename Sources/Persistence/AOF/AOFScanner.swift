@@ -10,7 +10,7 @@ public enum AOFSyntaxError: Error, Equatable, Sendable {
     case tooLongComment
 }
 
-/// A scanner that can resume inside a command, so that a command that arrives in many pieces is scanned only once.
+/// A scanner that can resume inside a command, so that complete arguments are not scanned again when more bytes arrive.
 struct AOFScanner {
     /// The offset of the next byte to scan.
     var offset = 0

@@ -3,7 +3,7 @@
 internal import Keyspace
 internal import Protocol
 
-/// Passes commands to `output` in pieces, which form blocks as `AOFBlock` describes.
+/// Passes commands to `output` in pieces. If there is a `logOffset`, they form blocks as `AOFBlock` describes.
 struct CommandWriter {
     private var bytes: [UInt8] = []
     private var block = AOFBlock()

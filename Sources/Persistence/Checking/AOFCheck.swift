@@ -146,7 +146,7 @@ public struct AOFCheck {
 
     // MARK: Blocks
 
-    /// Verifies the checksums of the blocks from `start` on. `file` must end with a complete command.
+    /// Verifies the checksums of the blocks from `start` on. `file` must not end inside a command.
     ///
     /// - Returns: the number of bytes before the first damaged or incomplete block; the size of `file` if there is
     ///   none.

@@ -5,7 +5,7 @@ internal import Protocol
 /// Checks the syntax of one file, and tracks the current offset and line number.
 struct AOFWalk {
     struct Failure: Error {
-        /// The text that redis-check-aof prints about the error; nil if the file just ends.
+        /// The text that redis-check-aof prints about the error; nil if the file ends before an argument.
         let text: String?
         /// Whether redis-check-aof stops without a report.
         var isFatal = false
@@ -16,7 +16,7 @@ struct AOFWalk {
     private(set) var offset: Int
     /// The number of the current line, not counting comments. The count continues across the files of a multi-part AOF.
     private(set) var line: Int
-    /// The position after the last complete command or transaction.
+    /// The position after the last complete command or comment that leaves no transaction open.
     private(set) var intactByteCount: Int
     /// Where the last line or argument began.
     private var start: Int

@@ -16,7 +16,7 @@ internal import Protocol
 
 /// The reason why a frame cannot be read.
 public enum LZ4Error: Error, Equatable, Sendable {
-    /// There is no frame, or it has a version or a dictionary that cannot be read.
+    /// There is no frame, or its header is invalid or asks for an unknown version or a dictionary.
     case invalidHeader
     case invalidBlock
     case wrongChecksum
@@ -43,7 +43,7 @@ final class LZ4FrameReader {
     private static let magic: UInt32 = 0x184D_2204
 
     var isAtEnd: Bool { phase == .end }
-    /// The bytes after the frame.
+    /// The unread bytes. Once `isAtEnd` is true, these are the bytes after the frame.
     var rest: Bytes { input.bytes }
 
     func append(_ bytes: Bytes) { if !bytes.isEmpty { input.append(bytes) } }

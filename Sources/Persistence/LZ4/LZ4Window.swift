@@ -61,7 +61,7 @@ final class LZ4Window {
                 putCopy(distance: distance, count: referenceCount + Self.shortestReference)
             else { return false }
         }
-        return false  // Invalid: the last pair has a reference.
+        return false  // Invalid: the block is empty, or its last pair has a reference.
     }
 
     private func beginBlock() {

@@ -7,7 +7,7 @@ public import Protocol
 public enum DumpError: Error, Equatable {
     /// The payload is too short, has an unsupported RDB version, or has a wrong checksum.
     case versionOrChecksum
-    /// The version and the checksum are valid, but the value is not.
+    /// The version and the checksum were accepted, but the content is invalid.
     case content(RDBError)
 }
 

@@ -6,7 +6,7 @@ public import Protocol
 public struct RDBEncoder {
     /// The bytes that were written, but not passed to `output` yet.
     public private(set) var bytes: [UInt8] = []
-    /// The version of the format. Writing a hash with field expiries raises it to `.valkey9`.
+    /// The version of the format. Writing a hash with field expiries raises a Redis version to `.valkey9`.
     private(set) var version: RDBVersion
     private let compresses: Bool
     /// Gets the bytes whenever there are enough for a block. Nil: they stay in memory.
@@ -84,8 +84,8 @@ public struct RDBEncoder {
         }
     }
 
-    /// Writes a string: as an integer if it is the text of a small one, compressed if this saves space, otherwise as it
-    /// is.
+    /// Writes a string: as an integer if it is the text of a small one, compressed if compression is on and the string
+    /// is long and shrinks enough, otherwise as it is.
     public mutating func write(string: Bytes) {
         if string.count <= RDBEncoder.longestInteger, let number = parseInteger(string), write(small: number) { return }
         guard compresses, string.count >= RDBEncoder.compressedFrom else { return write(uncompressed: string) }

@@ -13,7 +13,7 @@ public enum RDBError: Error, Equatable {
     case lengthTooLarge(UInt64, offset: Int)
     case brokenCompression(LZFError, offset: Int)
     case bytesLeft(Int, offset: Int)
-    /// The elements of a collection contradict its header or each other.
+    /// A collection is malformed, or has an invalid or duplicate element.
     case brokenCollection(offset: Int)
     case emptyCollection(offset: Int)
     case unknownModuleItem(UInt64, offset: Int)

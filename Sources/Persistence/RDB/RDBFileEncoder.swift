@@ -1,6 +1,6 @@
 // Encodes a whole RDB file:
 //
-//     REDIS0010                   or VALKEY080 if there are hash fields with an expiry
+//     REDIS0010                   or a later version; hash fields with an expiry need VALKEY080
 //     0xFA name value             an AUX field ("fact") about the server that wrote the file; repeatable
 //     0xF5 source                 a function library; repeatable
 //     0xFE number                 the beginning of a database
@@ -11,7 +11,8 @@
 public import Keyspace
 public import Protocol
 
-/// Encodes an RDB file sequentially. The bytes stay in memory, or are passed to `output` in blocks of about 64 KiB.
+/// Encodes an RDB file sequentially. The bytes stay in memory, or are passed to `output` in blocks, usually of about 64
+/// KiB.
 public struct RDBFileEncoder {
     var encoder: RDBEncoder
     /// The consumer groups of the large stream that is being written. They are written after the stream's entries.
@@ -19,7 +20,7 @@ public struct RDBFileEncoder {
     private let hasChecksum: Bool
     private let isInMemory: Bool
 
-    /// Begins a file that stays in memory. Its version is the lowest one that supports the data.
+    /// Begins a file that stays in memory. Its version is `.redis7`, or `.valkey9` if a hash field has an expiry.
     ///
     /// - Parameters:
     ///   - compresses: whether long strings are compressed (`rdbcompression`).
@@ -66,7 +67,7 @@ public struct RDBFileEncoder {
         encoder.write(string: source)
     }
 
-    /// Begins a database, which must have keys. The counts are hints for the reader.
+    /// Begins a database. The counts are hints for the reader.
     public mutating func begin(database: Int, keyCount: Int, volatileCount: Int) {
         encoder.write(byte: RDBOpcode.database)
         encoder.write(length: UInt64(database))

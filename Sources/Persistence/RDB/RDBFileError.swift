@@ -22,7 +22,7 @@ public struct RDBFileError: Error, Equatable {
     }
 
     public let reason: Reason
-    /// The position in the file.
+    /// The position in the file. In a compressed file, it counts decompressed bytes, except for `brokenFrame`.
     public let offset: Int
     /// The key whose value has the error.
     public let key: [UInt8]?

@@ -3,7 +3,8 @@
 // The reader finds the end of each key without decoding its value. So one thread can read while others decode.
 //
 // Valkey 9.2 can compress a whole file: "VCS", a version, the compression, 0, 1, and then an LZ4 frame. The reader
-// decompresses such a file. Offsets then refer to the decompressed data, except for `positionInFile`.
+// decompresses such a file. Offsets then refer to the decompressed data, except for `positionInFile` and errors in the
+// frame.
 
 public import Protocol
 
@@ -22,8 +23,8 @@ public struct RDBReadingRules: Sendable {
 /// An incremental parser for RDB files. Call `append` or `fill` with the next bytes, then `next` until it returns nil,
 /// and so on. Call `finish` when there are no more bytes. A reader must not be used after an error.
 ///
-/// Memory: the buffer for a large item grows to about twice the item's size. Memory is allocated only for bytes that
-/// arrive, not for lengths that the file declares. Thread: one at a time.
+/// Memory: the buffer for a large item grows up to about twice the item's size. It grows with the bytes that arrive,
+/// not with lengths that the file declares. Thread: one at a time.
 public final class RDBFileReader {
     private enum Phase { case magic, items, checksum, end }
 
@@ -58,7 +59,7 @@ public final class RDBFileReader {
     /// The size of the block that the reader has allocated.
     public var allocatedByteCount: Int { block.capacity }
 
-    /// The bytes after the RDB data. In an append-only file, these are the first commands.
+    /// The bytes after the RDB data, once `isAtEnd` is true. In an append-only file, these are the first commands.
     public var rest: Bytes { frame?.rest ?? block.bytes[offset..<block.count] }
 
     // MARK: Bytes in

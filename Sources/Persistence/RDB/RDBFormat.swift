@@ -9,7 +9,7 @@ public struct RDBVersion: Equatable, Sendable {
 
     public init(_ number: Int) { self.number = number }
 
-    /// The version of Redis 7.0, which all later servers can read.
+    /// The version of Redis 7.0, which later versions of Redis and Valkey can read.
     public static let redis7 = RDBVersion(10)
     /// The version of Redis 7.2 and Valkey 8. It adds sets as listpacks, and the active times of stream consumers.
     public static let valkey8 = RDBVersion(11)

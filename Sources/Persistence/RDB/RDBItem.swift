@@ -19,7 +19,7 @@ public enum RDBItem: Sendable {
     /// The writer, a node of Valkey, was importing these slots.
     case slotImport(job: [UInt8], slots: [ClosedRange<Int>])
     case key(RDBKey)
-    /// Data of a module, which were skipped. `key` is nil if they do not belong to a key.
+    /// Data of a module, which were skipped. `key` is nil unless they are the value of a key.
     case skippedModule(name: String, key: [UInt8]?)
     /// The last item.
     case end
@@ -35,7 +35,7 @@ public struct RDBKey: Sendable {
     /// The idle time or access frequency of the key; nil if it was not saved.
     public let access: RDBAccess?
     public let type: RDBType
-    /// The position of the value in the file.
+    /// The position of the value in the file, after decompression if the whole file is compressed.
     public let offset: Int
 
     let version: RDBVersion

@@ -1,7 +1,7 @@
 // Encodes and decodes hashes in RDB format: as a listpack, or as fields and values. Older encodings are only decoded.
 //
 // Hashes with fields that expire are written as Valkey does: the expiry follows each value, −1 if there is none. Redis
-// has other types for them, which are only decoded:
+// has other types for them, which are only decoded. Their `early` variants lack the earliest expiry:
 //
 //     earliest expiry; count; for each field its expiry − earliest + 1 (0: no expiry), field, value
 //     earliest expiry; a listpack of field, value, expiry (0: none), …

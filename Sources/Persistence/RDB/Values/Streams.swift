@@ -15,7 +15,7 @@
 //         name; number of messages, and for each its name and its entry's id
 //     number of messages ever; number of repetitions               Redis 8.6
 //
-// Ids without a size above are written as two RDB lengths. If a group's number of entries read is unknown, it is
+// Entry ids without a size above are written as two RDB lengths. If a group's number of entries read is unknown, it is
 // written as −1, a length with all bits set. "Messages" are the idempotent ids of XADD IDMP.
 //
 // The parts of Redis 8.6 and 8.8 are only decoded, so idempotent ids are not saved. In the versions that Apus writes,

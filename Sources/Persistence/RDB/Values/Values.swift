@@ -27,7 +27,7 @@ extension RDBEncoder {
 }
 
 extension RDBDecoder {
-    /// Reads a value of `type` as an entry of `key`. The caller stores the entry with `Keyspace.attach`.
+    /// Reads a value of `type` as an entry of `key`. The entry is not in a database yet.
     public mutating func readValue(
         of type: RDBType,
         key: Bytes,

@@ -3,7 +3,7 @@
 //     offset   bytes
 //     0        4       total number of bytes, little-endian
 //     4        4       offset of the last entry
-//     8        2       number of entries; 65535 if there are more
+//     8        2       number of entries; 65535: they must be counted
 //     10       …       the entries
 //     end − 1  1       0xFF
 //

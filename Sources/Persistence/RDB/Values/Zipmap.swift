@@ -1,6 +1,6 @@
 // Reads zipmaps, which files of Redis 2.4 and earlier contain for small hashes. They are never written.
 //
-//     1       number of pairs; 254 if there are more
+//     1       number of pairs; 254: they must be counted
 //     …       the pairs: field, value, field, value, …
 //     1       0xFF
 //
