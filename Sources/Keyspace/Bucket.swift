@@ -1,5 +1,5 @@
-// The buckets of the hash tables for keys, and arrays of buckets. A bucket is one cache line with up to seven entries
-// and their tags. A tag is one byte of an entry's hash.
+// The buckets of a `Table`, and arrays of buckets. A bucket is one cache line with up to seven entries and their tags.
+// A tag is one byte of an entry's hash.
 //
 //     word 0        bits 0–7: control (bit 0 chained, bit 1 may hold an entry with expiry, bits 2–7 unused)
 //                   byte k = 1 … 7: tag of the entry in word k, 0 if there is none
@@ -28,7 +28,8 @@ struct Bucket {
     @inline(__always)
     init(words: UnsafeMutablePointer<UInt64>) { unsafe self.words = words }
 
-    /// The byte of a hash that a bucket stores. It is the highest one, because the low bits select the bucket. Never 0.
+    /// The byte of a hash that a bucket stores. It is the highest one, because the low bits select the bucket. A 0
+    /// becomes 1.
     @inline(__always)
     static func tag(of hash: UInt64) -> UInt64 { max(hash >> 56, 1) }
 
@@ -50,7 +51,7 @@ struct Bucket {
     @inline(__always)
     func matches(_ tag: UInt64) -> Positions { zeroBytes(metadata ^ tag &* Bucket.tagBytes) }
 
-    /// The positions without an entry.
+    /// The positions that can take an entry.
     var vacant: Positions {
         var positions = zeroBytes(metadata)
         if isChained { positions.remove(7) }

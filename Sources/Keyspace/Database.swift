@@ -30,8 +30,8 @@ struct Database {
     /// The estimated average remaining lifetime of the keys with an expiry, in milliseconds.
     var averageTTL: Int64 = 0
 
-    /// The keys of the hashes that have fields with an expiry. Each has a time before which none of its fields expires.
-    /// Nil if there are no such hashes.
+    /// The keys of the visible hashes that have fields with an expiry. Each has a time before which none of its fields
+    /// expires. Nil if there are no such hashes.
     var volatileHashes: ElementTable?
 
     /// - Parameter tables: the tables of this database in all partitions.
@@ -50,7 +50,7 @@ struct Database {
         unsafe memory.free(groupBase, byteCount: (Database.group(of: slotMask) + 1) * 8)
     }
 
-    /// The table of `slot`. Every number is valid, since it is taken modulo the number of slots.
+    /// The table of `slot`. The number is taken modulo the number of slots.
     subscript(slot: Int) -> Table {
         @inline(__always) unsafeAddress { unsafe UnsafePointer(tableBase + (slot & slotMask)) }
         @inline(__always) nonmutating unsafeMutableAddress { unsafe tableBase + (slot & slotMask) }
@@ -74,7 +74,7 @@ struct Database {
     /// The first slot of the partition from `start` on.
     private func ownSlot(from start: Int) -> Int { start + (firstSlot - start) & (slotStep - 1) }
 
-    /// The first slot from `start` on that has keys.
+    /// The partition's first slot from `start` on that has keys. Hidden slots count only with `includingHidden`.
     func slotWithKeys(from start: Int, includingHidden: Bool = false) -> Int? {
         var slot = ownSlot(from: start)
         let areGroupsComplete = !includingHidden || hiddenKeyCount == 0

@@ -62,7 +62,7 @@ extension Keyspace {
     /// Stores `detached` under `key` and replaces an existing value. The entry may come from the keyspace of another
     /// partition.
     ///
-    /// RENAME, COPY and MOVE use this with `take` and `duplicate`, within a partition and between two.
+    /// For example, RENAME and MOVE use this after `take`, and COPY after `duplicate`.
     ///
     /// - Parameter key: the new key. Its bytes must not belong to this keyspace.
     public func attach(_ detached: consuming DetachedEntry, as key: Key, in database: Int) {

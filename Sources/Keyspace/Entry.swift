@@ -1,4 +1,4 @@
-// An entry: one key and its value in one allocation. Describes the layout and reads it.
+// An entry: one allocation with a key and its value, or a pointer to the value. Describes the layout and reads it.
 //
 //     offset        bytes
 //     0             8     header: bits 0–3 type, 4–7 encoding, 8–15 flags, 16–39 access clock,
@@ -8,15 +8,15 @@
 //     …             n     key
 //     …             m     value part: the bytes of a short string, a 64-bit integer, or a pointer to the value
 //
-// A key of 16 bytes with a value of 8 takes exactly 32 bytes. There is no padding, since unaligned loads are as fast as
-// aligned ones.
+// A key of 16 bytes with a value of 8 and no expiry takes 32 bytes. There is no padding, since unaligned loads are
+// cheap.
 
 public import Protocol
 
 /// A key with its value, lent by the keyspace. It is valid until the next change of the keyspace.
 ///
-/// Memory: owned by the table that points to it. Invariant: the header describes the allocation. Its byte count, and so
-/// its size class, follows from the header and the length of the key.
+/// Memory: owned by its table or, outside a table, by a holder such as `DetachedEntry`. Invariant: the header describes
+/// the allocation. Its byte count, and so its size class, follows from the header and the length of the key.
 @safe
 public struct Entry {
     @usableFromInline let base: UnsafeMutableRawPointer
@@ -32,7 +32,7 @@ public struct Entry {
     public var encoding: Encoding {
         unsafe unsafeBitCast(UInt8(truncatingIfNeeded: header >> 4 & 0xF), to: Encoding.self)
     }
-    /// Whether `type` is `.string`. Nearly every command checks this, and strings have the number 0 to make it fast.
+    /// Whether `type` is `.string`. Strings have the number 0, which makes this check fast.
     @inlinable @inline(__always) public var isString: Bool { header & 0xF == 0 }
     /// Whether `encoding` is `.integer`.
     @inlinable public var isInteger: Bool { header & Header.encodingMask == Header.integer }

@@ -4,8 +4,8 @@ public import Protocol
 
 /// Hashes bytes by folded multiplication: the two halves of a 128-bit product are combined with XOR.
 ///
-/// All partitions of a process share one seed, so that a hash is valid in each of them. The seed must be secret and
-/// random: a client that knows it can send many keys into one bucket.
+/// All partitions of a node share one seed, so that a hash is valid in each of them. The seed should be secret: a
+/// client that knows it can send many keys into one bucket.
 ///
 /// - Source: the idea of wyhash (Wang Yi) and similar functions: one wide multiplication mixes 128 bits better than
 ///   many shifts.
@@ -80,7 +80,7 @@ extension Bytes {
         return UInt64(unsafe base.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
     }
 
-    /// Whether `self` and `other` contain the same bytes. A call of `memcmp` would cost as much as a whole lookup.
+    /// Whether `self` and `other` contain the same bytes. Avoids a call of `memcmp`, which is costly for short keys.
     @inline(__always)
     public func isEqual(to other: Bytes) -> Bool {
         guard count == other.count else { return false }

@@ -56,13 +56,13 @@ extension Keyspace {
         return Int(decayedFrequency(entry, decayMinutes: decayMinutes))
     }
 
-    /// Sets the idle time that RESTORE specifies: the number of seconds since the last access.
+    /// Sets the number of seconds since the last access. Does nothing if frequencies are recorded.
     public func setIdleSeconds(_ seconds: Int, of entry: Entry) {
         guard !recordsFrequency else { return }
         entry.access = (clock &- UInt64(truncatingIfNeeded: seconds)) & 0xFF_FFFF
     }
 
-    /// Sets the access counter that RESTORE specifies, 0 … 255.
+    /// Sets the access counter. Does nothing if times are recorded.
     public func setFrequency(_ frequency: UInt8, of entry: Entry) {
         guard recordsFrequency else { return }
         entry.access = minutes << 8 | UInt64(frequency)

@@ -1,23 +1,23 @@
 // Defragmentation: moves values closer together, so that empty pages can return to the kernel.
 //
-// A pass first chooses the chunks to empty (`Evacuation`). Then it iterates over all tables once and moves everything
+// A pass first chooses the chunks to empty (`Evacuation`). Then it iterates over all tables once and moves the blocks
 // in such chunks: entries, strings outside them, the parts of collections, and buckets. It works in slices between
 // commands, when no caller holds a pointer. A slice invalidates all `Entry` and `Bytes` values that point into the
 // keyspace.
 //
-// Some blocks are not moved: blocks above 16 KiB, which come from jemalloc; the consumers of streams, because all their
-// pending messages point to them; the messages that producers have sent; values in the lazy free list; and values that
-// a snapshot is copying in parts.
+// Some blocks are not moved, for example: blocks above 16 KiB, which come from jemalloc; the consumers of streams,
+// because all their pending messages point to them; the messages that producers have sent; values in the lazy free
+// list; and values that a snapshot is copying in parts.
 
 internal import Protocol
 
-/// Counts of the blocks that all passes have examined and moved.
+/// Counts of the blocks and keys that defragmentation has examined and moved.
 public struct DefragmentationTally: Equatable, Sendable {
     /// The number of moved blocks.
     public var hits = 0
     /// The number of blocks that were examined and not moved.
     public var misses = 0
-    /// The number of keys for which at least one block was moved.
+    /// The number of keys for which at least one block was moved in the key's first slice.
     public var keyHits = 0
     public var keyMisses = 0
 
@@ -111,7 +111,7 @@ extension Keyspace {
         if pass.unfinished.isEmpty { walkTable(&pass, &budget) } else { continuePass(&pass, &budget) }
     }
 
-    /// Examines the next chain of the current table.
+    /// Examines the next chain of the current table, or continues its resize. After the last table, calls `walkList`.
     private func walkTable(_ pass: inout Defragmentation, _ budget: inout Int) {
         let database = pass.database
         guard let slot = self[database].slotWithKeys(from: pass.slot, includingHidden: true) else {
@@ -155,7 +155,7 @@ extension Keyspace {
         if pass.database == totalDatabaseCount { pass.stage = .ending }
     }
 
-    /// Continues with an unfinished collection if it still exists.
+    /// Continues with an unfinished collection if it still exists and no snapshot is copying it.
     private func continuePass(_ pass: inout Defragmentation, _ budget: inout Int) {
         var unfinished = pass.unfinished.removeLast()
         let isDone = unfinished.key.withBytes { bytes in

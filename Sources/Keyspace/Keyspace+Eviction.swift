@@ -2,8 +2,8 @@
 //
 // A cursor (`EvictionPosition`) cycles through all buckets. Each eviction samples the keys in the next few buckets, and
 // evicts the best of all recent candidates. Buckets are in the order of hashes, which is as good as random. A cycle
-// examines each key once, and one access to a bucket gives several keys. This costs less than drawing random keys, and
-// finds better candidates.
+// examines each key about once, and one access to a bucket gives several keys. This costs less than drawing random
+// keys, and finds better candidates.
 
 internal import Protocol
 
@@ -22,7 +22,7 @@ public struct EvictionPolicy: Equatable, Sendable {
     public let order: Order
     /// Whether only keys with an expiry may be evicted.
     public let isVolatileOnly: Bool
-    /// The number of keys that are examined for each eviction.
+    /// The approximate number of keys that are examined for each eviction.
     public let sampleCount: Int
 
     public init(order: Order, isVolatileOnly: Bool, sampleCount: Int) {
@@ -76,8 +76,7 @@ extension Keyspace {
     /// The maximum number of buckets that are examined for one eviction once there is a candidate.
     private static let mostBuckets = 512
 
-    /// Examines the next buckets and offers their keys to the pool: as many keys as the policy asks for, if there are
-    /// enough.
+    /// Examines the next buckets and offers their keys to the pool, while `shouldContinue` is true.
     private func sampleKeys(_ policy: EvictionPolicy) {
         var sampling = Sampling(keysLeft: policy.sampleCount, bucketsLeft: Keyspace.mostBuckets)
         // The current round may have begun in the middle, so one more round is needed to reach all keys.
@@ -101,8 +100,8 @@ extension Keyspace {
         sampling.keysLeft > 0 && (sampling.bucketsLeft > 0 || evictionPool.isEmpty)
     }
 
-    /// Advances `evictionPosition` until its slot has keys that may be evicted, and returns the slot. Nil at the end of
-    /// the database.
+    /// Advances `evictionPosition` until its slot has keys (with an expiry, if the policy requires one), and returns
+    /// the slot. Nil at the end of the database.
     private func nextSlot(_ policy: EvictionPolicy) -> Int? {
         let database = evictionPosition.database
         if policy.isVolatileOnly, self[database].volatileCount == 0 { return nil }
@@ -117,7 +116,7 @@ extension Keyspace {
         return nil
     }
 
-    /// Examines the next buckets of a table until enough keys were examined or the table ends.
+    /// Examines the next buckets of a table until `shouldContinue` is false or the table ends.
     private func sampleKeys(slot: Int, _ policy: EvictionPolicy, _ sampling: inout Sampling) {
         let database = evictionPosition.database
         let table = self[database][slot]
@@ -156,7 +155,7 @@ extension Keyspace {
         return !isLargeForSnapshot(entry)
     }
 
-    /// The priority of `entry` for eviction. The priority of an unused entry never falls, unless the order is random.
+    /// The priority of `entry` for eviction. The highest is evicted first.
     private func priority(of entry: Entry, _ policy: EvictionPolicy) -> UInt64 {
         switch policy.order {
         // Ranks by the time of the last access. The sum is unsigned, because the idle time may exceed the time since

@@ -4,12 +4,12 @@ internal import Protocol
 
 /// How a lookup treats an expired key.
 public enum LazyExpiry: Sendable {
-    /// The key is removed. This is for primaries.
+    /// The key is removed. This is the usual mode of a primary.
     case remove
-    /// Readers do not see the key, but it stays. This is for replicas, where the primary decides when a key is removed.
-    /// A client that writes to the key on the replica removes it.
+    /// Readers do not see the key, but it stays. This is for replicas, pauses and import mode. A lookup for writing
+    /// still removes the key.
     case hide
-    /// The key is treated like any other. This is for loading a log or a snapshot, and for commands from the primary.
+    /// The key is treated like any other, for example while a log is loaded, and in commands from the primary.
     case ignore
 }
 
@@ -119,12 +119,11 @@ extension Keyspace {
     /// buckets, and visits no database twice.
     ///
     /// Buckets record whether they may contain an entry with an expiry, and tables and databases count these entries.
-    /// So parts without such entries are not read.
+    /// So most parts without such entries are skipped.
     ///
     /// - Parameter percent: the tolerated percentage of expired keys among all keys with an expiry.
-    /// - Returns: whether another slice should follow at once, because more than `percent` of the recently examined
-    ///   keys had expired. If the caller runs slices until the result is false, not many more expired keys remain
-    ///   anywhere.
+    /// - Returns: whether another slice should follow at once, because the budget is spent and more than `percent` of
+    ///   the recently examined keys had expired.
     public func expireSlice(budget: Int, tolerating percent: Int = 10) -> Bool {
         guard isActiveExpiryEnabled, lazyExpiry == .remove else { return false }
         var left = budget

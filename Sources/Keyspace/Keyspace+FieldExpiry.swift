@@ -2,17 +2,17 @@
 //
 // A volatile hash is one that has fields with an expiry. Each database lists its volatile hashes in a table of
 // elements. An element contains the key of a hash and, as its expiry, a time before which no field of the hash expires.
-// So the search for expired fields reads no other keys, and needs only one comparison if no hash is due. The list
-// contains keys and not addresses, because defragmentation and EXPIRE move entries.
+// So the search for expired fields reads no other keys. The list contains keys and not addresses, because
+// defragmentation and EXPIRE move entries.
 //
-// The list contains exactly the volatile hashes that are in the database. Code that removes a hash from the database
-// unlists it, code that inserts one lists it, and code that changes the fields of a hash in the database calls
-// `noteFields`. Hashes in hidden slots are not listed, because their fields must not expire here.
+// The list contains the visible volatile hashes of the database. Code that removes a hash from the database unlists it,
+// code that inserts one lists it, and a command that may change the expiry of fields calls `noteFields`. Hashes in
+// hidden slots are not listed, because their fields must not expire here.
 
 internal import Protocol
 
 extension Keyspace {
-    /// The number of hashes in a database that have fields with an expiry.
+    /// The number of visible hashes in a database that have fields with an expiry.
     public func volatileHashCount(in database: Int) -> Int { self[database].volatileHashes?.count ?? 0 }
 
     /// Updates the list after fields of `hash` were changed or removed, or got another expiry. `key` is the key of the
@@ -51,7 +51,7 @@ extension Keyspace {
         fields.listedExpiry = fields.earliestExpiry
     }
 
-    /// Lists a hash that was inserted into the database, if it is volatile.
+    /// Lists a hash that was inserted into the database, if it is volatile and its slot is visible.
     func listIfVolatile(_ entry: Entry, _ key: Key, in database: Int) {
         noteFields(of: HashValue(entry: entry, keyspace: self), under: key, in: database)
     }
@@ -74,7 +74,7 @@ extension Keyspace {
         if list.count == 0 { unlistAllHashes(of: database, lazily: false) }
     }
 
-    /// Unlists all hashes of a slot whose keys are about to be removed.
+    /// Unlists all hashes of a slot whose keys are about to be removed or hidden.
     func unlistVolatileHashes(ofSlot slot: Int, in database: Int) {
         guard self[database].volatileHashes != nil else { return }
         self[database][slot].forEachEntry { entry in

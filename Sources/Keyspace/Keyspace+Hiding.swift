@@ -4,7 +4,7 @@
 // DBSIZE, SCAN, active expiry and eviction skip hidden slots. Snapshots include hidden keys.
 
 extension Keyspace {
-    /// Whether clients see no keys of `slot`, because it is being imported.
+    /// Whether `slot` is hidden, because it is being imported.
     public func isHidden(_ slot: Int) -> Bool { self[0][slot].isHidden }
 
     /// The number of keys in hidden slots.
@@ -22,7 +22,8 @@ extension Keyspace {
 
     /// Makes the keys of a slot visible.
     ///
-    /// - Complexity: constant, unless hashes with expiring fields were imported. Then all keys of the slot are visited.
+    /// - Complexity: linear in the number of databases. If the slot may have hashes with expiring fields, its keys are
+    ///   visited, too.
     public func reveal(_ slot: Int) {
         guard self[0][slot].isHidden else { return }
         setHidden(false, slot)

@@ -1,12 +1,12 @@
 // Lends values to the private keyspace of a long command, which runs on its own thread, and takes the values back.
 //
-// A lent key stays in its table, with an empty value of the same type. So the replies of KEYS, SCAN and DBSIZE do not
-// change. The caller must prevent commands from using the empty value.
+// A lent key stays in its table, with an empty value of the same type. So KEYS, SCAN and DBSIZE still see the key. The
+// caller must prevent commands from using the empty value.
 
 internal import Protocol
 
 extension Keyspace {
-    /// Moves the value and the expiry of `key` to `borrower`, in constant time.
+    /// Moves the value and the expiry of `key` to `borrower`, without copying its elements.
     ///
     /// - Returns: false if the key does not exist.
     public func lend(_ key: Key, in database: Int, to borrower: Keyspace) -> Bool {

@@ -1,8 +1,8 @@
 // Fills a keyspace with the keys of a file.
 
 extension Keyspace {
-    /// Prepares a database for about `count` keys. The number may come from a file that cannot be trusted. In a cluster, this
-    /// does nothing, because the tables of the slots are small.
+    /// Grows a database's tables towards `count` keys each (`Table.grow`). The number may come from a file that cannot
+    /// be trusted. In a cluster, this does nothing, because the tables of the slots are small.
     public func expect(_ count: Int, in database: Int) {
         guard !usesHashSlots else { return }
         for slot in self[database].slots {

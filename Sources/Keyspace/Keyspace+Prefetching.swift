@@ -5,7 +5,8 @@ internal import Protocol
 
 extension Keyspace {
     /// Hashes `keys` and prefetches what their lookups will read: first all buckets, then all entries with matching
-    /// tags, and finally the elements that will be looked up in large collections.
+    /// tags, and finally the elements that will be looked up in large collections. For a single key, only the bucket is
+    /// prefetched.
     public func prepare(_ keys: KeyBatch, in database: Int) {
         // Each branch inlines its own loop, so that the call of `hashSlot` costs no registers outside a cluster.
         if usesHashSlots {
@@ -68,7 +69,7 @@ extension Keyspace {
             let members = unsafe SortedMembers(base: entry.structure)
             for index in range { members.prefetchBucket(hashElement(index, of: keys)) }
             for index in range { unsafe members.prefetchMember(keys.elements[index].hash) }
-        default: break  // Small collections are read from their beginning.
+        default: break  // Other encodings have no lookup by hash.
         }
     }
 

@@ -1,5 +1,5 @@
-// Iterates over keys for SCAN, KEYS, the keys of a slot, and a random key. On a primary, an iteration removes the
-// expired keys that it finds.
+// Iterates over keys for SCAN, KEYS, the keys of a slot, and a random key. If `lazyExpiry` is `.remove`, an iteration
+// removes the expired keys that it finds.
 
 internal import Protocol
 
@@ -7,10 +7,12 @@ extension Keyspace {
     /// Visits the next keys of a database from `cursor` on, and returns the next cursor. A scan begins with the cursor
     /// 0, and ends when the result is 0.
     ///
-    /// Every key that exists from the start of a scan to its end is visited at least once, whatever happens between the
-    /// calls. Any value of `cursor` is allowed, since clients send it. A wrong one can only skip keys.
+    /// Every key that exists from the start of a scan to its end is visited at least once, even if tables are resized
+    /// between the calls. Hidden slots are skipped. Any value of `cursor` is allowed, since clients send it. A wrong
+    /// one can skip or repeat keys.
     ///
-    /// - Parameter count: the approximate number of keys to visit. At most ten times as many buckets are examined.
+    /// - Parameter count: the approximate number of keys to visit. The call also ends after about ten times as many
+    ///   buckets.
     /// - Parameter body: must not change the keyspace.
     public func scan(in database: Int, from cursor: UInt64, count: Int, _ body: (Entry) -> Void) -> UInt64 {
         let slotBits = UInt64(self[database].slotMask.nonzeroBitCount)
@@ -53,7 +55,7 @@ extension Keyspace {
         return next
     }
 
-    /// Visits every key of a database once. `body` must not change the keyspace.
+    /// Visits each unexpired key of a database once. `body` must not change the keyspace.
     public func forEachKey(in database: Int, includingHidden: Bool = false, _ body: (Entry) -> Void) {
         var start = 0
         while let slot = self[database].slotWithKeys(from: start, includingHidden: includingHidden) {
@@ -65,7 +67,7 @@ extension Keyspace {
         }
     }
 
-    /// Visits each key of a slot once until `body` returns false. `body` must not change the keyspace.
+    /// Visits each unexpired key of a slot once until `body` returns false. `body` must not change the keyspace.
     public func forEachKey(inSlot slot: Int, of database: Int, while body: (Entry) -> Bool) {
         let table = self[database][slot]
         var shouldContinue = true
@@ -81,14 +83,14 @@ extension Keyspace {
     /// Returns a random number in `0 ..< bound`, for a choice between keyspaces.
     public func randomNumber(below bound: Int) -> Int { Int.random(in: 0..<bound, using: &random) }
 
-    /// Returns a random key of a database, each with the same probability. Nil if the database is empty.
+    /// Returns a random key of a database, each with about the same probability. Nil if no visible key is left.
     public func randomKey(in database: Int) -> Entry? {
         while self[database].keyCount > 0 {
             let rank = Int.random(in: 0..<self[database].keyCount, using: &random)
             let slot = self[database].slot(ofKey: rank)
             let entry = self[database][slot].randomEntry(using: &random)
             guard isExpired(entry) else { return entry }
-            // A replica must not remove expired keys, and all its keys may be expired. So it returns an expired one.
+            // With `.hide`, expired keys stay, and all keys may be expired. So an expired one is returned.
             guard lazyExpiry == .remove else { return entry }
             let head = self[database][slot].chainHead(of: environment.hasher.hash(of: entry.key), holding: entry)
             removeExpired(in: head, slot: slot, of: database)

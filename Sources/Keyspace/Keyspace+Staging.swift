@@ -1,8 +1,7 @@
 // Staged databases: a new data set is loaded beside the current one, and then replaces it in one step.
 //
-// Each database has a staged one, into which its future content is loaded. No command, count, iteration, expiry or eviction
-// sees the staged databases, but they use the same memory. Only defragmentation visits them, because it moves blocks of
-// all databases.
+// Each database has a staged one, into which its future content is loaded. Clients, active expiry and eviction do not
+// see the staged databases. They share the partition's memory, so defragmentation visits them.
 
 extension Keyspace {
     /// The number of the staged database that `adoptStaged` will exchange for `database`.

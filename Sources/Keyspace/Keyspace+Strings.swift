@@ -44,8 +44,8 @@ public struct MutableBytes {
 }
 
 extension Keyspace {
-    /// Sets the value of `key` to the string `value`, whatever the old value is. The text of an integer is stored as an
-    /// integer.
+    /// Sets the value of `key` to the string `value`, whatever the old value is. The canonical text of a 64-bit integer
+    /// is stored as an integer.
     ///
     /// - Parameter value: its bytes must not belong to the entry of this key.
     /// - Returns: whether the key is new.
@@ -59,7 +59,7 @@ extension Keyspace {
     /// Overwrites a string in place with `text` of the same length. Returns false, and changes nothing, if this fast
     /// path does not apply. The caller must then use `setText`.
     ///
-    /// Like `lookUpQuickly`, this function makes no calls, so it has to push few registers to the stack.
+    /// The fast path is a separate function, so that it has to push few registers to the stack.
     @usableFromInline @inline(never)
     func overwrite(_ key: Key, in database: Int, with text: Bytes) -> Bool {
         guard recordsClock, let entry = lookUpQuickly(key, in: database), entry.overwrite(text) else { return false }

@@ -1,8 +1,8 @@
-// The keys of one partition: its databases, and the operations that all commands use to find, change and remove keys.
+// The keys of one partition: its databases, and the operations that find, change and remove keys.
 
 public import Protocol
 
-/// The bytes of a key with their hash and slot, which are computed once per command.
+/// The bytes of a key with their hash and slot.
 ///
 /// Memory: the bytes belong to the caller. The hash is valid for every keyspace with the same seed.
 public struct Key {
@@ -27,8 +27,8 @@ public final class Keyspace {
     /// The number of databases, including the staged and the retired ones.
     let totalDatabaseCount: Int
 
-    /// The current time in Unix milliseconds. It is set when the partition is locked, and stays the same until it is
-    /// unlocked.
+    /// The current time in Unix milliseconds. It is advanced when the partition is locked, and the holder of the lock
+    /// may advance it again.
     public var now: Int64 = 0 {
         didSet { clock = UInt64(truncatingIfNeeded: now / 1000) & 0xFF_FFFF }
     }
@@ -40,13 +40,13 @@ public final class Keyspace {
     }
     /// Whether accesses write the clock, which is the usual setting.
     private(set) var recordsClock = true
-    /// The maximum sizes of compact collections. New limits do not convert existing collections.
+    /// The maximum sizes of compact collections. Setting new limits converts no collection.
     public var limits = ValueLimits()
     var random: SplitMix
 
     /// How to treat an expired key that a lookup finds.
     public var lazyExpiry = LazyExpiry.remove
-    /// Whether `expireSlice` does anything.
+    /// If false, `expireSlice` and `expireFieldsSlice` do nothing.
     public var isActiveExpiryEnabled = true
     /// The number of keys that were removed because they had expired.
     public internal(set) var expiredCount = 0
@@ -56,13 +56,13 @@ public final class Keyspace {
     var expiryDatabase = 0
     /// Counts of the entries that the last slices have examined.
     var recentExpiries = ExpiryTally()
-    /// The number of hash fields that were removed because they had expired.
+    /// The number of hash fields that `expireFieldsSlice` has removed.
     public internal(set) var expiredFieldCount = 0
-    /// Called with the database, the key and the field before an expired field is removed. It must not change the
-    /// keyspace.
+    /// Called with the database, the key and the field before `expireFieldsSlice` removes a field. It must not change
+    /// the keyspace.
     public var onFieldExpired: ((_ database: Int, _ key: Bytes, _ field: Bytes) -> Void)?
-    /// Called with the database and the key after expired fields were removed. `isEmpty`: no field is left, so that the
-    /// key will be removed.
+    /// Called with the database and the key after `expireFieldsSlice` has removed fields. `isEmpty`: no field is left,
+    /// so that the key will be removed.
     public var onFieldsExpired: ((_ database: Int, _ key: Bytes, _ isEmpty: Bool) -> Void)?
     /// The database at which `expireFieldsSlice` continues.
     var fieldExpiryDatabase = 0
@@ -89,7 +89,7 @@ public final class Keyspace {
 
     /// The tables that are being resized, by database and slot. Some may be finished already.
     var resizing: [(database: Int, slot: Int)] = []
-    /// The walk of a snapshot through this partition; nil if no snapshot needs it.
+    /// The walk of a snapshot through this partition; nil if no snapshot is running.
     var snapshotWalk: SnapshotWalk?
     /// The unfinished snapshot copies of large values that were removed from their keys. Each copy owns its value.
     var removedCopies: [GradualCopy] = []
@@ -118,7 +118,7 @@ public final class Keyspace {
         random: UInt64,
         hugePages: Bool
     ) {
-        // All partitions together keep four megabytes of free memory.
+        // Each partition may keep at least its share of 4 MiB of free memory.
         let memory = Memory(hugePages: hugePages, leastKept: 4 << 20 / partitionCount)
         environment = TableEnvironment(memory: memory, hasher: locator.hasher)
         self.locator = locator
@@ -168,7 +168,7 @@ public final class Keyspace {
 
     /// Returns unused memory to the kernel.
     ///
-    /// - Parameter budget: the maximum number of regions whose pages are released. Each takes about 50 µs.
+    /// - Parameter budget: the maximum number of regions whose pages are released.
     /// - Parameter keepsSome: whether to keep some free memory for later requests.
     /// - Returns: whether there is more memory to release.
     public func releaseMemory(budget: Int, keepsSome: Bool = true) -> Bool {
@@ -203,8 +203,8 @@ public final class Keyspace {
 
     // MARK: Looking up
 
-    /// Returns the entry of `key`, or nil if the key does not exist or has expired. Records the access if `touching` is
-    /// true.
+    /// Returns the entry of `key`, or nil if the key does not exist or counts as expired (`lazyExpiry`). Records the
+    /// access if `touching` is true.
     ///
     /// This function is inlined, so that `lookUpQuickly` need not preserve `key` for the slow path.
     @inlinable @inline(__always)
@@ -215,8 +215,7 @@ public final class Keyspace {
     /// The fast path of `lookUp`. It finds only entries in the first bucket of a chain that have a short key and no
     /// expiry. With `touching`, it also requires `recordsClock`. Nil does not mean that the key is absent.
     ///
-    /// Nearly all lookups end here. This function makes no calls, so it pushes no registers to the stack. It takes half
-    /// the instructions of `find`.
+    /// It takes about half the instructions of `find`.
     @usableFromInline @inline(never)
     func lookUpQuickly(_ key: Key, in database: Int, touching: Bool) -> Entry? {
         guard let entry = lookUpQuickly(key, in: database) else { return nil }
@@ -247,7 +246,7 @@ public final class Keyspace {
         find(key, in: database, writing: writing) != nil
     }
 
-    /// Returns the place of the entry of `key`, or nil if the key does not exist or has expired.
+    /// Returns the place of the entry of `key`, or nil if the key does not exist or counts as expired (`lazyExpiry`).
     ///
     /// - Parameter writing: whether the caller will change the key. An expired key is then also removed if it would
     ///   only be hidden from readers. Otherwise the table would get a second entry for the key.
@@ -331,7 +330,7 @@ public final class Keyspace {
 
     // MARK: Counting
 
-    /// The number of keys in all databases.
+    /// The number of visible keys in all databases.
     public var totalCount: Int { (0..<databaseCount).reduce(0) { $0 + self[$1].keyCount } }
 
     /// Resets the counters for CONFIG RESETSTAT.
@@ -342,10 +341,10 @@ public final class Keyspace {
         lazyFreeList.freedCount = 0
     }
 
-    /// The number of keys in a database. This includes expired keys that are not removed yet.
+    /// The number of visible keys in a database. This includes expired keys that are not removed yet.
     public func count(in database: Int) -> Int { self[database].keyCount }
 
-    /// The number of keys in a database that have an expiry.
+    /// The number of visible keys in a database that have an expiry.
     public func volatileCount(in database: Int) -> Int { self[database].volatileCount }
 
     /// The number of keys in a hash slot. Each slot must have its own table.
@@ -388,7 +387,8 @@ public final class Keyspace {
         }
     }
 
-    /// Removes all keys of a database, including hidden ones.
+    /// Removes all keys of a database, including hidden ones. If a snapshot still needs them, they are freed after it
+    /// ends, whatever `lazily` is.
     ///
     /// - Parameter lazily: whether `collectGarbage` frees the entries later.
     /// - Returns: the number of removed keys that were visible.

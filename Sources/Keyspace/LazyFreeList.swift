@@ -10,7 +10,7 @@ public struct LazyFreeing: OptionSet, Sendable {
 
     /// A client deletes keys.
     public static let deletion = LazyFreeing(rawValue: 1 << 0)
-    /// A client deletes all keys.
+    /// A client flushes databases or a slot.
     public static let flush = LazyFreeing(rawValue: 1 << 1)
     /// The key gets another value, or a command no longer needs its value.
     public static let replacement = LazyFreeing(rawValue: 1 << 2)
@@ -99,7 +99,7 @@ extension Keyspace {
 
     public var hasGarbage: Bool { !lazyFreeList.isEmpty }
 
-    /// The number of removed keys and values that still use memory.
+    /// The number of removed keys and values that wait for `collectGarbage`.
     public var garbageCount: Int { lazyFreeList.count }
 
     /// The number of removed keys and values that were freed in slices.

@@ -9,8 +9,8 @@ extension Table {
     /// The cursor is incremented at its highest bit first. When the table grows, a bucket is split into several, and
     /// when it shrinks, several are merged into one. With this order, such buckets directly follow each other. So no
     /// key that exists the whole time is missed, however often the table is resized between two calls. Some keys may be
-    /// visited twice. While there are two arrays, a step covers one bucket of the smaller array and all corresponding
-    /// buckets of the larger one.
+    /// visited more than once. While there are two arrays, a step covers one bucket of the smaller array and all
+    /// corresponding buckets of the larger one.
     ///
     /// - Source: Pieter Noordhuis's cursor for Redis's SCAN, as its documentation describes it.
     func scan(from cursor: UInt64, _ body: (Bucket) -> Void) -> UInt64 {
@@ -31,8 +31,8 @@ extension Table {
         return next
     }
 
-    /// Prefetches what `scan` reads after `cursor`: the entries of the next bucket, and the bucket after it. Without this,
-    /// a scan of a large table waits for memory four fifths of the time. Does nothing while the table is resized.
+    /// Prefetches what `scan` reads after `cursor`: the entries of the next bucket, and the bucket after it. Does
+    /// nothing while the table is resized.
     func prefetch(after cursor: UInt64) {
         guard !buckets.isEmpty, !isResizing else { return }
         let next = Table.successor(of: cursor, mask: UInt64(buckets.mask))
@@ -77,7 +77,7 @@ extension Table {
         }
     }
 
-    /// Returns a random entry, each with the same probability. The table must not be empty.
+    /// Returns a random entry, each with about the same probability. The table must not be empty.
     ///
     /// Uses rejection sampling: draws a random chain and a random position until the position has an entry. Taking any
     /// entry of a random chain would favour entries in short chains. A slight bias remains for the rare chains with
@@ -91,7 +91,7 @@ extension Table {
             guard Int.random(in: 0..<max(drawn, entryCount), using: &random) < entryCount else { continue }
             return chain.entryInChain(Int.random(in: 0..<entryCount, using: &random))
         }
-        // All attempts have failed, because the table is very sparse. Falls back to the next chain with entries.
+        // All attempts have failed, so the table is probably very sparse. Falls back to the next chain with entries.
         var index = Int.random(in: 0..<chainCount, using: &random)
         while chain(index).entryCountInChain == 0 { index = (index + 1) % chainCount }
         return chain(index).entryInChain(Int.random(in: 0..<chain(index).entryCountInChain, using: &random))

@@ -1,4 +1,4 @@
-// A hash table of entries that never pauses: it grows and shrinks a few buckets at a time.
+// A hash table of entries that grows and shrinks a few buckets at a time.
 //
 // While a table is resized, it has two arrays. The buckets of the old array are moved in order, and the first
 // `movedCount` are gone. A key is in exactly one place. If it was in the table before the resize and its old bucket was
@@ -13,7 +13,7 @@ struct TableEnvironment {
 }
 
 /// The keys of one slot of a database, or the members of a large sorted set. A table whose bytes are all zero is valid
-/// and empty, and owns nothing. In a cluster, a database has 16384 tables in zero pages that were never touched.
+/// and empty, and owns nothing. In a cluster, a database has 16384 tables, which begin as untouched zero pages.
 ///
 /// Memory: owns its entries and buckets. They must be freed before the table is discarded. Invariant: see
 /// `checkInvariants`. Thread: the one that has locked the partition.
@@ -139,7 +139,8 @@ struct Table {
         return entry
     }
 
-    /// Starts to shrink a table that is less than a tenth full. Frees the buckets of an empty one.
+    /// Starts to shrink a table that is less than a tenth full. Frees the buckets of an empty one at once, unless they
+    /// have their own pages. Does nothing during a resize.
     ///
     /// `remove` does not call this, because the caller may be iterating over the table. The caller shrinks it
     /// afterwards.
@@ -214,8 +215,8 @@ extension Table {
 // MARK: - Resizing
 
 extension Table {
-    /// If there are at most this many old buckets, a resize moves them all at once. This takes about 10 µs and avoids a
-    /// second array.
+    /// If there are at most this many old buckets, a resize moves them all at once. This takes about 10 µs and frees
+    /// the old array immediately.
     private static let movedAtOnce = 16
     /// The maximum number of buckets that a step passes. It limits the time if the buckets are nearly empty.
     private static let passedPerStep = 16
@@ -245,8 +246,8 @@ extension Table {
     /// Moves old buckets until `entries` entries were moved or `passedPerStep` buckets were passed, whichever is first.
     ///
     /// Each `find` calls this during a resize. A table that grows from *n* buckets accepts 7 *n* more keys before it
-    /// must grow again, and moves at least one bucket per key, so the resize ends in time. A shrinking table has up to
-    /// 0.7 *n* keys left, and passes several buckets per lookup.
+    /// must grow again, and each call moves at least one bucket. So the resize ends in time if a `find` precedes each
+    /// insertion. A shrinking table has up to 0.7 *n* keys left, and passes several buckets per lookup.
     mutating func moveBuckets(entries: Int, in environment: TableEnvironment) {
         var moved = 0
         var steps = 0

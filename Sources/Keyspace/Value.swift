@@ -29,11 +29,11 @@ public enum ValueType: UInt8, CaseIterable {
 /// gaps.
 @frozen
 public enum Encoding: UInt8, CaseIterable {
-    /// A string that was changed in place, or is longer than `longestEmbedded`.
+    /// A string that was edited (as by APPEND), is longer than `longestEmbedded`, or is stored outside its entry.
     case raw = 0
     /// A string that is the canonical text of a 64-bit integer.
     case integer = 1
-    /// A string of at most `longestEmbedded` bytes, never changed in place.
+    /// A string of at most `longestEmbedded` bytes that is stored in its entry and was not edited.
     case embedded = 2
     /// All elements side by side in one block.
     case listpack = 3
@@ -118,8 +118,8 @@ enum Payload {
 /// A string that is too long for its entry: its length, its capacity, then its bytes. While a snapshot copies the
 /// string, a reference to the `StringCopy` replaces the capacity, and the `StringCopy` stores the capacity.
 ///
-/// Memory: owned by the one entry that points to it. Invariant: `0 ≤ count ≤ capacity`, and 16 + `capacity` bytes are
-/// allocated.
+/// Memory: has one owner, usually the entry that points to it. Invariant: `0 ≤ count ≤ capacity`, and 16 + `capacity`
+/// bytes are allocated.
 @safe @usableFromInline
 struct StringBlock {
     @usableFromInline let base: UnsafeMutableRawPointer
@@ -173,8 +173,8 @@ struct StringBlock {
 }
 
 extension Entry {
-    /// The maximum size of an entry that contains its string. A longer string has its own block, so that it can grow by
-    /// doubling and is not copied when an expiry is set or removed.
+    /// The maximum size of an entry that contains the bytes of its string. A longer string has its own block, so that
+    /// it can grow by doubling and is not copied when an expiry is set or removed.
     static let largest = 1024
 
     /// Allocates and writes an entry for `key`. Its access bits are zero.
@@ -258,7 +258,7 @@ extension Entry {
         return type == .string ? block.usedBytes : aggregate.usedBytes
     }
 
-    /// Frees the entry and all memory of its value.
+    /// Frees the entry and its value. A value that a snapshot is copying passes to the snapshot instead.
     func free(to memory: Memory) {
         freeOutside(to: memory)
         freeEntryOnly(to: memory)

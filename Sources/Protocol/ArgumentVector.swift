@@ -1,6 +1,6 @@
 // The arguments of parsed requests: views into an input buffer, a growing array of such views, and owned copies.
 
-/// The arguments of one request, beginning with its name. The input buffer lends them while the request runs.
+/// A borrowed view of the arguments of one request, beginning with its name, or of a part of them.
 ///
 /// Memory: owned by an `ArgumentVector` or by the creator of the block. Invariant: `count` elements are initialized.
 @safe

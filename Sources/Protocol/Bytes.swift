@@ -4,7 +4,7 @@ internal import Glibc
 
 /// Bytes that are lent for the length of a call, or for as long as their owner states. They must not be kept longer.
 ///
-/// Memory: owned by the lender (an input buffer, an entry, an array in `withBytes`).
+/// Memory: owned by the lender (for example an input buffer, an entry, an array in `withBytes`).
 /// Invariant: `base` is valid for `count` bytes, which do not change while they are lent.
 @safe
 public struct Bytes {
@@ -54,9 +54,8 @@ public struct Bytes {
         return unsafe Bytes(base: base + range.lowerBound, count: range.count)
     }
 
-    /// Copies all bytes to `destination`, which must be large enough. Up to 16 bytes, the usual length of keys and
-    /// values, are copied with at most three stores, which may overlap. `memcpy` would take three times as many
-    /// instructions.
+    /// Copies all bytes to `destination`, which must be large enough. Up to 16 bytes are copied with at most three
+    /// stores, which may overlap. This avoids a call of `memcpy`.
     @unsafe @inlinable @inline(__always)
     public func copy(to destination: UnsafeMutableRawPointer) {
         if count > 16 {
@@ -84,7 +83,7 @@ public struct Bytes {
 
     /// A copy that the caller owns.
     @inlinable public var array: [UInt8] { unsafe [UInt8](UnsafeRawBufferPointer(start: base, count: count)) }
-    /// The bytes as text. Invalid UTF-8 is replaced. For logs and error texts, because it is slow.
+    /// The bytes as text. Invalid UTF-8 is replaced. The bytes are copied.
     @inlinable public var text: String {
         unsafe String(decoding: UnsafeRawBufferPointer(start: base, count: count), as: UTF8.self)
     }

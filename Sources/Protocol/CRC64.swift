@@ -1,4 +1,4 @@
-// Computes the checksum of RDB files and DUMP payloads.
+// Computes CRC-64, the checksum of RDB files, DUMP payloads and other data.
 
 /// CRC-64 with the reflected polynomial of David T. Jones, the initial value zero and no final inversion.
 ///

@@ -12,7 +12,7 @@ internal import Glibc
     public typealias LongDouble = Double
 #endif
 
-/// The maximum length of a `LongDouble` as text in bytes. Redis has the same limit.
+/// The text of a `LongDouble` must have fewer bytes than this. Redis has the same limit.
 private let longestText = 5 * 1024
 
 /// Parses all of `text` as a number, as Valkey reads scores. Valid are decimal numbers with or without an exponent, and
@@ -28,8 +28,8 @@ public func parseDouble(_ text: Bytes, isSaturating: Bool = false) -> Double? {
 }
 
 /// Parses a number of up to 15 digits with an optional point. A `Double` represents both the digits and the power of
-/// ten exactly, so their quotient equals the result of `strtod`, at a tenth of the instructions. Nil does not mean that
-/// the text is invalid.
+/// ten exactly, so their quotient equals the result of `strtod`, which is slower. Nil does not mean that the text is
+/// invalid.
 private func parseShortDecimal(_ text: Bytes) -> Double? {
     guard text.count > 0, text.count <= 16 else { return nil }
     let isNegative = text[0] == UInt8(ascii: "-")

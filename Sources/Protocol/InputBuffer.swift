@@ -1,11 +1,11 @@
-// A buffer for bytes from a client that were not parsed yet.
+// A buffer for received bytes that were not parsed yet.
 
 internal import CSystem
 
 /// Received bytes that were not consumed yet, in one block that grows with the data.
 ///
-/// Memory: owns its block, which exists only while there are bytes. Borrowed bytes are valid until the next change.
-/// Invariant: `0 ≤ start ≤ end ≤ capacity`; bytes `start ..< end` are initialized. Thread: the client's owner.
+/// Memory: owns its block, and frees it when the last byte is consumed. Borrowed bytes are valid until the next change.
+/// Invariant: `0 ≤ start ≤ end ≤ capacity`; bytes `start ..< end` are initialized. Thread: one at a time.
 @safe
 public final class InputBuffer {
     private var base: UnsafeMutableRawPointer?
@@ -58,7 +58,7 @@ public final class InputBuffer {
     public func reserve(_ count: Int) {
         if end + count <= capacity { return }
         let kept = end - start
-        // The capacity at least doubles, so that small appends do not cause a copy each.
+        // A new block has at least twice the capacity, so that small appends do not cause a copy each.
         let wanted = kept + count <= capacity ? capacity : max(capacity * 2, kept + count, 1024)
         if wanted > capacity {
             let larger = unsafe apus_allocate(wanted).unsafelyUnwrapped

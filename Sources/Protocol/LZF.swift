@@ -1,4 +1,4 @@
-// LZF, the fast compression of strings in RDB files.
+// LZF, the fast compression of strings in RDB files and of list nodes.
 //
 // A block is a sequence of runs. A control byte below 32 means that this number of literal bytes, plus one, follows.
 // Any other control byte begins a reference to earlier output. Its upper three bits are the length minus two; if they
@@ -19,7 +19,8 @@ public enum LZFError: Error, Equatable {
     case wrongByteCount(expected: Int)
 }
 
-/// Compresses `bytes` into at most `limit` bytes. Returns nil if that is not possible.
+/// Compresses `bytes` into at most `limit` bytes. Returns nil if the result would exceed `limit` or the input's size,
+/// or if the input has fewer than four bytes.
 ///
 /// - Complexity: O(*n*).
 public func compressLZF(_ bytes: Bytes, limit: Int) -> [UInt8]? {

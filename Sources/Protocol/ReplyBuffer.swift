@@ -1,11 +1,11 @@
-// Writes replies in RESP2 or RESP3 to a buffer from which the socket sends them.
+// Writes replies in RESP2 or RESP3 to a buffer.
 
 internal import CSystem
 
-/// The bytes of replies that were not sent yet.
+/// Output that was not sent or consumed yet: usually replies, but also requests or raw bytes.
 ///
 /// Memory: owns one block that grows by doubling. Bytes that are passed to it are only read during the call.
-/// Invariant: `0 ≤ sent ≤ filled ≤ capacity`; bytes `0 ..< filled` are initialized. Thread: the client's worker.
+/// Invariant: `0 ≤ sent ≤ filled ≤ capacity`; bytes `0 ..< filled` are initialized. Thread: one at a time.
 @safe
 public final class ReplyBuffer {
     @usableFromInline var base: UnsafeMutableRawPointer
@@ -14,10 +14,10 @@ public final class ReplyBuffer {
     @usableFromInline var sent = 0
     /// Whether an error was written. The reader of this flag resets it.
     public var hasNewError = false
-    /// Whether doubles have 17 digits, as in Redis 7.0. `exchange` does not change this.
+    /// Whether doubles have up to 17 significant digits, as in Redis 7.0. `exchange` does not change this.
     public var writesAllDigits = false
-    /// The limit for unsent bytes, which keeps a single command from exhausting memory. It is checked only when the
-    /// buffer must grow (see `hasOverflowed`).
+    /// The limit for unsent bytes, which bounds the memory of a long reply. It is checked only when the end of the
+    /// block is reached (see `hasOverflowed`).
     public var limit = Int.max
     /// Whether the limit was exceeded. The buffer has then lost its content, and new bytes are useless until `clear`.
     public private(set) var hasOverflowed = false
@@ -37,7 +37,8 @@ public final class ReplyBuffer {
     @inlinable public var isEmpty: Bool { filled == sent }
     /// The size of the allocated block.
     public var allocatedByteCount: Int { capacity }
-    /// The position of the next reply. It becomes invalid when bytes are sent.
+    /// The position of the next reply. It becomes invalid when bytes are sent or cleared, or when a write compacts a
+    /// partly sent buffer.
     @inlinable public var mark: Int { filled }
 
     /// Removes everything written since `mark`.
@@ -132,7 +133,7 @@ public final class ReplyBuffer {
         filled &+= 1
     }
 
-    /// This function is inlined, so that a text known at compile time takes only one or two stores.
+    /// This function is inlined, so that a short text known at compile time takes only one or two stores.
     @inlinable @inline(__always)
     public func append(_ text: StaticString) {
         reserve(text.utf8CodeUnitCount)

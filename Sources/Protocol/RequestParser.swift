@@ -1,4 +1,4 @@
-// Parses RESP requests without copying them: arrays of bulk strings, and inline requests, which are lines of words.
+// Parses RESP requests: arrays of bulk strings, which are not copied, and inline requests, which are lines of words.
 //
 // The parsed part of an incomplete array is remembered (`PartialRequest`), so a huge request is not parsed again for
 // each packet.
@@ -16,7 +16,7 @@ public enum ProtocolError: Error, Equatable {
     case expectedBulk(found: UInt8)
     case invalidLineEnd
 
-    /// The error line that Redis sends, without the minus sign.
+    /// The error line, without the minus sign.
     public var text: String {
         switch self {
         case .tooBigInlineRequest: "ERR Protocol error: too big inline request"
@@ -39,7 +39,8 @@ public struct RequestLimits: Sendable {
     /// The maximum length of an argument in bytes (`proto-max-bulk-len`).
     public var bulkByteCount: Int
     public var isAuthenticated: Bool
-    /// Whether lines and arguments must end with CR and LF. Redis 7.0 skips any bytes in their place.
+    /// Whether the lines and arguments of an array must end with CR and LF. Redis 7.0 does not check the byte after a
+    /// line's CR, or the two bytes after an argument.
     public var checksLineEnds: Bool
 
     public init(bulkByteCount: Int = 512 << 20, isAuthenticated: Bool = true, checksLineEnds: Bool = false) {
@@ -66,8 +67,8 @@ public struct PartialRequest: ~Copyable {
     var position = 0
     /// The offsets and lengths of the arguments that have arrived.
     var found: [(offset: Int, count: Int)] = []
-    /// The number of bytes that must have arrived before parsing can continue. It avoids a parser call for each packet
-    /// of a large value.
+    /// The number of bytes that must have arrived before parsing can continue. It avoids parsing for each packet of a
+    /// large value.
     public fileprivate(set) var neededByteCount = 0
     /// The number of bytes before the argument that is arriving.
     public fileprivate(set) var parsedByteCount = 0
@@ -130,7 +131,7 @@ enum RequestParser {
     // MARK: Arrays of bulk strings
 
     /// The fast path: parses requests from `start` on while they are complete arrays whose counts and lengths have at
-    /// most three digits. Stops at any other request, or when the batch is full.
+    /// most three digits. Stops at any other request, or when the batch or its argument vector is full.
     ///
     /// This loop is separate from the general parser, which checks more cases. It keeps its state in registers, reads a
     /// line as one word and checks the bounds once. So an argument takes 20 instructions instead of 60.
@@ -347,11 +348,11 @@ private struct LineReader {
     static var longestShortNumber: Int { 999 }
 
     /// Returns the number in the line of `type` at `start`, and the position after the line. The number must have one
-    /// to three digits, as nearly all numbers do. Nil does not mean that the line is invalid.
+    /// to three digits. Nil does not mean that the line is invalid.
     ///
     /// The function subtracts the expected bytes, with zeros as digits, from the word at `start`. The difference
-    /// consists of the digits, one per byte. If a byte is not as expected, the difference contains a byte greater than
-    /// 9, even after a borrow.
+    /// consists of the digits, one per byte. If a byte is not as expected, a digit is out of range or another byte of
+    /// the difference is not 0.
     @inline(__always)
     func shortLine(_ type: UInt8, at start: Int) -> (value: Int, end: Int)? {
         guard start <= lastStart else { return nil }

@@ -1,14 +1,14 @@
-// Converts floating-point numbers to the shortest text that reads back as the same number. The digits are those with
-// which Valkey writes scores.
+// Converts floating-point numbers to a text, nearly always the shortest, that reads back as the same number. The digits
+// are those with which Valkey writes scores.
 //
-// The algorithm is Grisu2, which needs only 64-bit integers. In one of a thousand cases it gives a digit more than
-// necessary. Valkey does the same, so clients get identical texts from both servers.
+// The algorithm is Grisu2, which needs only 64-bit integers. In rare cases it gives more digits than necessary. Valkey
+// does the same, so clients get identical texts from both servers.
 //
 // - Source: Florian Loitsch, “Printing Floating-Point Numbers Quickly and Accurately with Integers” (2010). The texts
 //   in `DoublesTests` were taken from valkey-server 9.1.
 
-/// Lends the text of `number`, which may also be infinite or NaN. Whole numbers up to 2⁶² have no exponent. Other large
-/// numbers and tiny ones have one.
+/// Lends the text of `number`, which may also be infinite or NaN. Whole numbers up to 2⁶² have no exponent. Other
+/// numbers may have one.
 public func withDoubleText<Result>(_ number: Double, _ body: (Bytes) -> Result) -> Result {
     if let integer = integralValue(number), number != 0 || number.sign == .plus {
         return withIntegerText(integer, body)
@@ -73,7 +73,7 @@ private struct Scaled {
 }
 
 private enum ShortestDecimal {
-    /// The longest texts are "-2.2250738585072014e-308" with 24 and "-0.0000012345678901234567" with 25 bytes.
+    /// An upper bound for the length of a text, in bytes.
     static let longestText = 32
 
     static func write(_ number: Double, to writer: inout TextWriter) {

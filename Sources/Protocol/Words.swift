@@ -1,7 +1,7 @@
 // Splits a line into words, with the quoting rules of redis-cli, inline requests and redis.conf.
 
 /// Returns the words of `line`; nil if a quote is not closed, or if a closing quote is followed by anything but white
-/// space.
+/// space. A zero byte counts as white space.
 ///
 /// In double quotes, `\n \r \t \b \a \xHH` are escape sequences. A backslash before any other byte means that byte. In
 /// single quotes, only `\'` is an escape sequence.

@@ -32,7 +32,7 @@ struct ChunkHead {
 }
 
 /// The sizes of chunks: 16 KiB for blocks up to 512 bytes, 64 KiB for blocks up to 2 KiB, 256 KiB for larger ones. A
-/// chunk has from a dozen to two thousand blocks.
+/// chunk has from 15 to 2040 blocks.
 enum ChunkSize: Int, CaseIterable {
     case small, medium, large
 
@@ -54,8 +54,8 @@ struct Chunk {
     /// The offset of the first block. It is a multiple of the cache line size, so that blocks can be aligned to cache
     /// lines.
     private static let firstOffset = 64
-    /// The number of bytes that `makeReady` adds at once. It is small, so that memory is first touched shortly before
-    /// it is used.
+    /// The most bytes that `makeReady` adds at once, unless a single block is larger. It is small, so that memory is
+    /// first touched shortly before it is used.
     private static let preparedByteCount = 1024
 
     @inline(__always)

@@ -111,7 +111,7 @@ extension Chunk {
 }
 
 extension Memory {
-    /// The number of blocks that `evacuate` has moved, and the number of those that it has left where they were.
+    /// The number of blocks that `evacuate` has moved, and the number of small blocks that it has left where they were.
     var evacuationCounts: (moved: Int, left: Int) {
         get { unsafe (parts.pointee.movedCount, parts.pointee.leftCount) }
         nonmutating set { unsafe (parts.pointee.movedCount, parts.pointee.leftCount) = newValue }

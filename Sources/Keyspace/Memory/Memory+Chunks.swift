@@ -4,7 +4,7 @@
 @safe
 struct Bin {
     /// A linked list of the blocks that were freed last, and their number. They are reused first, because they are
-    /// still in the CPU's caches.
+    /// probably still in the CPU's caches.
     var recent: UnsafeMutableRawPointer?
     var recentCount = 0
     /// The head of the list of chunks with free blocks. New blocks come from this chunk.
@@ -20,7 +20,7 @@ struct Bin {
 }
 
 extension Memory {
-    /// Allocates a block of the class `index` when the list of recently freed blocks is empty.
+    /// Allocates a block of the class `index` without using the list of recently freed blocks.
     @inline(never)
     func allocateFromChunk(_ index: Int) -> UnsafeMutableRawPointer {
         while true {
@@ -36,8 +36,7 @@ extension Memory {
         }
     }
 
-    /// Returns a block of the class `index` to its chunk, together with the recently freed ones. Most blocks are reused
-    /// before this happens, and their chunks are not touched.
+    /// Returns a block of the class `index` to its chunk, together with the recently freed ones.
     @inline(never)
     func freeToChunk(_ block: UnsafeMutableRawPointer, _ index: Int) {
         returnRecent(index)

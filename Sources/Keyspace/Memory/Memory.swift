@@ -1,9 +1,9 @@
-// Allocates a partition's memory, and counts every byte. Small blocks come from the partition's own chunks, large ones
-// from jemalloc, and large bucket arrays from the kernel.
+// Allocates and counts the memory of a partition's keys and values. Small blocks come from the partition's own chunks,
+// large ones from jemalloc, and large bucket arrays from the kernel.
 //
-// Small blocks do not come from jemalloc, for three reasons. The partition's lock already guards this allocator, so it
-// needs no synchronization. jemalloc's size classes leave a tenth of a small block unused. And callers pass the size of
-// a block to `free`, so the size need not be looked up.
+// Small blocks do not come from jemalloc, for three reasons. The partition's lock already guards this allocator, so its
+// own blocks need no further synchronization. jemalloc's size classes leave about a tenth of a small block unused. And
+// callers pass the size of a block to `free`, so the size need not be looked up.
 
 internal import CSystem
 
@@ -21,7 +21,7 @@ struct Memory {
         /// The part of `usedBytes` that is in pages of bucket arrays.
         var pagedBytes = 0
         var pool: RegionPool
-        /// The bytes of chunks in use that were never allocated. Their pages have not been touched yet.
+        /// The bytes of chunks in use that were never allocated. They are assumed not to be resident.
         var freshBytes = 0
         let returnedBlocks = ReturnedBlocks()
         /// The number of blocks that `evacuate` has moved.
@@ -33,7 +33,8 @@ struct Memory {
     /// One bin for each size class.
     let bins: UnsafeMutablePointer<Bin>
 
-    /// - Parameter leastKept: the number of free bytes that are always kept for later requests.
+    /// - Parameter leastKept: `releasePages` with `keepsSome` releases nothing while at most this many bytes are in
+    ///   free chunks.
     init(hugePages: Bool = false, leastKept: Int = 4 << 20) {
         unsafe parts = .allocate(capacity: 1)
         unsafe parts.initialize(to: Parts(pool: RegionPool(hugePages: hugePages, leastKept: leastKept)))
@@ -56,7 +57,7 @@ struct Memory {
 
     /// Returns pages without blocks to the kernel.
     ///
-    /// - Parameter budget: the maximum number of regions whose pages are released. Each takes about 50 µs.
+    /// - Parameter budget: the maximum number of regions whose pages are released.
     /// - Parameter keepsSome: whether to keep some free pages for later requests.
     /// - Returns: whether there are more pages to release.
     func releasePages(budget: Int, keepsSome: Bool = true) -> Bool {
@@ -88,7 +89,7 @@ struct Memory {
 
     // MARK: Blocks
 
-    /// Allocates a block of at least `byteCount` > 0 bytes, not initialized. `free` must get the same `byteCount`.
+    /// Allocates a block of at least `byteCount` > 0 bytes, not initialized. `free` must get a size of the same class.
     @inline(__always)
     func allocate(_ byteCount: Int) -> UnsafeMutableRawPointer {
         guard byteCount <= SizeClass.greatest else { return unsafe allocateLarge(byteCount) }

@@ -21,8 +21,8 @@ enum Pages {
 
     /// Maps zeroed pages at a multiple of `alignment`, a power of two.
     ///
-    /// - Parameter neighbour: the address at which the new pages should end. The kernel then merges them with the pages
-    ///   there into one mapping. The number of mappings is limited.
+    /// - Parameter neighbour: the address at which the new pages should end. The kernel can then merge them with the
+    ///   pages there into one mapping. The number of mappings is limited.
     @unsafe
     static func map(
         _ byteCount: Int,

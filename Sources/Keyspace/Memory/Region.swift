@@ -1,9 +1,10 @@
-// Regions: the memory that a partition gets from the kernel. A region has two megabytes and is cut into chunks.
+// Regions: the memory that a partition gets from the kernel for small blocks. A region has two megabytes and is cut
+// into chunks.
 //
 // Huge pages make lookups among millions of keys faster, because address translation takes less time. They suit this
-// server because it never forks: after a fork, the kernel copies two megabytes when one byte changes. But if the kernel
-// has no free huge page, it may first compact memory, which stalls the partition. So huge pages are only used on
-// request.
+// server because it does not fork for snapshots: after a fork, the kernel may copy two megabytes when one byte changes.
+// But if the kernel has no free huge page, it may first compact memory, which stalls the partition. So huge pages are
+// only used on request.
 
 /// Two megabytes, aligned to two megabytes, cut into chunks of one size.
 ///
@@ -92,10 +93,9 @@ struct RegionPool {
     let hugePages: Bool
     /// If `hugePages` is true, new regions ask for huge pages once this many bytes are in use.
     private static let hugeFrom = 64 << 20
-    /// The minimum number of free bytes that are kept for later requests.
+    /// `releasePages` with `keepsSome` releases nothing while `touchedBytes` is at most this.
     private let leastKept: Int
 
-    /// - Parameter leastKept: the number of free bytes that are always kept for later requests.
     init(hugePages: Bool, leastKept: Int) { (self.hugePages, self.leastKept) = (hugePages, leastKept) }
 
     /// Allocates a chunk and returns it with the number of its region. Its pages may hold old data.
@@ -138,7 +138,7 @@ struct RegionPool {
 
     /// Returns pages of free chunks to the kernel if more are free than will probably be needed soon.
     ///
-    /// - Parameter limit: the maximum number of regions whose pages are released. Each takes about 50 µs.
+    /// - Parameter limit: the maximum number of regions whose pages are released.
     /// - Parameter keepsSome: whether to keep some free pages for later requests.
     /// - Returns: whether there are more pages to release.
     mutating func releasePages(ofRegions limit: Int, keepsSome: Bool) -> Bool {

@@ -1,8 +1,8 @@
 // Rounds requested sizes up to block sizes.
 
 /// The size classes of a partition's memory. Up to 128 bytes they are multiples of 8. Above that, each doubling has 16
-/// steps, so that a block wastes a fortieth on average. Blocks above `greatest` come from jemalloc, which has 4 steps
-/// per doubling.
+/// steps, so that a block wastes about 2% on average. Blocks above `greatest` come from jemalloc, which has 4 steps per
+/// doubling.
 enum SizeClass {
     /// The size of the largest class. Larger blocks come from jemalloc.
     static let greatest = 16 << 10

@@ -1,8 +1,8 @@
-// Access to keys: a hold proves that its partitions are locked.
+// Access to keys: a hold stands for locked partitions and gives out their keyspaces.
 
 /// Locked partitions. They are unlocked when the hold ends.
 ///
-/// Keyspaces can only be reached through a hold. So the compiler refuses code that touches keys without their lock.
+/// A keyspace that threads share must not be used after its partition is unlocked.
 /// Memory: the `Partitions` that created the hold must outlive it. Thread: the one that has locked the partitions.
 @safe
 public struct Hold: ~Copyable {
@@ -11,7 +11,8 @@ public struct Hold: ~Copyable {
     private let partitionMask: Int
     /// The locked partitions.
     public private(set) var set: PartitionSet
-    /// Whether clients watch or wait for keys of these partitions. `setObserved` changes it for later holds.
+    /// Whether these partitions have observers: clients that watch, wait for or cache keys, or keyspace events.
+    /// `setObserved` changes the flag for later holds.
     public private(set) var isObserved: Bool
 
     init(
@@ -34,7 +35,7 @@ public struct Hold: ~Copyable {
     /// Most commands need one partition. This call takes a quarter of the instructions of ending a hold and creating
     /// another.
     ///
-    /// - Returns: false if that partition is busy for longer than most commands take. Nothing is locked then.
+    /// - Returns: false if that partition is still busy after a short spin. Nothing is locked then.
     @inline(__always)
     public mutating func move(toSlot slot: Int, at now: Int64) -> Bool {
         let index = slot & partitionMask
@@ -94,7 +95,7 @@ public struct Hold: ~Copyable {
         return found
     }
 
-    /// Sets whether clients watch or wait for keys of a locked partition.
+    /// Sets whether a locked partition has observers (see `isObserved`).
     public func setObserved(_ isObserved: Bool, partition: Int) {
         assert(set.contains(partition))
         locks.setObserved(isObserved, partition)

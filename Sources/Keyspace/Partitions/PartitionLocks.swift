@@ -12,13 +12,12 @@ internal import Synchronization
 struct PartitionLocks {
     private struct Lock: ~Copyable {
         let isHeld = Atomic<Bool>(false)
-        /// Whether clients watch or wait for keys of the partition. Guarded by the lock.
+        /// Whether the partition has observers (see `Hold.isObserved`). Guarded by the lock.
         var isObserved = false
     }
 
     private static let stride = 64
-    /// How often a spinning thread checks a busy lock before it gives up. This takes some microseconds, longer than
-    /// nearly all commands.
+    /// How often a spinning thread checks a busy lock before it gives up. This takes some microseconds.
     private static let spinLimit = 200
 
     private let base: UnsafeMutableRawPointer

@@ -20,7 +20,7 @@ public final class Partitions: @unchecked Sendable {
     /// - Parameters:
     ///   - isShared: whether several threads lock partitions.
     ///   - usesHashSlots: whether each hash slot has its own table, as in a cluster.
-    ///   - seed: a secret random number. A client that knows it can send many keys into one bucket.
+    ///   - seed: the seed of the hash function. A client that knows it can send many keys into one bucket.
     public convenience init(
         count: Int,
         isShared: Bool,
@@ -95,7 +95,7 @@ public final class Partitions: @unchecked Sendable {
     /// Locks `set` in ascending order.
     ///
     /// - Parameters:
-    ///   - now: the current time in Unix milliseconds. The partitions use this time while they are locked.
+    ///   - now: the current time in Unix milliseconds. A partition whose time is earlier advances to it.
     ///   - spins: whether to wait for some microseconds, as long as most commands take.
     /// - Returns: nil if one of the partitions is busy.
     @inline(__always)
@@ -128,7 +128,7 @@ public final class Partitions: @unchecked Sendable {
     /// Computes the hashes of `keys`, and prefetches the buckets and entries that their lookups will read.
     ///
     /// - Parameter areHeld: whether the partitions are locked. If they are not, and there are several threads, each is
-    ///   locked briefly, and keys in busy partitions are not prefetched.
+    ///   locked briefly, and entries in busy partitions are not prefetched.
     public func prepare(_ keys: KeyBatch, in database: Int, areHeld: Bool) {
         guard isShared else { return unsafe keyspaces[0]._withUnsafeGuaranteedRef { $0.prepare(keys, in: database) } }
         for index in 0..<keys.count {

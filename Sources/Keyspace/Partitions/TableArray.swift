@@ -1,4 +1,4 @@
-// One contiguous array with the tables of all partitions. Scattered tables would take longer to find than to lock.
+// One contiguous array with the tables of all partitions.
 
 /// A table for each slot of each database, in the order of the slots. After them come the tables of the staged
 /// databases (`Keyspace.staged`), and those of flushed databases that a snapshot still needs (`Keyspace.retired`).

@@ -15,7 +15,7 @@ public struct CopiedValue: Sendable {
     public let count: Int
     /// The number of nodes of a list, or of blocks of a stream.
     public let nodeCount: Int
-    /// Whether fields of a hash have an expiry.
+    /// Whether the value is a hash in which a field has an expiry.
     public let isVolatile: Bool
     /// The state and the groups of a stream. Nil for other types.
     public let stream: CopiedStream?
@@ -49,7 +49,8 @@ extension Keyspace {
 /// The number is the expiry of a hash field (−1: none), the score of a member, or the form of a list's node. A string
 /// consists of pieces, each with its bytes as the first text. `CopiedStream.swift` describes the parts of a stream.
 public struct CopiedPart: Sendable {
-    /// The position of the first node of a list, block of a stream, or piece of a string. 0 for other types.
+    /// The position of the first node of a list, block or pending entry of a stream, or piece of a string. 0 for other
+    /// types.
     public let position: Int
     /// The number of elements, nodes or pieces.
     public private(set) var count = 0

@@ -2,7 +2,7 @@
 
 internal import Protocol
 
-/// The properties of a stream at the moment of the snapshot, without its entries and pending entries.
+/// The state, groups and consumers of a stream at the moment of the snapshot.
 public struct CopiedStream: Sendable {
     struct Consumer: Sendable {
         let name: [UInt8]

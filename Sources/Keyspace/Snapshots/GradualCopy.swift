@@ -1,4 +1,5 @@
-// Copies large values for a snapshot part by part, while commands change them. So no command waits for a large value.
+// Copies large values for a snapshot part by part, while commands change them. So a command need not wait for the copy
+// of a whole value.
 //
 // A part is a bucket of a hash table, a node of a list, a member of a sorted set, a block or a pending entry of a
 // stream, or a piece of a string. The workers copy parts in slices. The structure of the value points to its copy.
@@ -52,7 +53,7 @@ public class GradualCopy: @unchecked Sendable {
     /// Copies the next parts, until `budget` is spent. Returns whether all parts are copied.
     func copyParts(budget: inout Int) -> Bool { preconditionFailure("each structure has its own subclass") }
 
-    /// The bytes of removed parts that are kept for this copy.
+    /// The bytes of partition memory that are kept for this copy, mainly removed parts.
     var keptBytes: Int { 0 }
 
     /// Frees removed parts that were kept for this copy.
@@ -83,7 +84,7 @@ public class GradualCopy: @unchecked Sendable {
         return true
     }
 
-    /// Ends the copy, whether or not it is complete. Frees the value if it was removed.
+    /// Ends the copy, whether or not it is complete. A removed value is freed, or passed to the lazy free list.
     public func end() {
         freeKeptParts()
         detach()
@@ -197,7 +198,7 @@ extension Keyspace {
         )
     }
 
-    /// Continues a copy, for about 50 µs with a budget of 128. The value must be in this keyspace.
+    /// Continues a copy until `budget` is spent. The value must be in this keyspace.
     ///
     /// - Returns: whether the copy is complete.
     public func advance(_ copy: GradualCopy, budget: Int) -> Bool {

@@ -1,7 +1,7 @@
 // Copies a long list node by node.
 //
 // At its beginning, the copy numbers the nodes. A node loses its number when it is copied, which happens before its
-// elements change. The copy keeps nodes that are removed, so that no command has to copy many nodes at once.
+// elements change. The copy keeps nodes that are removed, so that removing many nodes does not have to copy them.
 
 internal import Protocol
 

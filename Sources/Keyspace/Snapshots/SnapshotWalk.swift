@@ -1,4 +1,4 @@
-// Visits every key of a partition as it was at one moment, while commands change the keys.
+// Visits the keys of a partition as they were at one moment, while commands change the keys.
 //
 // The walk passes the databases and slots in order, and in each table the buckets in the order of SCAN: by the hash
 // with its bits reversed. So the position shows for any key whether it was passed, even if the table was resized.
@@ -44,10 +44,11 @@ struct SnapshotWalk {
     var slot = 0
     /// The cursor in the slot's table.
     var cursor: UInt64 = 0
-    /// Keys that are not passed yet, but were copied or did not exist at the beginning.
+    /// Keys that are not passed yet, but were copied, are being copied, have expired, or did not exist at the
+    /// beginning.
     var preserved = Marks()
-    /// The maximum size in bytes of a collection that is copied in one step. Strings are copied faster, so their limit
-    /// is four times as high.
+    /// The maximum size in bytes of a collection with several blocks that is copied in one step. Strings are copied
+    /// faster, so their limit is four times as high.
     let greatestWhole: Int
     /// For each hash slot, whether the snapshot contains it. Nil: it contains all keys.
     let slots: [Bool]?
@@ -83,7 +84,7 @@ extension UInt64 {
 /// The result of one step of a snapshot.
 public enum SnapshotProgress: Sendable {
     case working
-    /// A long command has borrowed the next value.
+    /// The walk did not advance, because the next value is lent to a long command or first had to go to `handOver`.
     case waiting
     /// The walk has passed all keys of the partition. Copies of large values may still be running.
     case complete
@@ -92,8 +93,7 @@ public enum SnapshotProgress: Sendable {
 extension Keyspace {
     /// Begins a snapshot of the present state. A snapshot that is already running is abandoned.
     ///
-    /// - Parameter greatestWhole: the maximum size of a value with many blocks that is copied at once, in bytes. This
-    ///   takes some 100 µs.
+    /// - Parameter greatestWhole: the maximum size of a value with many blocks that is copied at once, in bytes.
     /// - Parameter slots: for each hash slot, whether the snapshot contains it. Nil: it contains all keys.
     public func beginSnapshot(greatestWhole: Int = 64 << 10, of slots: [Bool]? = nil) {
         snapshotWalk = SnapshotWalk(
@@ -155,7 +155,7 @@ extension Keyspace {
         if let mark = snapshotWalk?.mark(of: key, in: database) { snapshotWalk?.preserved.insert(mark) }
     }
 
-    /// Whether copying the value of `entry` takes longer than about a millisecond.
+    /// Whether the value of `entry` is so large that copying it may take a millisecond or more.
     public func takesLongToCopy(_ entry: Entry) -> Bool {
         entry.usedBytes > (entry.isString ? 16 << 20 : 256 << 10)
     }

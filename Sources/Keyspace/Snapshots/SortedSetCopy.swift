@@ -7,7 +7,7 @@ internal import Protocol
 
 final class SortedSetCopy: GradualCopy, @unchecked Sendable {
     private let members: SortedMembers
-    /// The number of this copy, which differs from those of earlier copies of the set.
+    /// The number of this copy, which differs from those of recent copies of the set.
     private let number: UInt64
     /// The last member that was visited, with its score. The copy continues with the next lower member.
     private var last: (member: [UInt8], score: Double)?

@@ -3,7 +3,7 @@
 // At its beginning, the copy numbers the blocks (`copyNumber`). A block loses its number when it is copied, which
 // happens before its entries change. A walk visits the pending entries in the order of their ids. A pending entry that
 // is about to change is copied early. The walk skips such entries, and new ones. Removed groups and blocks stay
-// allocated until they are copied.
+// allocated at least until they are copied.
 
 internal import Protocol
 

@@ -32,8 +32,8 @@ final class TableCopy: GradualCopy, @unchecked Sendable {
     override func copyParts(budget: inout Int) -> Bool {
         while next < bucketCount {
             guard budget > 0 else { return false }
-            // Prefetches four buckets ahead, because copying four buckets takes about as long as one cache miss.
-            // The table may have shrunk or been freed since the copy began.
+            // Prefetches four buckets ahead, so that cache misses overlap with copying. The table may have shrunk or
+            // been freed since the copy began.
             if hasStructure, next + 4 < table.bucketCount { unsafe table.prefetchBucket(at: table.slot(at: next + 4)) }
             if copied[next / 64] & 1 << UInt64(next % 64) == 0 { copyBucket(next, &budget) }
             next += 1

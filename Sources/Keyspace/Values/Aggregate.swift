@@ -3,14 +3,13 @@
 //
 // An entry points to the structure of its aggregate, and the encoding of the entry tells which structure it is.
 // `ListValue` and the similar types are views of such an entry. They change it in place, including the pointer and the
-// encoding. A structure does not know its entry. The switches in this file contain the operations that every structure
-// has.
+// encoding. A structure does not know its entry. The switches in this file contain operations that every structure has.
 
 public import Protocol
 
 /// A pointer to the structure of an aggregate, with its type and encoding.
 ///
-/// Memory: owned by the one entry that points to it.
+/// Memory: owned by its entry or, after removal, by the lazy free list or a snapshot's copy.
 @safe
 public struct Aggregate {
     let type: ValueType
@@ -134,9 +133,9 @@ extension Entry {
 
 /// A view of an aggregate through the entry that holds it.
 ///
-/// A view is valid until its entry is replaced or removed. It may be copied, and changes through one copy are visible
-/// through all. Except for streams, an aggregate without elements must not stay: the caller that removes the last
-/// element also removes the key. Thread: that of the keyspace.
+/// A view is valid until its entry is replaced, moved or removed. It may be copied, and changes through one copy are
+/// visible through all. Except for streams, an aggregate without elements must not stay: the caller that removes the
+/// last element also removes the key. Thread: that of the keyspace.
 public protocol AggregateValue {
     static var type: ValueType { get }
     /// Creates an empty aggregate in its most compact encoding.

@@ -53,7 +53,8 @@ extension HashValue {
     /// when the result is 0. A small hash is visited in one call, a large one some buckets at a time. Every field that
     /// exists from the start of a scan to its end is visited.
     ///
-    /// - Parameter count: the approximate number of fields to visit. At most ten times as many buckets are examined.
+    /// - Parameter count: the approximate number of fields to visit. The call also ends after about ten times as many
+    ///   buckets.
     public func scan(
         from cursor: UInt64,
         count: Int,
@@ -105,7 +106,7 @@ extension HashValue {
         body(pack[offset], pack[pack.end(of: offset)])
     }
 
-    /// Visits `count` different random fields that have not expired, or all if there are fewer. Each has the same
+    /// Visits `count` different random fields that have not expired, or all if there are fewer. Each has about the same
     /// probability.
     public func forEachOfSample(_ count: Int, _ body: (_ field: StringValue, _ value: StringValue) -> Void) {
         let total = unexpiredCount

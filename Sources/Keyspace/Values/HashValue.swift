@@ -1,13 +1,14 @@
 // Hashes: fields with values, without duplicate fields. A field may have its own expiry.
 //
 // A small hash is a listpack in the bare form: field, value, field, value, …. A large one is a table of elements. A
-// hash that ever had a field with an expiry is also a table.
+// hash also becomes a table when a field gets an expiry.
 
 public import Protocol
 
 /// A view of the hash that an entry holds.
 ///
-/// Expired fields are hidden from readers, but they are counted until they are removed.
+/// `find` and `forEach` skip expired fields unless `lazyExpiry` is `.ignore`. `count` includes them until they are
+/// removed.
 @safe
 public struct HashValue: AggregateValue {
     public static var type: ValueType { .hash }
@@ -76,7 +77,7 @@ public struct HashValue: AggregateValue {
 
     /// Sets the value of `field`, and its expiry by `rule`. The bytes must not belong to this hash.
     ///
-    /// - Returns: whether the field is new.
+    /// - Returns: whether the field is new or had expired.
     @discardableResult
     public func set(_ field: Bytes, to value: Bytes, expiry rule: ExpiryRule = .discard) -> Bool {
         if isSmall, !rule.isTime, let isNew = setSmall(field, value) { return isNew }

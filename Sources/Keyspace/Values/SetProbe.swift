@@ -4,14 +4,14 @@ internal import Protocol
 
 /// A set for many membership tests. The set must not change while the probe exists.
 ///
-/// Without an index, each test searches the whole listpack.
+/// Without an index, each test searches the listpack linearly.
 public struct SetProbe {
     private let set: SetValue
     /// A hash table with open addressing. It contains the offsets of the members in the listpack, and 0 in free places.
     /// It is empty if the tests use the set itself.
     private var offsets: [UInt32] = []
 
-    /// An index for fewer members or tests costs more than it saves.
+    /// No index is built for fewer members or tests than this.
     private static let leastCount = 16
 
     /// - Parameter count: the approximate number of tests.

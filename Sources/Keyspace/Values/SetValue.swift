@@ -1,5 +1,5 @@
-// Sets: collections without duplicates. A small set is a sorted array of integers, or a listpack in the bare form if it
-// has other members. A large one is a hash table.
+// Sets: collections without duplicates. A small set is a sorted array of integers or a listpack in the bare form. A
+// large one is a hash table.
 
 public import Protocol
 
@@ -154,7 +154,8 @@ public struct SetValue: AggregateValue {
     /// when the result is 0. A small set is visited in one call, a large one some buckets at a time. Every member that
     /// exists from the start of a scan to its end is visited.
     ///
-    /// - Parameter count: the approximate number of members to visit. At most ten times as many buckets are examined.
+    /// - Parameter count: the approximate number of members to visit. The call also ends after about ten times as many
+    ///   buckets.
     public func scan(from cursor: UInt64, count: Int, _ body: (StringValue) -> Void) -> UInt64 {
         guard case .table(let table) = form else {
             forEach { member in
@@ -168,7 +169,7 @@ public struct SetValue: AggregateValue {
 
     // MARK: Random members
 
-    /// Lends a random member, each with the same probability. The set must not be empty.
+    /// Lends a random member, each with about the same probability. The set must not be empty.
     public func randomMember() -> StringValue {
         switch form {
         case .integers(let integers): return .integer(integers[keyspace.randomIndex(below: integers.count)])
@@ -181,7 +182,7 @@ public struct SetValue: AggregateValue {
         }
     }
 
-    /// Visits `count` different random members, or all if there are fewer. Each has the same probability.
+    /// Visits `count` different random members, or all if there are fewer. Each has about the same probability.
     public func forEachOfSample(_ count: Int, _ body: (StringValue) -> Void) {
         let total = self.count
         if case .table(let table) = form, count < total / 3 {
@@ -358,7 +359,7 @@ extension SetValue {
         exchange(for: .table(table().table))
     }
 
-    /// A table of all members, and whether there are no duplicates.
+    /// A table of the members, and whether there are no duplicates. A duplicate leaves the table incomplete.
     private func table() -> (table: ElementTable, isSet: Bool) {
         let table = ElementTable(holdingValues: false, memory: keyspace.memory)
         var isSet = true
@@ -385,8 +386,8 @@ extension Element {
 }
 
 extension Keyspace {
-    /// Visits `count` different random elements of a table, each with the same probability. The table must have far
-    /// more than `count` elements.
+    /// Visits `count` different random elements of a table, each with about the same probability. The table must have
+    /// far more than `count` elements.
     func forEachOfSample(of table: ElementTable, count: Int, _ body: (Element) -> Void) {
         let drawn = ElementTable(holdingValues: false, memory: memory)
         defer { drawn.free(to: memory) }

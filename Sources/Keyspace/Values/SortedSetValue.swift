@@ -1,7 +1,7 @@
 // Sorted sets: members with scores. They are ordered by score, and members with equal scores by their bytes.
 //
-// A small set is a listpack in the bare form, in this order: member, score, member, score, …. An integral score is
-// stored as an integer, any other as its shortest text. A large set is a `SortedMembers`.
+// A small set is a listpack in the bare form, in this order: member, score, member, score, …. An integral score within
+// ±2⁶² is stored as an integer, any other as text. A large set is a `SortedMembers`.
 
 public import Protocol
 
@@ -231,7 +231,7 @@ public struct SortedSetValue: AggregateValue {
         aggregate.free(to: keyspace.memory)
     }
 
-    /// The most bytes that a member needs in a listpack for its header and its score.
+    /// An upper bound for the bytes that a member needs in a listpack for its header and its score.
     private static let overhead = 64
 
     private func hasRoom(for member: Bytes) -> Bool {
@@ -285,7 +285,7 @@ extension Listpack {
 
     /// The offset at which `member` must be inserted.
     fileprivate func offset(for member: Bytes, _ score: Double) -> Int {
-        // Most members are inserted with rising scores, so the last one is checked first.
+        // Members are often inserted with rising scores, so the last one is checked first.
         if let last = last, self.score(at: last) < score { return endOffset }
         var offset = first
         while let here = offset {

@@ -48,7 +48,8 @@ extension StreamValue {
         return state.count > 0 && state.maxDeletedID != .zero && id <= state.maxDeletedID
     }
 
-    /// The number of entries up to `id` that were ever added. Nil if it is unknown because of deletions.
+    /// The number of entries up to `id` that were ever added. Nil if the stream's counters do not determine it, for
+    /// example for an id in the middle of the stream.
     public func entriesUpTo(_ id: StreamID) -> Int64? {
         let state = state
         guard state.entriesAdded != 0 else { return 0 }
@@ -97,7 +98,7 @@ extension StreamValue {
     /// Visits the entries that were released, and then those that were delivered at `time` or before, the oldest first.
     /// Stops when `body` returns false. `body` must not change the group.
     ///
-    /// - Complexity: O(*n*) in the number of pending entries at the first call for a group.
+    /// - Complexity: O(*n* log *n*) in the number of pending entries at the first call for a group.
     public func forEachPending(of group: StreamGroup, deliveredBy time: Int64, _ body: (PendingEntry) -> Bool) {
         group.orderDeliveries(memory: memory)
         guard let order = group.deliveries else { return }

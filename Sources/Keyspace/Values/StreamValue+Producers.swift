@@ -1,4 +1,5 @@
-// XADD IDMP. A stream remembers the idempotent ids (*names*) of messages for a while, and adds each message only once.
+// XADD IDMP. A stream remembers the idempotent ids (*names*) of messages for a while, and does not add a remembered
+// message again.
 
 public import Protocol
 
@@ -87,7 +88,7 @@ extension StreamValue {
 }
 
 extension Keyspace {
-    /// A hash that is equal for the same pairs of field and value in any order. Clients cannot predict it.
+    /// A hash that is equal for the same pairs of field and value in any order. It depends on the keyspace's seed.
     fileprivate func fingerprint(of fields: Arguments) -> (UInt64, UInt64) {
         let first = environment.hasher
         let second = KeyHasher(seed: withWords(0, 0) { first.hash(of: $0) })

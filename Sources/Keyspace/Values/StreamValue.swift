@@ -1,4 +1,4 @@
-// Streams: entries are appended, read by range, and trimmed from the front.
+// Streams: entries are appended, read by range, deleted, and trimmed from the front.
 
 public import Protocol
 
