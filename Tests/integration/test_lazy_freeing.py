@@ -142,3 +142,13 @@ def test_commands_are_quick_while_a_large_value_is_freed(node, kind):
         # FLUSHALL needs all partitions, which may take a millisecond or two on a busy machine.
         least = 2 if words == ["FLUSHALL"] else 10
         assert microseconds(node, kind, *words) < at_once / least, f"{words} takes long"
+
+
+def test_a_stream_with_thousands_of_groups_is_freed_in_slices(start):
+    node = start("apus")
+    with node.wire() as wire:
+        wire.pipeline([("XGROUP", "CREATE", "stream", number, 0, "MKSTREAM") for number in range(20_000)])
+
+    node.call("UNLINK", "stream")
+
+    wait_for(lambda: node.client().info("memory")["lazyfree_pending_objects"] == 0)

@@ -87,9 +87,7 @@ public enum SortedSetCommands {
             case .added: added += 1
             case .changed: changed += 1
             case .kept, .refused: break
-            case .notANumber:
-                if added + changed > 0 { call.didChange(key, event) }
-                throw .text("ERR resulting score is not a number (NaN)")
+            case .notANumber: throw .text("ERR resulting score is not a number (NaN)")
             }
         }
         if added + changed > 0 { call.didChange(key, event) }

@@ -171,9 +171,10 @@ struct StreamLog {
         for rank in 0..<groupCount {
             guard parts.groups[rank].freePending(budget: &budget, memory: memory) else { return false }
         }
-        guard parts.groups.freeSlice(budget: &budget, memory: memory, { $0.free(to: memory) }),
-            producers?.freeSlice(budget: &budget, memory: memory) ?? true
-        else { return false }
+        // All groups go at once, because the loop above cannot read a tree that is partly freed.
+        var unlimited = Int.max
+        _ = parts.groups.freeSlice(budget: &unlimited, memory: memory) { $0.free(to: memory) }
+        guard producers?.freeSlice(budget: &budget, memory: memory) ?? true else { return false }
         unsafe memory.free(base, byteCount: MemoryLayout<Parts>.size)
         return true
     }
