@@ -428,3 +428,19 @@ def test_a_stream_can_be_reloaded_after_each_kind_of_change(start):
             for source in "RELOAD", "LOADAOF":
                 assert wire.call("DEBUG", source) == "OK"
                 assert (wire.call("XINFO", "STREAM", "s", "FULL")[0:8], wire.call("XRANGE", "s", "-", "+")) == before, line
+
+
+@pytest.mark.apus_only
+def test_a_damaged_length_in_the_middle_is_not_taken_for_a_torn_end(start):
+    node = start("apus", "--appendonly", "yes", "--appendfsync", "always")
+    for value in ("a", "b" * 1000, "c"):
+        node.call("SET", "key", value)
+    node.stop()
+    file = next(node.folder.glob("*/*.incr.aof"))
+    damaged = file.read_bytes().replace(b"$1000\r\n", b"$9000\r\n")
+    file.write_bytes(damaged)
+
+    node.launch()
+
+    assert node.wait() == 1
+    assert file.read_bytes() == damaged

@@ -151,6 +151,8 @@ public final class AOFReader {
         if case .preamble(let reader) = phase {
             do { try reader.finish() } catch { throw AOFError(.preamble(error), at: error.offset) }
         }
+        // A damaged length can make the rest of the file look like one incomplete argument.
+        if case .block = phase { try searchBlock() }
         let isComplete = intactByteCount == bufferPosition + buffer.count
         if case .search = phase { return .cut(to: intactByteCount) }
         return isComplete ? .complete : .cut(to: intactByteCount)

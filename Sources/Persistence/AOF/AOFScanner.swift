@@ -73,6 +73,7 @@ struct AOFScanner {
             guard line.count <= longestIntegerText else { throw .invalidNumber }
             return nil
         }
+        guard end <= longestIntegerText else { throw .invalidNumber }
         guard end + 1 < line.count else { return nil }
         guard line[end + 1] == UInt8(ascii: "\n"), let number = parseInteger(line[0..<end]),
             (0...longestArgument).contains(number)
