@@ -5,8 +5,8 @@ import Protocol
 
 /// A simulated administrator. Like redis-cli, it abandons a procedure if a node that it needs is down.
 ///
-/// A slot is moved only while both nodes agree on their epochs, as `redis-cli --cluster check` demands. Two nodes that
-/// cannot reach each other could take the same epoch without a vote, and Redis does not prevent that either.
+/// A slot is moved only while both nodes agree on their epochs. Two nodes that cannot reach each other could take the
+/// same epoch without a vote, and Redis does not prevent that either.
 struct Administrator {
     /// A slot migration in progress. Time passes between its four steps, and anything can fail in the meantime.
     private struct Move {

@@ -64,7 +64,7 @@ public struct DamagedFiles {
         }
     }
 
-    /// Runs one random command. Most are refused.
+    /// Runs one random command. Errors are ignored.
     private mutating func administer(_ state: inout ClusterState) {
         let name = state.nodes.indices.randomElement(using: &random).map { state.nodes[$0].id.description } ?? ""
         let slot = Int.random(in: 0..<slotCount, using: &random)
@@ -108,7 +108,8 @@ public struct DamagedFiles {
 }
 
 extension ClusterConfiguration {
-    /// A configuration in which each number is randomly 0, 1, a usual value, or the maximum that CONFIG SET accepts.
+    /// A configuration in which eight numeric settings are randomly 0, 1, a usual value, or the maximum that CONFIG SET
+    /// accepts.
     static func extreme(using random: inout SeededGenerator) -> ClusterConfiguration {
         var configuration = ClusterConfiguration(port: 7000)
         func number(_ usual: Int, upTo greatest: Int = .max) -> Int {

@@ -77,8 +77,8 @@ public struct FailoverRun {
         cluster.partition([number])
     }
 
-    /// Kills two primaries and delays the packets of all replicas. Both shards then hold elections at the same time,
-    /// and two candidates may ask for votes in the same epoch.
+    /// Kills two primaries and delays the packets of all replicas. Both shards may then hold elections at the same
+    /// time, and two candidates may ask for votes in the same epoch.
     private mutating func killTwoPrimaries() {
         let milliseconds = nodeTimeout / .milliseconds(1)
         for number in 0..<cluster.nodeCount where !primaries.contains(number) {

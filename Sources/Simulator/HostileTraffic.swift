@@ -81,7 +81,7 @@ public struct HostileTraffic {
         try settle(number)
     }
 
-    /// The part of the state that only members can change.
+    /// The part of the state that packets of unknown nodes must not change.
     private struct Claims: Equatable {
         let currentEpoch: UInt64
         let lastVoteEpoch: UInt64
@@ -177,7 +177,7 @@ public struct HostileTraffic {
             default: break
             }
         }
-        // One packet may cause an answer and a broadcast, but no more.
+        // The limit allows an answer and a broadcast, and at least 1 MiB.
         let longest = BusMessage.longestHeartbeat(victim.nodes.count)
         guard sentByteCount < max(1 << 20, (outbound.count + 2) * longest) else {
             throw Finding(description: "packet \(number): \(sentByteCount) bytes are sent for it")

@@ -21,10 +21,10 @@ public struct MassFailover {
         cluster.delayMilliseconds = 1...3
     }
 
-    /// One less than half of an even number, because a majority must vote.
+    /// The greatest number of primaries that can die while a majority is left to vote.
     public var victimCount: Int { (primaryCount - 1) / 2 }
 
-    /// Kills the primaries. Returns the time until all slots are served again; nil after two minutes.
+    /// Kills `victimCount` primaries. Returns the time until all slots are served again; nil after two minutes.
     ///
     /// - Parameters:
     ///   - silently: whether the machines fail, so that their connections stay open.

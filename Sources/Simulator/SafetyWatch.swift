@@ -1,5 +1,5 @@
-// The safety rules, which must hold at every moment of a simulation. A node is checked after each event that it
-// handles.
+// The safety rules, which must hold at every moment of a simulation. With `keepsHistory`, a node is checked after each
+// event that it handles. Memory and the age of contests are checked at its ticks.
 
 import Cluster
 

@@ -125,7 +125,7 @@ extension Simulation {
         note("the clock of node \(number) gains \(drift) µs per second")
     }
 
-    /// Sets a node's clock. A running node's clock can only jump forward, as after a suspension of the machine.
+    /// Shifts a node's clock. A running node's clock can only jump forward, as after a suspension of the machine.
     public mutating func jumpClock(of number: Int, by duration: Duration) {
         precondition(duration >= .zero || nodes[number].state == nil, "a running node's clock does not go back")
         nodes[number].clock.jump(by: duration, at: now)

@@ -20,7 +20,7 @@ extension Simulation {
             return Fact(
                 id: node.id,
                 slots: node.slots,
-                // The epoch of a node without slots has no meaning.
+                // Nodes need not agree on the epoch of a node without slots.
                 configEpoch: node.slots.isEmpty ? 0 : node.configEpoch,
                 primary: node.replicaOf.map { state.nodes[$0].id },
                 place: "\(node.ip):\(node.port)@\(node.busPort)"
@@ -51,7 +51,7 @@ extension Simulation {
         running.allSatisfy { self[$0].health == .ok && self[$0].assignedSlotCount == slotCount }
     }
 
-    /// The slots that two running primaries claim with the same epoch. Must be empty.
+    /// The slots that two running primaries claim with the same epoch. Must be empty after recovery.
     public var contestedSlots: SlotSet {
         var contested = SlotSet()
         let primaries = running.map { self[$0].myself }.filter { $0.isVotingPrimary }

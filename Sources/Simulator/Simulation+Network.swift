@@ -234,7 +234,7 @@ extension Simulation {
         return network.cuts.isEmpty || !network.cuts.contains(path)
     }
 
-    /// The nodes that send and receive `event`; nil if it does not use the network.
+    /// The nodes that send and receive `event`; nil if it does not use the network, or no node has the target address.
     func path(of event: Event) -> Path? {
         switch event {
         case .tick, .accepted: return nil

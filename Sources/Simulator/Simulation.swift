@@ -26,7 +26,8 @@ public struct Simulation {
         var uplinkIsFreeAt = Moment.start
         /// The number of effects after which the power fails.
         var effectsBeforePowerLoss: Int?
-        /// Every effect since the process started, except for links, nodes.conf and name lookups. Tests read it.
+        /// The effects since the process started, except for links, packets, nodes.conf and name lookups. Recorded only
+        /// with `keepsHistory`.
         var effects: [ClusterEffect] = []
         var connections: [LinkID: Int] = [:]
     }

@@ -2,7 +2,7 @@
 
 import Cluster
 
-/// A hash of all events, and a ring buffer of the last ones.
+/// A hash of the ticks and network events, and a ring buffer of the last entries.
 struct Trace {
     enum Entry {
         case packet([UInt8], from: Int, to: Int)

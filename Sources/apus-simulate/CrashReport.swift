@@ -4,8 +4,8 @@ import Glibc
 import Protocol
 import Synchronization
 
-/// Stores the fuzzer's latest call for a signal handler. The handler allocates nothing and takes no lock, because the
-/// signal may come at any instruction.
+/// Stores the fuzzer's latest call for a signal handler. The handler prints with `write` and builds no strings, because
+/// the signal may come at any instruction.
 ///
 /// Use it only on the main thread.
 enum CrashReport {

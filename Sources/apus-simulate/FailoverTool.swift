@@ -1,4 +1,4 @@
-// The subcommand `failover`: kills half of the primaries of a large cluster, and prints how it recovers.
+// The subcommand `failover`: kills just under half of the primaries of a large cluster, and prints how it recovers.
 
 import ArgumentParser
 import Simulator

@@ -1,4 +1,4 @@
-// The errors of CLUSTER commands. Their texts are those of Redis and Valkey, byte for byte, after `-ERR `.
+// Errors of CLUSTER commands. Their texts follow those of Redis and Valkey, without the leading `-ERR `.
 
 public enum ClusterError: Error, Equatable, Sendable {
     case invalidBasePort(String)

@@ -1,5 +1,4 @@
-// The CLUSTER commands about nodes, epochs and roles. `ClusterState+SlotAdministration.swift` has the commands about
-// slots.
+// CLUSTER commands about nodes, epochs and roles. `ClusterState+SlotAdministration.swift` has the commands about slots.
 
 import Protocol
 
@@ -121,7 +120,8 @@ extension ClusterState {
         deferred.healthCheck = true
     }
 
-    /// CLUSTER BUMPEPOCH: takes a new config epoch without a vote, unless this node alone has the greatest one.
+    /// CLUSTER BUMPEPOCH: takes a new config epoch without a vote, unless this node alone has the greatest one and that
+    /// is not 0.
     public mutating func bumpEpoch(at now: Instant) -> EpochBump {
         self.now = now
         return bumpEpochWithoutConsensus() ? .bumped(myself.configEpoch) : .still(myself.configEpoch)

@@ -1,8 +1,8 @@
 // Decides which slots may move atomically, and changes their owner at the end. `Server/Node/Migration` moves the keys.
 //
-// The target takes the slots with a new epoch, without a vote. The source has allowed this before (`grant`), and
-// therefore accepts the target's claim even if the source's epoch has become greater in the meantime. Otherwise both
-// nodes would claim the slots.
+// The target takes the slots with the greatest epoch that it knows or a new one, without a vote. The source has allowed
+// this before (`grant`), and therefore accepts the target's claim even if the source's epoch has become greater in the
+// meantime. Otherwise both nodes would claim the slots.
 
 /// Slots that one command moves to one target.
 public struct SlotExportRequest: Sendable {
@@ -90,8 +90,8 @@ extension ClusterState {
 
     /// Revokes a `grant`. If the target has not taken the slots, this node keeps them with a new epoch.
     ///
-    /// The target may have taken the slots and crashed before it could tell any node. The new epoch ensures that the
-    /// target's claim loses after its restart.
+    /// The target may have taken the slots and crashed before it could tell any node. The new epoch is meant to outrank
+    /// the target's claim after its restart.
     public mutating func endGrant(of granted: SlotSet, to target: NodeID, at now: Instant) {
         guard let present = grants[target], !present.intersection(granted).isEmpty else { return }
         let left = present.subtracting(granted)

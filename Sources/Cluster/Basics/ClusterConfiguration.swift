@@ -24,7 +24,7 @@ public enum GossipRules: Sendable {
     /// The rules of Redis and Valkey: a random tenth of the nodes, and all suspected ones. This is the baseline for
     /// measurements of `frugal`.
     case classic
-    /// Only what is useful to the receiver, see `GossipSelection`.
+    /// Fewer entries, chosen for their use to the receiver, see `GossipSelection`.
     case frugal
 }
 
@@ -45,7 +45,8 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var announcedPort: UInt16 = 0
     public var announcedTLSPort: UInt16 = 0
     public var announcedBusPort: UInt16 = 0
-    /// The other `cluster-announce-…` directives. `AnnouncedText.isName` must be true for each text.
+    /// The other `cluster-announce-…` directives, and `availability-zone`. `AnnouncedText.isName` must be true for each
+    /// text.
     public var announcement = NodeAnnouncement()
 
     public var nodeTimeout: Duration = .seconds(15)
@@ -59,7 +60,7 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var allowsShardPubSubWhenDown = true
     /// `cluster-replica-no-failover`.
     public var hasNoFailover = false
-    /// How old a replica's data may be for an election, in node timeouts; 0: any age
+    /// How old a replica's data may be for an election, in node timeouts, plus `replicaPingPeriod`; 0: any age
     /// (`cluster-replica-validity-factor`).
     public var replicaValidityFactor = 10
     /// The number of replicas that have a change before clients learn of it; 0: clients do not wait for replicas
@@ -83,7 +84,8 @@ public struct ClusterConfiguration: Equatable, Sendable {
 
     /// The rules for which nodes heartbeats mention, and how often heartbeats are sent.
     public var gossipRules = GossipRules.frugal
-    /// The number of heartbeat bytes that this node may send per second, 0: no limit (`cluster-heartbeat-bandwidth`).
+    /// The heartbeat bytes per second above which heartbeats that are not urgent wait, 0: no limit
+    /// (`cluster-heartbeat-bandwidth`).
     public var heartbeatBytesPerSecond = 0
 
     public init(port: UInt16) { self.port = port }

@@ -31,8 +31,8 @@ public struct NodeEndpoint: Equatable, Sendable {
         return client.usesTLS ? tlsPort : port
     }
 
-    /// The host in MOVED, ASK and CLUSTER SHARDS: `?` if the host name is unknown, empty if the client should use the
-    /// host that it is connected to.
+    /// The host in replies such as MOVED and CLUSTER SHARDS: `?` if the host name is unknown, empty if the client
+    /// should use the host that it is connected to.
     public func host(_ type: EndpointType, for client: ClientView) -> String {
         switch type {
         case .ip: ip(for: client)

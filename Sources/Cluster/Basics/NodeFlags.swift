@@ -30,7 +30,7 @@ public struct NodeFlags: OptionSet, Hashable, Sendable {
 
     /// The flags that every node of Apus has.
     static let capabilities: NodeFlags = [.understandsExtensions, .understandsLightPublish, .understandsLightModule]
-    /// The flags that are copied from each packet header of the node itself.
+    /// The flags that are copied from each full packet header of the node itself.
     static let selfReported: NodeFlags = [
         .noFailover, .understandsLightPublish, .understandsLightModule, .primaryFailed,
     ]

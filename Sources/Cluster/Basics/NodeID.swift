@@ -15,7 +15,7 @@ public struct NodeID: Hashable, Comparable, Sendable {
         (self.high, self.middle, self.low) = (high, middle, low)
     }
 
-    /// A new id that no other node has.
+    /// A new id of 160 bits from `generator`.
     public static func random(using generator: inout some RandomNumberGenerator) -> NodeID {
         NodeID(high: generator.next(), middle: generator.next(), low: UInt32(truncatingIfNeeded: generator.next()))
     }

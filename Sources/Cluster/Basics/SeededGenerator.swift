@@ -7,8 +7,7 @@
 public struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var state: (UInt64, UInt64, UInt64, UInt64)
 
-    /// The server seeds the generator with 64 random bits from the system. A test passes a seed that it prints on
-    /// failure.
+    /// The server seeds the generator with 64 random bits from the system.
     public init(seed: UInt64) {
         var seed = seed
         func mixed() -> UInt64 {

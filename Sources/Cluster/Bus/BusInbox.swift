@@ -1,4 +1,5 @@
-// Divides the byte stream of a link into packets. It never allocates memory for bytes that have not arrived.
+// Divides the byte stream of a link into packets. The buffer grows with the bytes that arrive, not with the length that
+// a packet announces.
 
 /// The reason why the rest of a stream cannot be read. The link is then closed.
 public enum BusFramingError: Error, Equatable {

@@ -1,4 +1,4 @@
-// The offsets and lengths in a packet of the cluster bus. Encoding and decoding use the same table.
+// The offsets and lengths in a packet of the cluster bus.
 //
 // All integers are big-endian, except a module's id. Texts are padded with NULs. Slot s is bit s % 8 of byte s / 8.
 

@@ -1,6 +1,6 @@
 // Decodes the bytes of a packet. Every length and count is checked before it is used.
 
-/// The reason why a packet with the right signature and length is ignored. The link stays open, as in Redis and Valkey.
+/// The reason why a packet that `BusInbox` has accepted is ignored. The link stays open, as in Redis and Valkey.
 public enum BusDecodingError: Error, Equatable {
     case unsupportedVersion(UInt16)
     case unknownType(UInt16)

@@ -46,7 +46,7 @@ public struct BusHeader: Equatable, Sendable {
     /// The other port for clients (plain if the bus uses TLS, else TLS), 0 if there is none.
     public var otherPort: UInt16
     public var busPort: UInt16
-    /// A literal address. Empty: the receiver uses the address of the socket.
+    /// The announced address. Decoding keeps only a literal one. Empty: the receiver uses the address of the socket.
     public var ip: String
     public var currentEpoch: UInt64
     /// The config epoch of the sender, or of its primary if the sender is a replica.

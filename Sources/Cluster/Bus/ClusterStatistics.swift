@@ -1,4 +1,4 @@
-// The counters of CLUSTER INFO.
+// The traffic counters of CLUSTER INFO.
 
 public struct ClusterStatistics: Equatable, Sendable {
     public private(set) var sent = [UInt64](repeating: 0, count: BusMessageType.allCases.count)

@@ -69,7 +69,7 @@ extension Election {
     enum Obstacle: Sendable {
         case noFailover, noData, staleData, missingChanges
 
-        /// Nil if nothing prevents an election.
+        /// Nil if the settings and the age of the data allow an election. The caller checks for `missingChanges`.
         ///
         /// - Parameter upToDateAt: when the data here was last equal to that of the primary. Nil: there is no data.
         init?(dataOf upToDateAt: Instant?, at now: Instant, _ configuration: ClusterConfiguration) {
@@ -77,7 +77,7 @@ extension Election {
                 self = .noFailover
                 return
             }
-            // A node without the primary's data must never replace it.
+            // A node without the primary's data must not replace it automatically.
             guard let upToDateAt else {
                 self = .noData
                 return
@@ -112,7 +112,7 @@ extension ClusterConfiguration {
     var electionTimeout: Duration { max(nodeTimeout * 2, .seconds(2)) }
     /// How long after `due` the next election may be scheduled.
     var electionRetryTime: Duration { electionTimeout * 2 }
-    /// The unit of the delays before an election, as in Valkey 9.1: a thirtieth of the node timeout, at most 500 ms.
+    /// The unit of the delays before an election, as in Valkey 9.1: a thirtieth of the node timeout, 1 to 500 ms.
     ///
     /// One step should be long enough for FAIL to reach the voters, and for one candidate to win before the next one
     /// asks.

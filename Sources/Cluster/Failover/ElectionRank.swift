@@ -8,7 +8,7 @@ struct ElectionRank: Equatable, Sendable {
     /// epoch would split the votes.
     var amongShards = 0
 
-    /// The rank of a node that asks at once.
+    /// The first rank, which adds no delay.
     init() {}
 
     /// The rank of this node, a replica of `primary`.

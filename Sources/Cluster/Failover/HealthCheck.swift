@@ -13,7 +13,7 @@ struct HealthCheck: Sendable {
         let isCovered: Bool
         /// Whether this node has been in touch with a majority since the last check.
         let reachesMajority: Bool
-        /// Whether this node can be sure that no replica has replaced it. See `Lease`.
+        /// Whether this node holds a `Lease`, or needs none.
         let holdsLease: Bool
     }
 

@@ -1,4 +1,4 @@
-// How long a primary can be sure that no replica has replaced it. docs/cluster-lease.md has the proof.
+// How long a primary can be sure that no automatic failover has replaced it. docs/cluster-lease.md has the proof.
 //
 // A contact is proof that another primary has heard from this node. The time of a contact is the moment when this node
 // sent the message that was answered. The other primary cannot suspect this node until one node timeout after that
@@ -53,8 +53,8 @@ struct Lease: Sendable {
 
     /// Records whether the lease has lapsed, and decides whether its end must be computed again.
     ///
-    /// Counting the contacts at every tick is too much work with hundreds of voters. So they are counted 25 times per node
-    /// timeout, and at once if the lease is missing.
+    /// Counting the contacts at every tick is too much work with hundreds of voters. So they are counted up to 25 times
+    /// per node timeout, and at once if the lease is missing or `contactsNeeded` has changed.
     ///
     /// - Parameter terms: nil if this node would need no lease even with slots.
     /// - Returns: true if the caller must call `count` now.

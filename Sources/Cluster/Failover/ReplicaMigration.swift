@@ -1,6 +1,6 @@
 // Decides when a spare replica moves to a primary that has lost all its replicas.
 //
-// Every replica computes the same candidate by the same rule, and only the candidate moves.
+// Replicas with the same view of the cluster compute the same candidate, and only the candidate moves.
 
 /// Remembers which primaries have lost all their replicas. Only replicas need this.
 struct ReplicaMigration: Sendable {

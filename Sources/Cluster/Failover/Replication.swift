@@ -18,7 +18,8 @@ struct Replication: Sendable {
 
     /// The role that was last reported to the server in a `ClusterEffect`, or the role at the start.
     private(set) var role: Role
-    /// When the data here was last equal to that of the primary. Nil: this node has no data of its shard.
+    /// When the data here was last equal to that of the primary. Nil on a primary, and on a replica without the data of
+    /// its shard.
     var upToDateAt: Instant?
 
     init(role: Role) { self.role = role }

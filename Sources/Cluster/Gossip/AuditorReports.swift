@@ -28,7 +28,7 @@ struct AuditorReports: Sendable {
         auditors.removeAll { $0 == index }
     }
 
-    /// The next suspected nodes to report, and the nodes that must get the report. Nil if there is nothing to send.
+    /// The next suspected nodes to report, and the nodes that must get the report. Nil if nothing is to be sent now.
     ///
     /// - Parameter isLimited: whether `cluster-heartbeat-bandwidth` is reached. Reports must then wait.
     mutating func next(

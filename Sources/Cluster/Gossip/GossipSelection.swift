@@ -26,7 +26,7 @@ struct GossipSelection: Sendable {
     ///
     /// - Parameter nodeCount: the size of the cluster.
     mutating func addNew(_ index: NodeIndex, nodeCount: Int) {
-        // The number of members that know the node doubles in each round, so about log2(nodeCount) rounds reach all
+        // The number of members that know the node can double in each round, so about log2(nodeCount) rounds reach all
         // members. The node is mentioned twice as often.
         let doublings = Int.bitWidth - nodeCount.leadingZeroBitCount
         newNodes.append((index, 2 * doublings))
@@ -47,9 +47,9 @@ struct GossipSelection: Sendable {
 
     // MARK: Classic rules
 
-    /// A random tenth of the nodes, at least three, and all suspected ones.
+    /// Up to a tenth of the nodes (three in a small cluster), chosen at random, and the suspected ones.
     ///
-    /// So each node receives the reports of a majority about a dead node within twice the node timeout.
+    /// So each node is likely to receive the reports of a majority about a dead node within twice the node timeout.
     mutating func chooseClassic(
         for receiver: NodeIndex?,
         from nodes: NodeTable,
@@ -86,9 +86,9 @@ struct GossipSelection: Sendable {
 
     // MARK: Frugal rules
 
-    /// Suspected nodes, new nodes, and nodes that were just heard from.
+    /// Suspected nodes, new nodes, and the nodes that `addOthers` chooses.
     ///
-    /// - Parameter isLimited: whether `cluster-heartbeat-bandwidth` is reached. Fewer suspected nodes are then
+    /// - Parameter isLimited: whether `cluster-heartbeat-bandwidth` is reached. At most ten suspected nodes are then
     ///   mentioned.
     mutating func chooseFrugal(
         for receiver: NodeIndex?,
@@ -129,8 +129,7 @@ struct GossipSelection: Sendable {
         }
     }
 
-    /// Adds new nodes. For a while every heartbeat mentions them, so the number of members that know them doubles each
-    /// time.
+    /// Adds new nodes. Each stays in `newNodes` until its `mentions` are used up.
     private mutating func addNewNodes(
         upTo limit: Int,
         for receiver: NodeIndex?,

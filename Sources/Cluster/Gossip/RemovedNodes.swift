@@ -1,10 +1,10 @@
 // Nodes that an administrator has removed with CLUSTER FORGET. Gossip must not add them again while other members still
 // know them.
 //
-// For `cluster-blacklist-ttl`, every heartbeat lists the removed node in an extension. A member that cannot be reached
-// for longer still knows the node when it comes back, and its gossip would add the node again everywhere. So CLUSTER
-// FORGET <id> EVERYWHERE repeats a removal until each member has answered a PING that listed the node, or has been
-// removed itself.
+// For `cluster-blacklist-ttl`, heartbeats list the removed node in an extension. A member that cannot be reached for
+// longer still knows the node when it comes back, and its gossip would add the node again everywhere. So CLUSTER FORGET
+// <id> EVERYWHERE repeats a removal until each member that understands the extension has answered a PING that listed
+// the node, or has been removed itself.
 
 /// A node that all members must remove.
 struct Removal: Sendable {
@@ -23,7 +23,7 @@ struct RemovedNodes: Sendable {
     /// The maximum number of removed nodes in a heartbeat. Further nodes are listed when earlier entries have expired.
     private static let announcementLimit = 512
 
-    /// The blacklist, in the order in which the nodes were removed.
+    /// The blacklist, in the order in which the entries were added or renewed.
     private var blocked: [(id: NodeID, until: Instant)] = []
     /// The removals that are repeated until all members have confirmed them.
     private(set) var removals: [Removal] = []
@@ -52,8 +52,8 @@ struct RemovedNodes: Sendable {
         // Removals that need confirmations come first, because `announcementLimit` may cut off the list.
         let ordered = blocked.filter { unconfirmed.contains($0.id) } + blocked.filter { !unconfirmed.contains($0.id) }
         return ordered.prefix(RemovedNodes.announcementLimit).compactMap { entry in
-            // Rounded down: if each node rounded up, the nodes would prolong each other's entries forever. A node
-            // that waits for confirmations never rounds down to 0, so it always lists the entry.
+            // Rounded down: if each node rounded up, the nodes would prolong each other's entries forever. A node that
+            // waits for confirmations does not round down to 0, which would omit the entry.
             let whole = (entry.until - now).wholeMilliseconds / 1000
             let secondsLeft = unconfirmed.contains(entry.id) ? max(1, whole) : whole
             return secondsLeft > 0 ? (entry.id, UInt64(secondsLeft)) : nil

@@ -1,6 +1,6 @@
 // Decides when a node that reaches no other node meets its seeds (`cluster-seeds`).
 
-/// The delays between attempts. They double up to half a minute.
+/// The delays between attempts. They double up to half a minute, plus jitter.
 struct SeedRetries: Sendable {
     private static let firstDelay = Duration.seconds(1)
     private static let longestDelay = Duration.seconds(30)

@@ -1,4 +1,5 @@
-// Writes nodes.conf in the format of Valkey 9.1. CLUSTER NODES has the same lines without attributes.
+// Writes nodes.conf in the format of Valkey 9.1. CLUSTER NODES has the same node lines, with the address for clients
+// and without attributes.
 
 extension NodesConfiguration {
     /// The whole file.
@@ -14,7 +15,7 @@ extension NodesConfiguration {
 
 /// The fields in the middle of a line. `NodesTextCache` does not store them, because heartbeats change the times.
 struct NodeTimes {
-    /// Milliseconds since 1970, 0 for never.
+    /// Milliseconds since 1970, 0 for none.
     let pingSent: Int64
     let pongReceived: Int64
     let configEpoch: UInt64

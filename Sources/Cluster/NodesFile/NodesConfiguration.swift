@@ -13,14 +13,14 @@ public struct NodesConfiguration: Equatable, Sendable {
         public var shard: ShardID?
         public var flags: NodeFlags
         public var primary: NodeID?
-        /// Milliseconds since 1970, 0 for never.
+        /// Milliseconds since 1970, 0 for none.
         public var pingSent: Int64
         public var pongReceived: Int64
         /// The config epoch of the node, or of its primary if the node is a replica.
         public var configEpoch: UInt64
         public var isConnected: Bool
         public var slots: SlotSet
-        /// The slots that are being moved, in ascending order. Only the entry with the flag `myself` has any.
+        /// The slots that are being moved. They are used only in the entry with the flag `myself`.
         public var migrating: [OpenSlot]
         public var importing: [OpenSlot]
     }

@@ -13,7 +13,7 @@ public struct RequestTraits: OptionSet, Sendable {
     public static let readOnlyClient = RequestTraits(rawValue: 2)
     /// The client's last command was ASKING, or the command implies it.
     public static let asking = RequestTraits(rawValue: 4)
-    /// SPUBLISH or SSUBSCRIBE: the channel decides the slot, not a key.
+    /// A sharded Pub/Sub command, such as SPUBLISH: the channel decides the slot, not a key.
     public static let shardPubSub = RequestTraits(rawValue: 8)
     /// MIGRATE, which moves the keys of an open slot: one that is being moved between two nodes.
     public static let migrate = RequestTraits(rawValue: 16)

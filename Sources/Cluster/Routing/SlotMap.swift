@@ -5,12 +5,12 @@ import Protocol
 
 /// The owners of all slots and the cluster state at one moment.
 ///
-/// For each command, `servesHere` reads one byte. The slower `route` is called only if `servesHere` is false.
+/// `servesHere` decides the common case by reading one byte. The slower `route` handles all cases.
 public final class SlotMap: Sendable {
     /// Whether a command on a slot can run here without further checks.
     @usableFromInline
     enum Disposition: UInt8 {
-        /// Yes: this node owns the slot, it is not being moved, and the cluster state is ok.
+        /// Yes: this node owns the slot, it is not MIGRATING, and the cluster state is ok.
         case served
         /// No: `route` must decide.
         case undecided
@@ -108,7 +108,7 @@ public final class SlotMap: Sendable {
         return owner == .myself || owner == primary
     }
 
-    /// Whether this node can have keys of the slot: this node or its primary owns the slot, or this node imports it.
+    /// Whether this node or its primary owns the slot, or the slot has an owner and is IMPORTING here.
     public func holds(_ slot: Int) -> Bool {
         isMine(slot) || (owner(of: slot) != nil && importing[slot] != nil)
     }

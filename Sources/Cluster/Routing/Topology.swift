@@ -5,8 +5,8 @@ internal import Protocol
 extension ClusterState {
     /// A number that is equal on all nodes that agree about slots, addresses and replicas.
     ///
-    /// CRC64 over the primaries with slots in the order of their ids: address, host name, slots and replicas of each.
-    /// Health, epochs and times are not included, because they change without effect on clients.
+    /// CRC64 over the primaries with slots in the order of their ids: id, address, host name, slots and replicas of
+    /// each. Health, epochs and times are not included.
     var topologyHash: UInt64 {
         let members = nodes.indices.filter { !nodes[$0].isInHandshake }.sorted { nodes[$0].id < nodes[$1].id }
         var replicas: [NodeIndex: [NodeIndex]] = [:]

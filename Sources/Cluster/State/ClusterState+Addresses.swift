@@ -45,7 +45,7 @@ extension ClusterState {
         let ports = node.ports(onTLSBus: configuration.usesTLS)
         guard ip != node.ip || header.port != ports.first || header.busPort != node.busPort else {
             guard header.otherPort != ports.second else { return }
-            // Only clients use the other port, so the link to the node can stay.
+            // The bus does not use the other port, so the link to the node can stay.
             nodes[index].setPorts(first: header.port, second: header.otherPort, onTLSBus: configuration.usesTLS)
             deferred.save = true
             deferred.slotMap = true

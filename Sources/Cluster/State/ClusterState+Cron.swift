@@ -62,7 +62,8 @@ extension ClusterState {
         sendHeartbeat(.meet, on: link)
     }
 
-    /// Picks five random nodes, and sends a PING to the one that has been silent longest. Called once a second.
+    /// Picks five random nodes, and sends a PING to the one that has been silent longest among those that have a link
+    /// and owe no PONG. Called once a second.
     private mutating func pingLongestSilent() {
         let candidates = nodes.indices
         var choice: NodeIndex?

@@ -1,11 +1,12 @@
 // A replica whose primary is dead asks for votes, and replaces the primary when a majority has voted for it.
 //
-// A node that refuses its vote does not answer. A candidate without a majority gives up after two node timeouts and
-// tries again after four. A candidate waits before it asks, so that the replica with the most data asks first. No epoch
-// has two winners even without this delay.
+// A node that refuses its vote does not answer. A candidate without a majority gives up after `electionTimeout` and
+// tries again after `electionRetryTime`. A candidate may wait before it asks, so that the replica with the most data
+// asks first. No epoch has two winners even without this delay.
 
 extension ClusterState {
-    /// Takes the next step of an election, if this node needs one. Called at every tick and after changes.
+    /// Takes the next step of an election, if this node needs one. Called at every tick of a replica, and after
+    /// changes.
     mutating func advanceElection() {
         deferred.election = false
         guard let primary = myself.replicaOf, mayReplace(primary) else { return }

@@ -99,7 +99,7 @@ extension ClusterState {
         fail(index)
     }
 
-    /// Declares the node dead, and tells all members.
+    /// Declares the node dead, and tells the connected members.
     mutating func fail(_ index: NodeIndex) {
         markFailed(index)
         broadcast(.fail(nodes[index].id))

@@ -3,7 +3,7 @@
 extension ClusterState {
     /// Sends a PING, PONG or MEET with gossip for the node at the other end.
     ///
-    /// - Parameter withGossip: false omits the gossip, which is four fifths of a heartbeat in a cluster of 2000 nodes.
+    /// - Parameter withGossip: false omits the gossip, which is most of a heartbeat in a cluster of 2000 nodes.
     mutating func sendHeartbeat(_ type: BusMessageType, on id: LinkID, withGossip: Bool = true) {
         guard takesPart else { return }
         let receiver = links[id].node
@@ -32,7 +32,7 @@ extension ClusterState {
         send(packet, of: type, on: id)
     }
 
-    /// Tells every member at once that this node has changed, instead of with the next PING.
+    /// Tells the connected members at once that this node has changed, instead of with the next PING.
     mutating func broadcastPong() {
         for index in nodes.indices where index != .myself && !nodes[index].isInHandshake {
             if let link = nodes[index].outbound { sendHeartbeat(.pong, on: link) }
@@ -119,7 +119,7 @@ extension ClusterState {
         deferred.save = true
     }
 
-    /// Lets the next heartbeats mention a new node.
+    /// With frugal gossip, lets the next heartbeats mention a new node.
     mutating func announceNewNode(_ index: NodeIndex) {
         guard configuration.gossipRules == .frugal else { return }
         gossip.addNew(index, nodeCount: nodes.count)

@@ -36,8 +36,9 @@ extension ClusterState {
         return nodes.insert(node)
     }
 
-    /// Applies a MEET. From an unknown node, it begins a handshake in the other direction. A member sends
-    /// MEET if it has no link from this node. This node then closes its old link, so that a new one is opened.
+    /// Applies a MEET. From an unknown node, it begins a handshake in the other direction. A member sends MEET if it
+    /// has no link from this node. Unless the member is new, this node then closes its old link, so that a new one is
+    /// opened.
     mutating func receiveMeet(from header: BusHeader, member: NodeIndex?, on id: LinkID) {
         if let member {
             if now - nodes[member].createdAt > configuration.handshakeTimeout { closeOutboundLink(of: member) }

@@ -1,11 +1,12 @@
-// The lease: a primary that is cut off from the majority refuses its clients before a replica can replace it.
+// The lease: a primary that is cut off from the majority refuses its clients before an automatic failover can replace
+// it.
 
 extension ClusterState {
     /// Whether the lease lets this node serve clients.
     var holdsLease: Bool { lease.isHeld(at: now) }
 
     /// Computes the end of the lease from the contacts, which prove that other primaries have heard from this node, and
-    /// asks for new ones in time. Called at every tick.
+    /// asks for new ones in time. Called at every tick, and when this node replaces its primary.
     mutating func renewLease() {
         let former = lease
         let terms = leaseTerms

@@ -1,5 +1,5 @@
 // Opens and closes the links (connections) of the cluster bus, and sends packets on them. This node opens one link to
-// every known node, and accepts the links that other nodes open.
+// every other node whose address it knows, and accepts the links that other nodes open.
 
 extension ClusterState {
     /// Adds a connection that another node opened. Later events must contain the returned id.
@@ -61,8 +61,8 @@ extension ClusterState {
         detach(id)
     }
 
-    /// Closes all inbound links. Called after a period in which this node sent no packets, because its peers would wait
-    /// forever for the answers to their last PINGs. Closing makes the peers reconnect and send new PINGs.
+    /// Closes all inbound links. Called after a period in which this node sent no packets, because its peers still wait
+    /// for the answers to their last PINGs. Closing makes the peers reconnect and send new PINGs.
     mutating func closeInboundLinks() {
         for link in links.links where link.direction == .inbound { closeLink(link.id) }
     }

@@ -32,8 +32,8 @@ extension ClusterState {
     /// heartbeat until a member of the cluster has identified itself on the link.
     private func longestPacket(on id: LinkID) -> Int {
         if let node = links[id].node, !nodes[node].isInHandshake { return .max }
-        // Gossip mentions a tenth of the nodes and all suspected ones. The limit is generous, because the cluster may
-        // be larger than this node knows.
+        // Classic gossip mentions a tenth of the nodes and all suspected ones. The limit is generous, because the
+        // cluster may be larger than this node knows.
         return BusMessage.longestHeartbeat(max(1000, 2 * nodes.count))
     }
 
@@ -90,13 +90,14 @@ extension ClusterState {
         }
     }
 
-    /// The member with this id. Nil for this node itself and for nodes in handshake, whose ids are temporary.
+    /// The member with this id. Nil for an unknown id, for this node itself, and for nodes in handshake, whose ids are
+    /// temporary.
     private func member(named id: NodeID) -> NodeIndex? {
         guard let index = nodes.index(of: id), index != .myself, !nodes[index].isInHandshake else { return nil }
         return index
     }
 
-    /// Applies what a member's header says, for every type of message.
+    /// Applies what a member's header says, for every message with a full header.
     mutating func adopt(_ header: BusHeader, from index: NodeIndex) {
         nodes[index].bytesReceived = now
         noteOffset(header.replicationOffset, of: index)

@@ -1,5 +1,5 @@
-// Publish/subscribe over the bus. A message that is published here is sent to all members, or to those of this shard.
-// Messages from other nodes become effects, because the caller knows the subscribers.
+// Publish/subscribe over the bus. A message that is published here is sent to the connected members, or to those of
+// this shard. Messages from other nodes become effects, because the caller knows the subscribers.
 
 extension ClusterState {
     /// Sends a message to other nodes for their subscribers. The caller delivers it to the subscribers of this node.

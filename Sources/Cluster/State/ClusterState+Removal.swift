@@ -2,7 +2,7 @@
 // members have confirmed it. `RemovedNodes` stores the state.
 
 extension ClusterState {
-    /// Removes a node and everything that refers to it.
+    /// Removes a node with its links and failure reports, and unassigns its slots.
     mutating func removeNode(_ index: NodeIndex) {
         let node = nodes[index]
         for slot in node.slots { setOwner(of: slot, to: nil) }

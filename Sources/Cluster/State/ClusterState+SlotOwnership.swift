@@ -77,7 +77,7 @@ extension ClusterState {
     }
 
     /// Gives `claimant` each claimed slot for which its claim wins. Returns early in the usual case, in which the claim
-    /// equals the slots that are recorded for `claimant`.
+    /// equals the slots that are recorded for `claimant` and no slot is `unclaimed`.
     ///
     /// A primary that has lost its last slot becomes a replica of the new owner, and so do its replicas. If the new
     /// owner is in another shard, this happens only with `cluster-allow-replica-migration`.

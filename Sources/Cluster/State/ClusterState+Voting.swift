@@ -7,8 +7,8 @@
 // primary within twice the node timeout, which is how long a candidate counts votes. Valkey 9.1 has dropped that rule,
 // and without it the simulator found two primaries of one shard that served clients at the same time. This node keeps
 // the rule with two exceptions. The same replica may ask again, because it does not count the votes of its last
-// attempt. Another replica may ask when the first has died, because the first one's lease has ended then. As in Redis,
-// a restarted voter remembers the epoch of its last vote, but not the replica.
+// attempt. Another replica may ask when the first is dead, was removed, or no longer replicates that primary. As in
+// Redis, a restarted voter remembers the epoch of its last vote, but not the replica.
 
 extension ClusterState {
     /// Answers AUTH_REQUEST, with which a replica asks for a vote to replace its primary. A refused candidate gets no
@@ -39,7 +39,7 @@ extension ClusterState {
     }
 
     /// Whether this node votes at all. A node that has just started may have been replaced in the meantime, and a node
-    /// that sends no packets (see `takesPart`) will soon be replaced, so neither votes.
+    /// that sends no packets (see `takesPart`) expects to be replaced, so neither votes.
     private var mayVote: Bool { myself.isVotingPrimary && takesPart && healthCheck.hasListenedSinceStart(at: now) }
 
     private func refusal(of candidate: NodeIndex, _ request: BusHeader) -> String? {

@@ -10,7 +10,7 @@ extension ClusterState {
         guard configuration.replicaWriteQuorum > 0 else { return true }
         let others = nodes.replicas(of: primary).filter { $0 != .myself }
         // A replica's offset counts only if the replica sent it after it knew that the primary was dead. By that time,
-        // the primary's lease has ended, so the primary acknowledges no more writes.
+        // a primary that uses a `Lease` has lost it, and acknowledges no more writes.
         let failedAt = nodes[primary].failedAt ?? now
         let silent = others.filter { nodes[$0].primaryFailureReportedAt.map { $0 < failedAt } ?? true }
         let ahead = others.count { !silent.contains($0) && nodes[$0].replicationOffset > replicationOffset }
@@ -28,7 +28,8 @@ extension ClusterState {
     /// Whether this node waits to be replaced by a replica. Meanwhile, replicas must not synchronize from this node.
     public var isYielding: Bool { yieldsUntil != nil }
 
-    /// Lets a replica replace this primary after a restart that may have lost changes that clients know of.
+    /// With a write quorum, lets a replica replace this primary after a restart that may have lost changes that clients
+    /// know of.
     public mutating func yieldAfterRestart() {
         guard configuration.replicaWriteQuorum > 0, myself.isVotingPrimary, !nodes.replicas(of: .myself).isEmpty else {
             return

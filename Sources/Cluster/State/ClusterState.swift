@@ -5,9 +5,8 @@
 // is sent that relies on it, and several changes in one wakeup cost one save and one broadcast.
 //
 // The state consists of the tables of nodes, links and slots, and of components such as `Election`, `Lease` or
-// `GossipSelection`. The components do not use each other, and each can be tested alone. The extensions of
-// `ClusterState` connect them: the extensions apply packets and ticks to the tables, call the components, and add
-// effects.
+// `GossipSelection`. Each component can be tested alone. The extensions of `ClusterState` connect them: the extensions
+// apply packets and ticks to the tables, call the components, and add effects.
 
 public struct ClusterState: Sendable {
     public internal(set) var configuration: ClusterConfiguration
@@ -28,8 +27,8 @@ public struct ClusterState: Sendable {
     var removedNodes = RemovedNodes()
     var seedRetries = SeedRetries()
     var healthCheck = HealthCheck()
-    /// Whether this node's address is from nodes.conf and may be outdated. The first connection from another node shows
-    /// the current one.
+    /// Whether this node's address is from nodes.conf and may be outdated. The first PING or MEET from another node
+    /// shows the current one.
     var isOwnAddressOld = false
 
     var replicationOffset: UInt64 = 0 { didSet { if replicationOffset != oldValue { offsetCount += 1 } } }
@@ -56,8 +55,7 @@ public struct ClusterState: Sendable {
 
     /// Work that several events can request, and that `settle` does once.
     struct Deferred: Sendable {
-        /// nodes.conf must be saved, without fsync: after a power failure, other nodes would tell this node the lost
-        /// change again, such as the owner of a slot.
+        /// nodes.conf must be saved, and the fsync can wait for the next tick.
         var save = false
         /// nodes.conf must be saved with fsync, because other nodes rely on the change: a vote, an epoch, or this
         /// node's id or role.
@@ -99,7 +97,7 @@ public struct ClusterState: Sendable {
 
     public var myself: ClusterNode { nodes[.myself] }
 
-    /// Whether this node sends packets. If it sends none, the other nodes declare it dead and replace it.
+    /// Whether this node sends packets. If it sends none, the other nodes declare it dead.
     var takesPart: Bool { workersRespond && yieldsUntil == nil }
 
     /// Applies an event. `settle` returns its effects.
@@ -193,7 +191,7 @@ public struct ClusterState: Sendable {
         deferred.healthCheck = true
     }
 
-    /// Ends the process if the tables contradict each other. Tests, fuzzers and the simulator call it after every step.
+    /// Ends the process if the tables contradict each other. For tests, fuzzers and the simulator.
     public func checkInvariants() {
         nodes.checkInvariants()
         slots.checkInvariants(nodes)

@@ -16,7 +16,7 @@ public struct ClusterLink: Sendable {
     public let id: LinkID
     public let direction: Direction
     public let createdAt: Instant
-    /// The node at the other end. For an inbound link, it is unknown until the first packet arrives.
+    /// The node at the other end. For an inbound link, it is unknown until a packet identifies the sender.
     public internal(set) var node: NodeIndex?
     public internal(set) var isConnected: Bool
     /// The address at the other end.

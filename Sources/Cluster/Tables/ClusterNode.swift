@@ -35,7 +35,7 @@ public struct ClusterNode: Sendable {
     public internal(set) var replicationOffset: UInt64 = 0
 
     let createdAt: Instant
-    /// Since when this node has waited for a PONG; nil if no PING is unanswered.
+    /// Since when this node has waited for a PONG; nil if it does not wait. A broken outbound link starts the wait too.
     var pingSent: Instant?
     var pongReceived: Instant?
     /// When the last packet came from the node. Any packet counts as a sign of life, because a long message can delay a
@@ -78,7 +78,7 @@ public struct ClusterNode: Sendable {
         handshakeRetry = HandshakeRetry(at: createdAt)
     }
 
-    /// Frees the memory of the record. Called when the node is removed from the table.
+    /// Frees the record's slots, announcement and failure reports. Called when the node is removed from the table.
     mutating func forget() {
         slots = SlotSet()
         announcement = NodeAnnouncement()

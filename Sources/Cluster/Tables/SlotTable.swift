@@ -11,9 +11,9 @@ struct SlotTable: Sendable {
     /// The raw `NodeIndex` of each slot's owner, or `UInt16.max`.
     private(set) var owners = [UInt16](repeating: noOwner, count: slotCount)
     private(set) var assignedCount = 0
-    /// The slots that are being moved away from this node, each with its target.
+    /// The slots that are being moved away from this node with CLUSTER SETSLOT, each with its target.
     var migrating: [Int: NodeIndex] = [:]
-    /// The slots that are being moved to this node, each with its source.
+    /// The slots that are being moved to this node with CLUSTER SETSLOT, each with its source.
     var importing: [Int: NodeIndex] = [:]
     /// Slots that their owner does not claim any more. The next node that claims one gets it, whatever its epoch.
     var unclaimed = SlotSet()

@@ -16,7 +16,7 @@ extension ClusterState {
     /// The number of slots with a known owner.
     public var assignedSlotCount: Int { slots.assignedCount }
 
-    /// The slots that are being moved to or from this node, ascending.
+    /// The slots that are MIGRATING or IMPORTING on this node, ascending.
     public var openSlots: [Int] { (Array(slots.migrating.keys) + slots.importing.keys).sorted() }
 
     /// - Complexity: O(*n*) in nodes and links.

@@ -1,4 +1,4 @@
-// The fields of CLUSTER INFO that Valkey does not have: bytes by message type, and the age of the last signs of life.
+// Additional fields of CLUSTER INFO: bytes by message type, the bandwidth limit, and the age of the last signs of life.
 
 extension ClusterState {
     /// The time since the last sign of life of each other member that is not dead, in ascending order. A sign of life

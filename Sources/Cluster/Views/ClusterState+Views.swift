@@ -5,7 +5,7 @@ import Protocol
 /// Adjacent slots with one owner, and the nodes that serve them.
 public struct SlotRangeView: Equatable, Sendable {
     public let slots: Range<Int>
-    /// The primary, then its replicas.
+    /// The primary, then its replicas that are not dead and have data.
     public let nodes: [NodeEndpoint]
 }
 

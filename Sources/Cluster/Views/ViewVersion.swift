@@ -1,10 +1,11 @@
 // Supports caching the replies to CLUSTER SLOTS, SHARDS and NODES, which are called views here.
 
-/// The version of what a view shows. On one node, equal versions mean equal views.
+/// The version of what a view shows. On one node, equal versions mean equal views, except for the `NodeTimes` in
+/// CLUSTER NODES.
 public struct ViewVersion: Equatable, Sendable {
     /// Counts changes of roles, slots, addresses, failures, epochs and the configuration.
     let structure: UInt64
-    /// Counts added and removed nodes, including those in handshake.
+    /// Counts added, removed and renamed nodes, including those in handshake.
     let membership: UInt64
     /// Counts changes of replication offsets, 0 for views that do not show them.
     let offsets: UInt64

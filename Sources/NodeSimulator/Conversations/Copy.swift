@@ -6,7 +6,7 @@ internal import Keyspace
 internal import Protocol
 
 /// A second node that applies all changes of the original node, as a replica would. Its clock is ahead, and its hash
-/// seed differs. So the data differ if a reported change depends on the time or on random numbers.
+/// seed differs. So the data are likely to differ if a reported change depends on the time or on random numbers.
 ///
 /// Use a copy only on the thread that uses the original node.
 public final class Copy: ChangeRecorder, @unchecked Sendable {

@@ -1,5 +1,5 @@
-// A whole node without real threads and sockets. The test advances the clock, delivers the workers' messages, and runs
-// the background work for which a real node would start threads.
+// The engine of a node, without real threads and sockets. The test advances the clock, delivers the workers' messages,
+// and runs the background work for which a real node would start threads.
 
 internal import Cluster
 public import Commands
@@ -8,7 +8,7 @@ public import Engine
 public import Keyspace
 internal import Protocol
 
-/// A deterministic node: the same calls in the same order have the same results.
+/// A node with a simulated clock and seeded random numbers, so that tests can be repeated.
 public final class TestNode {
     public let core: Core
     public let executors: [Executor]

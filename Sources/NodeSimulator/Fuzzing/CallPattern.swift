@@ -25,7 +25,7 @@ struct ArgumentPattern {
     /// Whether there is one value for each of the keys before the argument, like the IDs of XREAD.
     let followsKeys: Bool
 
-    /// - Parameter prefix: the text with which all keys begin.
+    /// - Parameter prefix: the text with which the usual keys begin.
     init(_ argument: CommandArgument, after previous: CommandArgument?, of command: Command, prefix: String) {
         keyword = argument.token.map { Array($0.utf8) }
         isOptional = argument.isOptional

@@ -32,7 +32,7 @@ extension CommandRun {
         withKeyspaces { for keyspace in $0 { while keyspace.collectGarbage(budget: 1000) {} } }
     }
 
-    /// The memory of all keys.
+    /// The memory that the keyspaces use.
     var usedBytes: Int {
         var sum = 0
         withKeyspaces { keyspaces in sum = keyspaces.reduce(0) { $0 + $1.usedBytes } }

@@ -75,8 +75,8 @@ public final class CommandRun {
 
     /// Sends `limit` calls or a few more, and disconnects all clients.
     ///
-    /// - Parameter willRun: called before each event with the number of calls so far, and the latest requests. The
-    ///   bytes of the requests are borrowed and must not be used after the next call of `willRun`.
+    /// - Parameter willRun: called before each event, batch and check with the number of calls so far, and the latest
+    ///   requests. The bytes of the requests are borrowed and must not be used after the next call of `willRun`.
     public func run(calls limit: Int, willRun: (Int, Bytes) -> Void) throws(Failure) {
         while callCount < limit {
             if calls.happens(oneIn: 8) {

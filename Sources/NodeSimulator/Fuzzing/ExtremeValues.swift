@@ -120,7 +120,8 @@ enum Words {
         (0..<count).map(words).joined(separator: " ")
     }
 
-    /// Calls that create values so large that commands on them run on a separate thread (see `Call.longVisit`).
+    /// Calls that create values so large that commands that visit all their elements may run on a separate thread (see
+    /// `Call.longVisit`).
     static let largeFillings: [[[UInt8]]] = [
         "RPUSH longlist " + numbered(Call.longVisit) { "\($0)" },
         "SADD largeset " + numbered(Call.longVisit) { "m\($0)" },

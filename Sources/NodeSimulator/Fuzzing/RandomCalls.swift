@@ -16,8 +16,8 @@ struct RandomCalls {
     private let counts = (0...400).map { Array("\($0)".utf8) }
 
     /// - Parameters:
-    ///   - prefix: the beginning of all keys, such as a hash tag.
-    ///   - usesLargeValues: whether some values are so large that commands on them run on separate threads.
+    ///   - prefix: the beginning of most keys, such as a hash tag.
+    ///   - usesLargeValues: whether some values are so large that commands on them may run on separate threads.
     init(
         _ table: CommandTable,
         random: SeededGenerator,
@@ -35,7 +35,7 @@ struct RandomCalls {
         }
         self.random = random
         let patterns = commands.map { CallPattern($0, prefix: prefix) }
-        // RESTORE is called four times as often, because it is the only command that decodes all serialization formats.
+        // RESTORE is called four times as often, because it decodes many serialization formats.
         let restore = patterns.filter(\.isRestore)
         usual = patterns.filter { !$0.isRare } + restore + restore + restore
         rare = patterns.filter(\.isRare)
@@ -51,7 +51,7 @@ struct RandomCalls {
         }
     }
 
-    /// Whether the fuzzer calls `command`. It skips containers of subcommands; PFSELFTEST, which is slow and has no
+    /// Whether the fuzzer may call `command`. It skips containers of subcommands; PFSELFTEST, which is slow and has no
     /// input; and SUBSCRIBE and its variants, which have several replies.
     static func mayCall(_ command: Command) -> Bool {
         command.subcommands.isEmpty && command.name != "pfselftest"

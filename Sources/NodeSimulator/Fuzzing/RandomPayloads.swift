@@ -1,4 +1,4 @@
-// Makes payloads for RESTORE with changed content and a correct checksum.
+// Makes payloads for RESTORE with a correct checksum and, in most cases, changed content.
 
 internal import Cluster
 internal import Protocol

@@ -32,7 +32,7 @@ public struct DataRun {
     private var confirmed: [Int]
     /// The writes of each node whose clients wait for replicas.
     private var pending: [[Write]]
-    /// The writes that were acknowledged to clients.
+    /// The writes that were acknowledged to clients, except those whose loss `checkData` has tolerated.
     private var known: [Write] = []
     private var writeCount = 0
 
@@ -209,8 +209,8 @@ public struct DataRun {
         }
     }
 
-    /// Acknowledges the writes that enough replicas have confirmed. A node that may have been replaced drops its
-    /// pending writes without acknowledging them.
+    /// Acknowledges the writes that enough replicas have confirmed. A node drops its pending writes without
+    /// acknowledging them if it has lost its slots or, with a quorum, its lease.
     private mutating func release(_ number: Int) {
         guard !pending[number].isEmpty else { return }
         guard cluster[number].myself.isVotingPrimary, quorum == 0 || !data[number].hasLeaseEnded else {
