@@ -1,6 +1,6 @@
 // The cluster's thread: it handles bus links and their packets, periodic work, and the administrator's commands.
 //
-// It serves no clients and reads no keys, so a slow command does not delay heartbeats. Heartbeats stop only if a worker
+// It serves no clients and reads no keys, so a slow command does not delay heartbeats. But heartbeats stop if a worker
 // is stuck for seconds (`Watchdog`).
 
 internal import Cluster
@@ -132,8 +132,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         state.handle(.upToDate(now - .milliseconds(max(0, Clock.unixMilliseconds() - time))), at: now)
     }
 
-    /// Carries out the requests of workers. The effects of a request are carried out before its reply is sent, except
-    /// for effects on keys, pauses and the replication role, which are only posted to the first worker.
+    /// Carries out the requests of workers. The effects of a request are carried out before its reply is sent. Effects
+    /// that need another thread, such as deleting keys, are only started.
     private func handleMessages() {
         port.mailbox.takeAll(swapping: &mail)
         for request in mail {

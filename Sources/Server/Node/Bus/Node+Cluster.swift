@@ -15,7 +15,7 @@ extension Node {
         dropKeys(ofSlots: Array(slots)[...], after: 0, then: next)
     }
 
-    /// Deletes keys for about a millisecond, and continues in the next turn of the worker.
+    /// Empties slots until a millisecond has passed, and continues in the next turn of the worker.
     ///
     /// - Parameter deleted: the number of keys that were deleted in earlier turns.
     private func dropKeys(

@@ -3,8 +3,8 @@
 //     > topology <hash> [[start, end, endpoint, port, node] ...]
 //
 // The ranges are those that another node serves now, or the same node at another address. If no node serves a range,
-// its endpoint is null, its port is 0 and its node is empty. A notice without ranges means that only replicas have
-// changed, or that the topology changed while the client subscribed. CLUSTER SLOTS returns the details.
+// its endpoint is null, its port is 0 and its node is empty. A notice has no ranges if something else has changed, such
+// as the replicas, or if the topology changed while the client subscribed. CLUSTER SLOTS returns the details.
 
 internal import Cluster
 internal import Engine

@@ -5,7 +5,7 @@ internal import Glibc
 internal import Protocol
 internal import Synchronization
 
-/// Sends the keys of many transfers at the same time. Connections are kept for ten seconds after a transfer.
+/// Sends the keys of many transfers at the same time. Connections are kept for up to ten seconds after a transfer.
 ///
 /// Thread: its own, from `run` on, except for `send` and `connectionCount`. It touches no client and no key: it gets
 /// copies, and returns the transfer with the target's answers. It also looks up host names, which may delay other
@@ -154,8 +154,9 @@ final class MigrationThread: @unchecked Sendable {
         order.done()
     }
 
-    /// Closes the connection, and ends its transfer with the answers so far. If a reused connection breaks before the
-    /// first answer, the transfer is retried once, because the target may have closed the connection while it was idle.
+    /// Closes the connection, and ends its transfer with the answers so far. If reading from a reused connection fails
+    /// before the first answer, and not by a timeout, the transfer is retried once, because the target may have closed
+    /// the connection while it was idle.
     private func fail(_ connection: TargetConnection, _ failure: Transfer.Failure, isTimeout: Bool = true) {
         discard(connection)
         guard let job = connection.job else { return }

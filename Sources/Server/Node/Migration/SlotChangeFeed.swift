@@ -12,9 +12,9 @@ internal import Synchronization
 final class CommandSlots: @unchecked Sendable {
     enum Subject: Equatable {
         case slot(Int)
-        /// All keys: FLUSHALL, FLUSHDB.
+        /// A command with the scope `allValues`, such as FLUSHALL.
         case everything
-        /// The command has no keys.
+        /// The command has no keys, or is unknown.
         case nothing
     }
 

@@ -9,7 +9,7 @@ internal import Synchronization
 
 /// Moves slots to another node.
 ///
-/// Thread: `slot-export`, from `run` on. Other threads only send events.
+/// Thread: `slot-export`, from `run` on. Other threads send events and set `isRecording`.
 final class SlotExport: Sendable {
     enum Event: Sendable {
         /// A command has changed a key in the migrating slots.

@@ -36,7 +36,7 @@ final class SlotExportConversation {
         configuration = node.configuration.withLock { $0 }
     }
 
-    /// Returns when the migration has ended, whether or not it succeeded.
+    /// Returns when the migration has succeeded or another thread has ended it. Throws if a step fails.
     func run(_ events: Mailbox<SlotExport.Event>, _ poller: Poller) throws(SlotMigrationFailure) {
         _ = poller.watch(connection.transport.file, token: 1)
         migration.move(to: .waitsForSnapshot)

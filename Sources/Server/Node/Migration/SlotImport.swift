@@ -19,8 +19,8 @@ final class SlotImport {
     let map: SlotMap
     /// Messages that are sent when the current commands have run.
     var messages: [SlotMigrationMessage] = []
-    /// When this node asked the source for the slots, in milliseconds since boot. The source keeps writes paused for at
-    /// least two more seconds.
+    /// When this node asked the source for the slots, in milliseconds since boot. If the source grants them, it pauses
+    /// writes for at least two seconds from then.
     var ownershipRequestTime: Int64 = 0
 
     init(_ migration: SlotMigration) { (self.migration, map) = (migration, SlotMap(importing: migration.slots)) }
@@ -90,8 +90,8 @@ extension Worker {
     /// The maximum time for processing the changes that have arrived during the snapshot, in milliseconds. After it, the
     /// source is asked to pause writes even if some changes were not processed yet.
     private static let longestCatchUp: Int64 = 5000
-    /// This many milliseconds after the ownership request, the source may have ended its pause, so this node must not
-    /// take the slots any more.
+    /// This node takes the slots only within this many milliseconds after its request, well before the source's pause
+    /// ends.
     private static let longestTaking: Int64 = 1000
 
     /// Asks the source to pause writes, when all its commands were processed or at the time `limit`. Catching up first
@@ -112,8 +112,8 @@ extension Worker {
         }
     }
 
-    /// Calls `next` when the replicas and the append-only file of this node have all imported keys, or after `limit`
-    /// milliseconds. The wait protects the keys in case this node fails after it has taken the slots.
+    /// Calls `next` when the online replicas and the append-only file of this node have all imported keys, or after
+    /// `limit` milliseconds. The wait protects the keys in case this node fails after it has taken the slots.
     private func afterConfirmation(
         of client: Client,
         within limit: Int64,

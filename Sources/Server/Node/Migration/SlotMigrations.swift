@@ -65,7 +65,7 @@ final class SlotMigrations: Sendable {
         }
     }
 
-    /// The migrations whose keys are hidden here, as values of auxiliary fields for an RDB file.
+    /// The running imports that are past `waitsForSource`, as values of auxiliary fields for an RDB file.
     var facts: [String] {
         all.filter { !$0.isExport && !$0.current.isFinal && $0.current != .waitsForSource }.map(\.fact)
     }
@@ -107,14 +107,14 @@ final class SlotMigrations: Sendable {
 
     // MARK: Events that end migrations
 
-    /// Called when a command has deleted all keys. Partitions may be locked.
+    /// Called after a flush such as FLUSHALL or FLUSHDB. Partitions may be locked.
     func dataWereFlushed(_ node: Node) {
         let message = "Data was flushed"
         for migration in all where migration.isExport { end(migration, .failed, message) }
         for migration in imports { node.abandonImport(migration, SlotMigrationFailure(message), evenIfGranted: true) }
     }
 
-    /// Called when slots have got another owner, or this node another role. Thread: the cluster's.
+    /// Called when a new slot map is published. Thread: the cluster's.
     func ownersDidChange(_ map: SlotMap, _ node: Node) {
         for export in state.withLock({ $0.exports }) { export.events.post(.ownersDidChange(map)) }
         for migration in imports {

@@ -43,7 +43,7 @@ extension Node {
         if result == .succeeded { reveal(executor) } else { dropKeys(of: migration.slots, then: reveal) }
     }
 
-    /// Ends all migrations to a primary that this node does not follow any more. Thread: the first worker's.
+    /// Ends the migrations to the former primary, after this node has become a primary. Thread: the first worker's.
     func endTracking(_ executor: Executor) {
         for migration in slotMigrations.all where migration.current == .followsPrimary {
             endTracking(migration, .failed, "The primary has failed", executor)

@@ -24,7 +24,7 @@ struct KeyCopy: Sendable {
 /// Thread: the migration thread writes `result` until it returns the transfer. Everything else is constant.
 final class Transfer: @unchecked Sendable {
     enum Failure: Equatable, Sendable {
-        /// The target's name could not be resolved, or it did not accept the connection in time.
+        /// Setting up the connection has failed or timed out. A refused connection counts as `writing`.
         case connecting
         case writing
         case reading
@@ -45,7 +45,7 @@ final class Transfer: @unchecked Sendable {
     /// The time that the target may take to answer.
     let timeoutMilliseconds: Int64
     let replaces: Bool
-    /// Whether the keys belong to a slot that the target is importing. RESTORE-ASKING is then needed.
+    /// Whether RESTORE-ASKING is sent instead of RESTORE: in cluster mode, where the target may be importing the slot.
     let asks: Bool
     let keyCopies: [KeyCopy]
     var result = Result()

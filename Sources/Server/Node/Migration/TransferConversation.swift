@@ -6,7 +6,7 @@
 internal import Protocol
 
 struct TransferConversation {
-    /// The target has sent a line that is not an answer to a command.
+    /// The target has sent a line that is too long, was not asked for, or is neither a status nor an error.
     struct UnknownAnswer: Error {}
 
     private let transfer: Transfer

@@ -27,7 +27,7 @@ struct DiskState {
     var gatheringTime: Int64 = 0
     /// The number of changes in the last result of `takeSteps`.
     var changeCount = 0
-    /// Whether a sync was left out because of a rewrite (`no-appendfsync-on-rewrite`).
+    /// Whether a sync was left out because of a snapshot (`no-appendfsync-on-rewrite`).
     var owesSync = false
     /// The first part after the beginning of the current rewrite.
     var firstPartOfRewrite: AOFManifest.Part?
@@ -111,7 +111,7 @@ extension AppendOnlyFile {
         }
     }
 
-    /// Writes all of `bytes`, or nothing.
+    /// Writes all of `bytes`. After an error, the written part is cut off, at the latest before the next write.
     private func write(_ bytes: [UInt8]) throws(SystemError) {
         let delay = flushDelay.load(ordering: .relaxed)
         if delay > 0 { usleep(UInt32(clamping: delay)) }
@@ -244,7 +244,7 @@ extension AppendOnlyFile {
                 (status.hasRewriteFailed, status.failureCount) = (false, 0)
                 status.rewriteCount += 1
             } else if case .failure(let error) = result, error.code != ECANCELED {
-                // The next attempts come after 1, 2, 4 … 60 minutes, but soon if writes are refused until there is a base.
+                // The next attempts come after 1, 2, 4 … 60 minutes, but after a second if a sync has failed.
                 let minutes = min(60, Int64(1) << min(6, status.failureCount))
                 status.hasRewriteFailed = true
                 status.needsFirstBase = status.isOn && !status.hasBase

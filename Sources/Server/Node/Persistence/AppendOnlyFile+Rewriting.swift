@@ -10,7 +10,7 @@ extension AppendOnlyFile {
     /// Starts to rewrite the file. If the log was just switched on, changes are recorded from the moment of the snapshot
     /// on.
     ///
-    /// - Returns: false if a rewrite or a save is running.
+    /// - Returns: false if another snapshot is running, or the last rewrite has not ended.
     func startRewrite(_ configuration: Configuration) -> Bool {
         guard node.reserveSnapshot() else { return false }
         let startsLog = status.withLock { $0.needsFirstBase }

@@ -1,8 +1,8 @@
-// The append-only file: it records every change of the data. A separate thread writes the changes to the disk.
+// The append-only file: it records the changes of the data. A separate thread writes the changes to the disk.
 //
 // Workers add changes to a buffer while the partitions are locked, so the changes of a key are in the right order. With
 // `appendfsync always`, a reply is sent only after all changes before it were synced (`Worker+HeldReplies`). Many
-// replies share one sync, and no worker waits for the disk.
+// replies share one sync, and the workers serve other clients meanwhile.
 
 internal import Commands
 internal import Configuration
@@ -67,7 +67,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// The pause before each write, in microseconds (DEBUG AOF-FLUSH-SLEEP).
     let flushDelay = Atomic<Int>(0)
     let keepsHistory = Atomic<Bool>(false)
-    /// Whether nothing is synced while a rewrite or a save is running (`no-appendfsync-on-rewrite`).
+    /// Whether the regular syncs are skipped while a snapshot is running (`no-appendfsync-on-rewrite`).
     let skipsSyncDuringRewrite = Atomic<Bool>(false)
     let status = Mutex(AppendOnlyStatus())
     /// Belongs to the disk thread once that is running.
@@ -89,7 +89,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// The folder of the manifest and its parts.
     var folder: String { location.withLock { $0 } }
 
-    /// Moves to the folder that the configuration names now. The log must be off.
+    /// Moves to the folder that the configuration names now. Changes must not be recorded at this time.
     func moveFolder(_ configuration: Configuration) {
         let folder = Self.folder(configuration)
         guard folder != self.folder else { return }
@@ -113,7 +113,7 @@ final class AppendOnlyFile: @unchecked Sendable {
         writtenCounter.load(ordering: .acquiring) >= offset || !status.withLock { $0.isOn }
     }
 
-    /// Whether changes were recorded that are not safe on the disk yet.
+    /// Whether changes were recorded after `syncedOffset`.
     var hasUnsyncedChanges: Bool { endOffset > syncedOffset }
 
     /// Whether a reply must wait for the disk now. A reply may depend on any earlier change, also of another client.
@@ -156,7 +156,7 @@ final class AppendOnlyFile: @unchecked Sendable {
         pending.withLock { $0.encoder.hasTimestamps = hasTimestamps }
     }
 
-    /// Sets the offset at which the log continues after a start.
+    /// Sets the offset at which the log continues after it was loaded.
     func continueLog(at logOffset: Int64) {
         pending.withLock { $0.logOffset = logOffset }
         endCounter.store(logOffset, ordering: .releasing)
@@ -241,7 +241,7 @@ final class AppendOnlyFile: @unchecked Sendable {
 /// The state of the append-only file, for INFO and for automatic rewrites.
 struct AppendOnlyStatus: Sendable {
     var isOn = false
-    /// Whether a restart would load the log. This is not so before its first rewrite has ended.
+    /// Whether the current log has a complete base, which its first rewrite writes. Meaningful only if `isOn`.
     var hasBase = false
     var size = 0
     var baseSize = 0
@@ -250,7 +250,7 @@ struct AppendOnlyStatus: Sendable {
     var lastRewriteDuration: Int64?
     var hasRewriteFailed = false
     var isRewriteScheduled = false
-    /// Whether the log is on, but must begin with a rewrite that could not start yet.
+    /// Whether the log is on, but must begin with a rewrite that has not started yet, or has failed.
     var needsFirstBase = false
     var rewriteCount = 0
     /// The number of rewrites that have failed in a row.
@@ -258,6 +258,6 @@ struct AppendOnlyStatus: Sendable {
     var nextAutomaticRewrite: Int64 = 0
     var writeError: String?
     var isSyncing = false
-    /// The number of syncs that have kept changes waiting for more than two seconds.
+    /// The number of syncs that have taken more than two seconds.
     var slowSyncCount = 0
 }

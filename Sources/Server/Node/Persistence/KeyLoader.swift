@@ -26,11 +26,11 @@ final class KeyLoader {
     private var batches: [Batch]
     private var delayedKeyCount = 0
     private var skippedModules: Set<String> = []
-    /// The database that is being read, and the number of keys that it has in each partition according to the file.
+    /// The database that is being read, and its number of keys in the file divided by the number of partitions.
     private var expected = (database: 0, keyCount: 0)
     private let tasks: LoadingTasks<RDBFileError>
 
-    /// A worker stores a batch of this size in less than a millisecond, and then serves clients.
+    /// A batch is passed on when it reaches this size. It is small, so that workers can serve clients in between.
     private static let batchByteCount = 64 << 10
     /// The estimated overhead of each key in a batch.
     private static let keyByteCount = 64
@@ -113,7 +113,7 @@ final class KeyLoader {
         try tasks.finish()
     }
 
-    /// Waits until no worker stores keys any more. After an error, nothing may be stored later.
+    /// Waits for the batches that the workers have got, so that they store no keys after a failed loading has ended.
     func waitForWorkers() { tasks.wait() }
 
     /// Waits as `key-load-delay` says.

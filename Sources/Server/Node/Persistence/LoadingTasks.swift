@@ -19,7 +19,7 @@ final class LoadingTasks<Failure: Error>: Sendable {
         room = Semaphore(limit)
     }
 
-    /// Lets a worker run `task`. After an error, no further task runs.
+    /// Lets a worker run `task`. After an error, no further task starts.
     func run(on worker: Int, _ task: @escaping @Sendable (Executor) throws(Failure) -> Void) throws(Failure) {
         try throwFailure()
         room.wait()

@@ -71,7 +71,7 @@ final class LogReplay: @unchecked Sendable {
                 offset += consumed
                 switch interruption {
                 case .closes: throw .text("\(file): a command was refused")
-                // Another worker maintains the partition. This takes some microseconds.
+                // Another worker has locked the partition, for example to maintain it.
                 case .postponed(.busy): continue
                 default: guard consumed > 0 else { throw .text("\(file): a command cannot run while data are loaded") }
                 }

@@ -1,4 +1,5 @@
-// Loads the data while the workers serve clients. Commands that need the data are refused until the end.
+// Loads the data while the workers serve clients. Commands that need the data are refused until the end, unless the old
+// data stay in use.
 
 internal import Commands
 internal import Configuration
@@ -61,7 +62,7 @@ extension Node {
         applyExpiryMode(executor.call.keyspaces)
     }
 
-    /// Serves all commands again.
+    /// Ends the restrictions that `beginLoading` has set.
     ///
     /// - Parameter hasNewData: whether the data were replaced.
     func endLoading(hasNewData: Bool = true) {

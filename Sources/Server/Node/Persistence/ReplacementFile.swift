@@ -19,7 +19,7 @@ final class ReplacementFile: SnapshotDestination {
     /// disk do not wait long for it.
     private static let syncInterval = 32 << 20
 
-    /// The paths of all incomplete files of this process.
+    /// The temporary paths of the existing instances.
     private static let incomplete = Mutex<Set<String>>([])
 
     /// Deletes incomplete files, so that they cannot replace anything any more. Thread: any.

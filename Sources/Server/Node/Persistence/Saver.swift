@@ -14,14 +14,14 @@ struct SavingStatus: Sendable {
     /// The beginning of the current save; nil if none is running.
     var startTime: Int64?
     var lastSaveTime: Int64
-    /// The duration of the last save; nil before the first.
+    /// The duration of the last background save; nil before the first.
     var lastDuration: Int64?
     var lastAttemptTime: Int64 = 0
     var hasFailed = false
-    /// Whether the last snapshot was given up, because the disk was too slow. Writes are still accepted then.
+    /// Whether the last save was given up because of `snapshot-memory-limit`. This does not stop writes.
     var wasGivenUp = false
     var saveCount = 0
-    /// Whether another save follows the current one.
+    /// Whether a save starts as soon as no snapshot is running.
     var isScheduled = false
     /// The number of changes that the last complete save contains.
     var savedChangeCount = 0
@@ -81,12 +81,12 @@ final class Saver: Sendable {
         ReplacementFile.removeIncomplete(named: Self.temporaryName)
     }
 
-    /// Notes that a save is to follow the current one.
+    /// Lets a save start as soon as no snapshot is running.
     func schedule() { state.withLock { $0.isScheduled = true } }
 
     /// Starts to save in the background.
     ///
-    /// - Parameter atEnd: a function that gets whether the save succeeded. It runs on another thread.
+    /// - Parameter atEnd: a function that gets whether the save succeeded. It may run on any thread.
     /// - Returns: false if any snapshot is running already.
     func start(
         _ node: Node,
@@ -140,10 +140,10 @@ final class Saver: Sendable {
         node.updateWriteRefusal(node.configuration.withLock { $0 })
     }
 
-    /// Saves the data on this thread. All partitions must be locked, so all other commands wait.
+    /// Saves the data on this thread. All partitions must be locked, so other commands on keys wait.
     func saveNow(_ node: Node, _ configuration: Configuration, _ executor: Executor) throws(SystemError) {
         discardRunningSave()
-        // Like a snapshot, the file also gets the keys that have expired. They are ignored when it is loaded.
+        // Like a snapshot, the file also gets the keys that have expired. A primary skips them when it loads the file.
         for keyspace in executor.call.keyspaces { keyspace.lazyExpiry = .ignore }
         defer { node.applyExpiryMode(executor.call.keyspaces) }
         let file = ReplacementFile(configuration.dumpPath, temporaryName: "temp-\(getpid())-now.rdb")
@@ -176,7 +176,7 @@ extension Node {
     func releaseSnapshot() { isSnapshotRunning.store(false, ordering: .releasing) }
 
     /// Refuses writes while the append-only file cannot be written, after a failed save if
-    /// `stop-writes-on-bgsave-error` is on, and while a primary has too few replicas.
+    /// `stop-writes-on-bgsave-error` is on and there are `save` points, and while a primary has too few replicas.
     func updateWriteRefusal(_ configuration: Configuration) {
         if let error = appendOnlyFile.status.withLock({ $0.isOn ? $0.writeError : nil }) {
             return setWriteRefusal("MISCONF Errors writing to the AOF file: \(error)")

@@ -27,7 +27,7 @@ final class SnapshotThread: Sendable {
     private let makeDestination: @Sendable () -> any SnapshotDestination
     /// Whether the file is the base of an append-only file.
     private let isBase: Bool
-    /// Whether the loading thread itself takes the snapshot. All other snapshots wait for the end of a loading.
+    /// Whether the snapshot is a step of the loading. All other snapshots wait for the end of a loading.
     private let endsLoading: Bool
     /// The slots to write as commands for another node. Nil: all keys are written.
     private let slots: SlotSet?

@@ -3,7 +3,8 @@
 internal import Commands
 internal import Protocol
 
-/// The changes of one command or transaction. If they must be applied together, they are enclosed in MULTI and EXEC.
+/// A sequence of changes, usually of one command or transaction. If they must be applied together, they are enclosed in
+/// MULTI and EXEC.
 struct ChangeGroup {
     private(set) var bytes: [UInt8] = []
     /// The database in which the first command runs.
@@ -60,7 +61,7 @@ struct ChangeGroup {
     }
 }
 
-/// Like a `ChangeGroup`, but with borrowed bytes, so that recording a single command allocates no memory.
+/// Like a `ChangeGroup`, but with borrowed bytes, so that a single command is recorded without a temporary copy.
 ///
 /// Memory: valid only during the call to which it is passed.
 struct Changes: @unchecked Sendable {

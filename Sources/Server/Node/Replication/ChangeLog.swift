@@ -1,5 +1,5 @@
-// The change log: all changes of the data as commands, in one order. Replicas read it, each at its own offset, and the
-// append-only file gets the same changes.
+// The change log: the changes of the data as commands, in one order. Replicas read it, each at its own offset, and the
+// append-only file gets its changes through it.
 //
 // Its bytes are the stream of the replication protocol. The offset of a byte is the number of bytes before it. Blocks of
 // the log are freed when they are older than the backlog and no replica needs them.
@@ -17,7 +17,7 @@ internal import Synchronization
 struct ReplicationHistory: Equatable, Sendable {
     /// 40 hexadecimal digits.
     var id = randomID()
-    /// The replication ID that this node had before it became a primary; nil if there is none.
+    /// The replication ID from which this history has branched, for example at a promotion; nil if there is none.
     var previousID: String?
     /// Both histories are equal up to this offset.
     var previousEnd: Int64 = 0
@@ -72,7 +72,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
         var history = ReplicationHistory()
         /// All blocks have the same capacity, and all but the last are full.
         var blocks: [ChangeBlock] = []
-        /// The number of bytes that were ever appended.
+        /// The offset after the last byte.
         var end: Int64 = 0
         /// The database that the stream has selected.
         var database = 0
@@ -131,9 +131,10 @@ final class ChangeLog: ChangeRecorder, Sendable {
         slotChanges = SlotChangeFeed(node.core.table)
     }
 
-    /// The number of bytes that were ever appended.
+    /// The offset after the last byte.
     var endOffset: Int64 { endCounter.load(ordering: .acquiring) }
-    /// The offset after the last change of the data. Later bytes are only messages to the replicas.
+    /// The offset after the last change of the data, without later messages such as PING. On a replica, these messages
+    /// count as changes.
     var lastChangeOffset: Int64 { lastChange.load(ordering: .acquiring) }
     var history: ReplicationHistory { state.withLock { $0.history } }
     var readingWorkers: UInt64 { readingWorkerBits.load(ordering: .relaxed) }
@@ -143,7 +144,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
         state.withLock { ($0.isKept, $0.blocks.first?.start ?? $0.end, $0.backlogByteCount) }
     }
 
-    /// The memory of the log in bytes: of its last part, which is always kept, and of older blocks that slow replicas need.
+    /// The memory of the log in bytes: of the backlog, and of older blocks that slow replicas need.
     var memory: (backlog: Int, slowReplicas: Int) {
         state.withLock { state in
             let backlogStart = state.end - Int64(state.backlogByteCount)
@@ -152,7 +153,8 @@ final class ChangeLog: ChangeRecorder, Sendable {
         }
     }
 
-    /// The lag of the slowest replica as a fraction of `State.limit`. Above 1, the replica is disconnected.
+    /// The lag of the slowest replica as a fraction of `State.limit`. Above 1, the replica is dropped when the next
+    /// block begins.
     var pressure: Double {
         state.withLock { Double($0.end - ($0.readers.values.min() ?? $0.end)) / Double($0.limit) }
     }
@@ -205,7 +207,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     /// Notes the present position in the append-only file. Since the last change, replicas may have got a PING.
     func markPosition() { state.withLock { if $0.isFileOn, let position = $0.position { file.mark(position) } } }
 
-    /// Appends a command that does not change data, such as PING.
+    /// Appends a command for the replicas only, such as PING, unless the log is not kept or follows a primary.
     func append(command: String...) { append(words: command) }
     func append(words: [String]) {
         let command = ChangeGroup.command(words)
@@ -394,7 +396,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     func setLimits(backlogByteCount: Int, replicaLimit: Int) {
         state.withLock { state in
             state.backlogByteCount = backlogByteCount
-            // A replica is never given up while the backlog still has what it needs.
+            // A replica may lag by at least the size of the backlog.
             state.limit = replicaLimit == 0 ? .max : max(replicaLimit, backlogByteCount)
             freeOldBlocks(&state)
         }

@@ -32,14 +32,14 @@ final class ConfirmationWaits: Sendable {
         }
     }
 
-    /// Calls `attempt` after each confirmation, until it returns true.
+    /// Calls `attempt` now and at each call of `answer`, until it returns true.
     func add(_ clientID: Int64, until deadline: Int64, now: Int64, _ attempt: @escaping Attempt) {
         waits.withLock { $0.append(Wait(clientID: clientID, deadline: deadline, attempt: attempt)) }
         // A confirmation may have come just before.
         answer(now: now)
     }
 
-    /// Removes the wait of a client that has gone.
+    /// Removes the waits of `clientID` without answering them.
     func remove(_ clientID: Int64) { waits.withLock { $0.removeAll { $0.clientID == clientID } } }
 
     /// Ends the waits whose changes are confirmed, and those whose time is over.

@@ -45,7 +45,7 @@ extension Replication {
         node.follow(target, asksForPromotion: true)
     }
 
-    /// Lets clients write again.
+    /// Ends the failover and its pause of writes.
     ///
     /// - Parameter returnsToPrimary: whether this node becomes a primary again if the replica was asked already.
     func endFailover(_ node: Node, returnsToPrimary: Bool) {

@@ -13,7 +13,7 @@ final class PrimaryConnection {
     /// Received bytes that were not used yet.
     private var received: [UInt8] = []
     private var lastKeepAlive: Int64 = 0
-    /// Asked ten times per second during a wait, which ends with `stopped` if the result is false.
+    /// Asked ten times per second during a wait for input, which ends with `stopped` if the result is false.
     var isWanted = { true }
 
     init(_ address: SocketAddress, _ connector: Connector, timeoutSeconds: Int) throws(PrimaryLinkError) {
@@ -85,7 +85,7 @@ final class PrimaryConnection {
         return try line()
     }
 
-    /// Returns the next line. The primary sends empty lines while it prepares an answer.
+    /// Returns the next line that is not empty. The primary sends empty lines while it prepares an answer.
     func line() throws(PrimaryLinkError) -> String {
         while true {
             if let end = received.firstIndex(of: UInt8(ascii: "\n")) {

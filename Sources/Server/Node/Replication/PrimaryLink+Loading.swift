@@ -62,7 +62,7 @@ extension PrimaryLink {
         isDone.wait()
     }
 
-    /// Removes all data, and refuses clients until `endLoading`.
+    /// Removes all data, and refuses commands that need data until `endLoading`.
     private func removeData(_ executor: Executor) {
         node.beginLoading(executor)
         node.core.scripts.removeLibraries()

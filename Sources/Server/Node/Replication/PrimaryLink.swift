@@ -41,7 +41,7 @@ enum PrimaryLinkError: Error, CustomStringConvertible {
 
 /// Follows one primary until it is stopped. If the connection breaks, it connects again.
 ///
-/// Thread: its own, except for `start`, `stop` and `didClose`.
+/// Thread: any. Connecting and loading run on its own thread.
 final class PrimaryLink: Sendable {
     let address: SocketAddress
     let node: Node

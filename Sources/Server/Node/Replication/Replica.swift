@@ -8,7 +8,7 @@ final class Replica {
     enum Phase {
         /// The replica has sent options, but has not asked for data.
         case introducing
-        /// Another thread will send the snapshot on this connection, so the worker must not write to it.
+        /// Another thread will send the snapshot on this connection, so the worker writes only through `receiver`.
         case waitsForSnapshot
         case receivesSnapshot
         /// The replica loads the snapshot. Changes must not be sent now, because the replica could mistake them for a
@@ -45,7 +45,7 @@ final class Replica {
     var isOnline: Bool { phase == .online }
 }
 
-/// The public facts about a replica, for INFO, ROLE and WAIT.
+/// The facts about a replica that other threads can read, for example for INFO and WAIT.
 struct ReplicaReport: Sendable {
     let host: String
     let port: Int
@@ -55,7 +55,7 @@ struct ReplicaReport: Sendable {
     var offset: Int64 = 0
     /// The last offset that the replica has synced to its disk; nil if it does not report this.
     var syncedOffset: Int64?
-    /// When the replica confirmed the last offset, in Unix milliseconds.
+    /// When the replica last confirmed an offset or was registered, in Unix milliseconds.
     var confirmedAt: Int64
 
     var address: SocketAddress { SocketAddress(host: host, port: port) }

@@ -56,7 +56,7 @@ final class Replication: Sendable {
     }
 
     private let state = Mutex(State())
-    /// The offset up to which the primary's stream was received. Not all of it was applied yet.
+    /// The offset up to which the primary's stream was received. A part of it may not be applied yet.
     let receivedOffset = Atomic<Int64>(0)
     /// The bytes of snapshots and changes that came from the primary, and that went to replicas.
     let receivedBytes = Atomic<Int>(0)
@@ -66,7 +66,7 @@ final class Replication: Sendable {
 
     // MARK: Replicas
 
-    /// The replicas, in the order in which they came.
+    /// The replicas, in the order of their client ids.
     var replicas: [ReplicaReport] { state.withLock { $0.replicas.sorted { $0.key < $1.key }.map(\.value) } }
 
     var synchronizations: Synchronizations { state.withLock { $0.synchronizations } }
@@ -99,7 +99,7 @@ final class Replication: Sendable {
         }
     }
 
-    /// The number of replicas that have confirmed `offset`.
+    /// The number of online replicas that have confirmed `offset`.
     ///
     /// - Parameter isSynced: whether a replica only counts if it has synced everything before `offset` to its disk.
     func countConfirmed(_ offset: Int64, isSynced: Bool = false) -> Int {
@@ -121,7 +121,7 @@ final class Replication: Sendable {
         state.withLock { $0.replicas.values.allSatisfy { $0.phase != .online || $0.offset >= offset } }
     }
 
-    /// The number of replicas that were heard from in the last `seconds`.
+    /// The number of online replicas that were heard from in the last `seconds`.
     func countGood(within seconds: Int, now: Int64) -> Int {
         state.withLock { $0.replicas.values.count { $0.phase == .online && $0.lag(at: now) <= Int64(seconds) } }
     }
@@ -140,8 +140,8 @@ final class Replication: Sendable {
         }
     }
 
-    /// Returns the replicas that get the next snapshot, if it should begin now. A diskless one waits a few
-    /// seconds, so that more replicas can share it.
+    /// Returns the replicas that get the next snapshot, if it should begin now. A diskless one waits up to
+    /// `repl-diskless-sync-delay`, so that more replicas can share it.
     private func receiversToServe(_ configuration: Configuration, now: Int64) -> [SnapshotReceiver] {
         state.withLock { state in
             guard !state.receivers.isEmpty else { return [] }
@@ -339,7 +339,7 @@ extension Node {
         core.conditions.change { ($0.isReplica, $0.isStale, $0.isReadOnly) = (isReplica, isStale, isReadOnly) }
     }
 
-    /// Makes the replicas confirm their offsets at once.
+    /// Asks the replicas to confirm their offsets at once.
     func askForOffsets() {
         changeLog.append(command: "REPLCONF", "GETACK", "*")
         core.wake(workers: changeLog.readingWorkers)

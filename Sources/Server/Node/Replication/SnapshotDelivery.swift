@@ -18,7 +18,7 @@ final class SnapshotReceiver: Sendable {
     /// Whether the snapshot is announced with the replication ID and offset, as for PSYNC but not for SYNC.
     let wantsPosition: Bool
     let wantsOnlySnapshot: Bool
-    /// Whether the connection has failed, so that the replica has only a part of the snapshot.
+    /// Whether the connection has failed or was closed.
     let isLost = Atomic<Bool>(false)
     private let transport: Transport
     /// Whether the snapshot's thread is using the connection.

@@ -5,10 +5,11 @@ internal import Protocol
 
 /// Thread: one.
 struct StreamScanner {
-    /// The length of the commands after MULTI that were examined already.
+    /// The number of bytes of an incomplete transaction that were examined already.
     private var knownByteCount = 0
 
-    /// Returns how many bytes of `input` can run now: either all commands before the next transaction, or one transaction.
+    /// Returns how many bytes of `input` can run now: either the complete commands before the next transaction, or one
+    /// transaction.
     /// 0 if the first of them is not complete yet.
     ///
     /// - Parameter isInTransaction: whether `input` continues a transaction that has begun before it.
@@ -29,8 +30,8 @@ struct StreamScanner {
         return isOpen ? 0 : offset
     }
 
-    /// Returns the name and the end of the command at `offset`; nil if it is not complete. If the bytes are not a
-    /// command, the result is the end of the input, so that the executor reports the error.
+    /// Returns the name and the end of the command at `offset`; nil if it is not complete. A line break counts as a
+    /// command without a name. Malformed bytes are left for the executor to report.
     private static func command(of input: Bytes, at offset: Int) -> (name: Bytes, end: Int)? {
         guard offset < input.count else { return nil }
         let nothing = input[offset..<offset]

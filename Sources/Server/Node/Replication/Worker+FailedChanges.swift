@@ -1,5 +1,5 @@
-// Decides whether the server goes on when it cannot apply or store a change. After such a failure, its data differ from
-// those of the primary or the append-only file.
+// Decides whether the server goes on when it cannot apply or store a change. After such a failure, its data may differ
+// from those of the primary or the append-only file.
 
 internal import Configuration
 internal import Engine

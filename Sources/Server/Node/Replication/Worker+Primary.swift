@@ -41,7 +41,8 @@ extension Worker {
         }
         client.database = node.changeLog.selectedDatabase
         if stream.isNew || stream.history != former {
-            // The replicas must synchronize again. They are disconnected before INFO shows this node as connected.
+            // The replicas must synchronize again. Those of this worker are disconnected before INFO shows this node as
+            // connected.
             disconnectReplicas()
             node.disconnectReplicas()
         }
@@ -127,8 +128,8 @@ extension Worker {
         client.unloggedChanges.removeAll(keepingCapacity: true)
     }
 
-    /// Sends REPLCONF ACK to the primary, or closes the connection after `repl-timeout` of silence. Called once per
-    /// second, and when the primary asks.
+    /// Sends REPLCONF ACK to the primary, or closes the connection after `repl-timeout` of silence. Called after
+    /// connecting, once per second, and when the primary asks.
     func confirmToPrimary() {
         guard let primary, !primary.isClosed, let link = primary.primaryLink else { return }
         let (now, contact) = (executor.now, primary.lastInteraction)

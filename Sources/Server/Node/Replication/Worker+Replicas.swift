@@ -7,7 +7,7 @@ internal import Protocol
 internal import Synchronization
 
 extension Worker {
-    /// Sends new changes to all replicas, as far as their sockets take them.
+    /// Sends new changes to this worker's online replicas, as far as their sockets take them.
     func feedReplicas() {
         for client in replicas where !client.isClosed { feed(client) }
     }

@@ -1,7 +1,7 @@
-// `replica-write-quorum`: a client learns of a change only when enough replicas have it.
+// `replica-write-quorum`: a reply confirms a change only when enough replicas have it.
 //
 // Replies wait until then (`Worker+HeldReplies`), also those of reads, since a read may show a change that could still be
-// lost. If the primary dies, only a replica that has all such changes can replace it (`ClusterState+WriteQuorum`).
+// lost. `ClusterState+WriteQuorum` has the matching rules for failovers.
 
 internal import Commands
 internal import Configuration

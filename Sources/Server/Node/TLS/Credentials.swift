@@ -58,7 +58,7 @@ final class CredentialStore: Sendable {
 
     private let state = Mutex(State())
 
-    /// Nil until a configuration uses TLS. OpenSSL is not initialized before that.
+    /// Nil until a configuration uses TLS.
     var current: Credentials? { state.withLock { $0.credentials } }
 
     /// Loads the files of `settings` if TLS is used. After an error, the present credentials stay.

@@ -1,7 +1,7 @@
 // Runs the TLS handshakes of incoming connections.
 //
-// A handshake takes about a millisecond of CPU, and anybody can ask for one. So workers and the cluster's thread get a
-// connection only when its handshake is complete.
+// A handshake takes about a millisecond of CPU, and anybody can ask for one. So workers and the cluster's thread get an
+// incoming TLS connection only when its handshake is complete.
 
 internal import Configuration
 internal import Engine

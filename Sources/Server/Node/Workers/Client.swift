@@ -21,16 +21,16 @@ final class Client: Session {
     var isPeerClosed = false
     /// Whether the client is in the worker's list of clients with more to do.
     var isReady = false
-    /// Whether the client's next command must wait for a partition, a pause, or keys in transit.
+    /// Whether the client's next command must wait, for example for a partition or the end of a pause.
     var isPostponed = false
-    /// Whether the client's next command waits only for a partition.
+    /// Whether the client's next command is retried in the next turn, usually because a partition is busy.
     var isDelayed = false
     var isClosed = false
     /// Replies that the socket did not take at once, or that are held back.
     var pending: ReplyBuffer?
     /// The conditions for sending the pending replies; nil if they need not wait.
     var held: HeldReplies?
-    /// Whether messages of channels wait for the next batch.
+    /// Whether messages, such as those of channels, wait for the next batch.
     var hasPushes = false
     /// The waiting message, if there is only one. Several messages are copied to `pending`.
     var onlyPush: PushedFrame?
@@ -50,7 +50,7 @@ final class Client: Session {
     var isMonitor = false
     /// An offset in the change log after the client's last change.
     var changeOffset: Int64 = 0
-    /// The state of a replica of this node; nil for other clients.
+    /// Set when the client sends replica options with REPLCONF, or SYNC or PSYNC.
     var replica: Replica?
     /// The link to the primary whose changes arrive here; nil for other clients.
     var primaryLink: PrimaryLink? { didSet { sendsChanges = isPrimary || slotImport != nil } }
@@ -101,7 +101,7 @@ final class Client: Session {
     override var mayDebug: Bool { isDebugger }
     override func summary(now: Int64) -> String { line(now: now) }
     var localAddress: String { isUnixSocket ? "\(local.host):0" : local.description }
-    /// Whether the client runs on this machine.
+    /// Whether the client connected over the Unix socket or from a loopback address.
     var isLocal: Bool { isUnixSocket || peer.isLoopback }
 
     var isReplica: Bool { replica != nil }
@@ -114,8 +114,8 @@ final class Client: Session {
     /// show it. A client that only waits for a partition does not count: its command has not begun, and begins soon.
     var isBlocked: Bool { waitsForKeys || waitsForConfirmation || isPostponed && !isDelayed }
 
-    /// Whether the connection may be closed as soon as the peer has stopped sending. A command that waits only for a
-    /// partition or for other threads ends soon, so it is answered first.
+    /// Whether the connection may be closed as soon as the peer has stopped sending. Held replies, and commands that
+    /// wait only for a partition or for other threads, are finished first.
     var endsWithPeer: Bool {
         switch suspension {
         case .parts: waitsForConfirmation

@@ -8,7 +8,7 @@ extension Client {
     /// The estimated memory of the object and of its entries in lists.
     private static let ownByteCount = 1024
 
-    /// The memory of the client: the object, input that has not run yet, and output that has not been sent yet.
+    /// The estimated memory of the client with its buffers and its state, such as subscriptions and queued commands.
     var memoryByteCount: Int {
         var sum = Self.ownByteCount + input.allocatedByteCount + fieldsets.byteCount
         if isSubscriber { sum += subscriptionByteCount }

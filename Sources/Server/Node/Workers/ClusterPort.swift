@@ -46,7 +46,7 @@ final class ClusterPort: Sendable {
         set { links.store(newValue, ordering: .relaxed) }
     }
 
-    /// The memory of all bytes that wait to be sent on the cluster bus. Updated ten times per second.
+    /// The capacity of the send buffers of the cluster bus, in bytes. Updated ten times per second.
     var unsentByteCount: Int {
         get { unsent.load(ordering: .relaxed) }
         set { unsent.store(newValue, ordering: .relaxed) }

@@ -1,4 +1,4 @@
-// A cache of replies about the cluster's topology. They are long in a large cluster, and all clients ask for them.
+// A cache of replies about the cluster's topology. They are long in a large cluster, and many clients ask for them.
 
 internal import Cluster
 internal import Protocol

@@ -49,11 +49,11 @@ struct Defragmenter {
     }
     /// The time of the current pass in percent of the worker's time; 0 if there is none.
     private(set) var effort = 0
-    /// The time of the latest pass, in percent of the worker's time.
+    /// The `effort` of the last pass that has ended.
     private var latestEffort = 0
     /// When the latest pass began.
     private var began: Int64 = 0
-    /// The duration of all earlier passes.
+    /// The duration of the earlier passes since the statistics were reset.
     private var formerNanoseconds: Int64 = 0
     /// The memory that was lost when the pass began.
     private var unusedAtBegin = 0
@@ -126,7 +126,7 @@ struct Defragmenter {
     /// The duration of the current pass; 0 if there is none.
     func currentNanoseconds(at now: Int64) -> Int64 { effort == 0 ? 0 : now - began }
 
-    /// The duration of all passes.
+    /// The duration of the passes since the statistics were reset.
     func totalNanoseconds(at now: Int64) -> Int64 { formerNanoseconds + currentNanoseconds(at: now) }
 
     mutating func resetStatistics(at now: Int64) {

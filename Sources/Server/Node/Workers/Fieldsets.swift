@@ -2,10 +2,10 @@
 
 internal import Protocol
 
-/// The lists of one client. They are deleted when the connection ends, and by RESET.
+/// The lists of one client.
 struct Fieldsets {
     private var fieldsByName: [[UInt8]: [[UInt8]]] = [:]
-    /// The memory of all names and fields, in bytes.
+    /// The estimated memory of all names and fields, in bytes.
     private(set) var byteCount = 0
 
     /// The header of an array and the pointer to it.

@@ -18,18 +18,18 @@ struct PlannedShutdown: Sendable {
     let deadline: Int64
     /// The clients that have sent SHUTDOWN. They get a reply only if the process goes on.
     var clients: [Ticket]
-    /// Whether the data are saved, and a replica was told to take over. The shutdown cannot be aborted any more.
+    /// Whether the shutdown is past the step that saves the data, and cannot be aborted any more.
     var isFinal = false
 }
 
 extension Node {
-    /// Ends the process as soon as no long command is running.
+    /// Calls `shutDown` as soon as no long command or MIGRATE is using keys.
     func shutDownWhenPossible(_ options: ShutdownOptions, _ executor: Executor) {
         whenAllValuesAreHere(executor) { $0.shutDown(options, for: nil, $1) }
     }
 
-    /// Ends the process when the replicas have all changes, or after `shutdown-timeout`. Until then, writes wait. All
-    /// partitions must be locked, so that no command is interrupted.
+    /// Begins a shutdown. Without NOW, it first pauses writes until the replicas have all changes, for at most
+    /// `shutdown-timeout`. All partitions must be locked, so that no command is interrupted.
     func shutDown(_ options: ShutdownOptions, for client: Ticket?, _ executor: Executor) {
         let timeout = options.contains(.now) ? 0 : Int64(executor.worker.configuration.shutdownTimeoutSeconds) * 1000
         let new = PlannedShutdown(options: options, deadline: executor.now + timeout, clients: [])
@@ -102,20 +102,20 @@ extension Node {
     /// The client id under which the shutdown waits in `ConfirmationWaits`. No real client has it.
     private static let shutdownWait: Int64 = -1
 
-    /// Whether all replicas have confirmed the last change.
+    /// Whether all replicas have confirmed the last change, or this node is a replica itself.
     private var areReplicasCurrent: Bool {
         let end = changeLog.lastChangeOffset
         return replication.primary != nil || replication.replicas.allSatisfy { $0.offset >= end }
     }
 
-    /// Runs `body` with all partitions locked, as soon as no long command is running.
+    /// Runs `body` with all partitions locked, as soon as no long command or MIGRATE is using keys.
     private func whenAllValuesAreHere(_ executor: Executor, _ body: @escaping @Sendable (Node, Executor) -> Void) {
         guard !executor.withAllValues({ body(self, executor) }) else { return }
         executor.worker.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, body) }
     }
 
-    /// Saves the data, lets a replica take over if that is wanted, and ends the process. If the data cannot be saved, the
-    /// process goes on. All partitions must be locked.
+    /// Saves the data, lets a replica take over if that is wanted, and ends the process. Without FORCE, the process
+    /// goes on if saving fails, or with SAFE on a primary that has slots. All partitions must be locked.
     private func finish(_ plan: PlannedShutdown, _ executor: Executor) {
         reportReplicas(now: executor.now)
         let (options, configuration) = (plan.options, executor.worker.configuration)
@@ -138,7 +138,7 @@ extension Node {
         wait(plan, until: executor.now + 1000, for: hasHeard, executor) { node, _ in node.endProcess(configuration) }
     }
 
-    /// Asks a replica with all changes to take over this node's slots. Returns its node ID, or nil if there is none.
+    /// Asks a replica with all changes to take over this node's slots. Returns its node ID, or nil if none was asked.
     private func appointSuccessor() -> NodeID? {
         guard cluster != nil, replication.primary == nil else { return nil }
         let (end, replicas) = (changeLog.lastChangeOffset, replication.replicas)
@@ -183,7 +183,7 @@ extension Node {
     /// Returns whether everything that must be saved is on the disk.
     private func save(_ options: ShutdownOptions, _ configuration: Configuration, _ executor: Executor) -> Bool {
         var isSaved = true
-        // Nothing is saved during loading, because incomplete data would replace a complete file.
+        // Partly loaded data are not saved, because they would replace a complete file.
         let saves = options.contains(.save) || !options.contains(.noSave) && !configuration.savePoints.isEmpty
         if saves, !isLoading || loading.withLock({ $0.keepsOldData }) {
             log.notice("Saving the final RDB snapshot before exiting.")

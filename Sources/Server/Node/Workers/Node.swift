@@ -42,7 +42,7 @@ final class Node: @unchecked Sendable {
     let loadDelay = Atomic<Int>(0)
     /// How far the current loading is, and the results of the last one.
     let loading = Mutex(LoadingStatus())
-    /// Whether the workers do no periodic work (DEBUG PAUSE-CRON).
+    /// Whether the workers skip their ticks (DEBUG PAUSE-CRON).
     let areTicksPaused = Atomic<Bool>(false)
     /// Whether checksums of payloads and files are ignored (DEBUG SET-SKIP-CHECKSUM-VALIDATION).
     let skipsChecksums = Atomic<Bool>(false)
@@ -63,16 +63,16 @@ final class Node: @unchecked Sendable {
     let users: Mutex<UserTable>
     /// Held while the ACL file is written, so that an older state cannot replace a newer one.
     let usersFileLock = Mutex(())
-    /// The worker of each client, by its id.
+    /// The worker of each accepted client, by the client's id.
     let clientWorkers = Mutex<[Int64: Int]>([:])
     let isPIDFileWritten = Atomic<Bool>(false)
     /// Whether a signal has asked the process to end.
     let isEnding = Atomic<Bool>(false)
     /// The shutdown that has begun; nil if there is none.
     let shutdown = Mutex<PlannedShutdown?>(nil)
-    /// The memory of all keys. The first worker measures it every second.
+    /// The memory of all keys. The first worker tries to measure it every second.
     let keyByteCount = Atomic<Int>(0)
-    /// The peak of the used memory.
+    /// The highest used memory that a `MemoryReport` has seen.
     let peakMemory = Atomic<Int>(0)
 
     private let lastClientID = Atomic<Int64>(0)

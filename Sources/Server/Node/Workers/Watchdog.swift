@@ -2,7 +2,7 @@
 
 internal import Synchronization
 
-/// The last time that a worker reached the end of its loop. The worker writes it, and the cluster's thread reads it.
+/// When a worker last passed through its event loop, in monotonic milliseconds. Thread: any.
 final class Pulse: Sendable {
     private let beat = Atomic<Int64>(0)
 

@@ -36,7 +36,7 @@ extension Worker {
         acceptClients(from: token)
     }
 
-    /// Passes a new connection to the next worker.
+    /// Passes a new connection to the next worker, after its handshake if it uses TLS.
     private func distribute(_ file: Int32, _ kind: Listeners.Kind) {
         let target = node.nextWorker()
         if kind == .tls {
@@ -283,7 +283,7 @@ extension Worker {
         if let link = client.primaryLink { primaryDidClose(client, link) }
         if let current = client.slotImport { node.abandonImport(current.migration, .lostSource) }
         closed.append(client)
-        // Events may refer to the object until the turn ends. Its buffers are freed at once.
+        // Events may refer to the object until the turn ends. Its query and reply buffers are freed now.
         client.pending = nil
         client.input.release()
         if client.isPostponed {

@@ -22,7 +22,8 @@ struct HeldReplies {
 extension Worker {
     /// Whether replies must wait now.
     ///
-    /// - Parameter usesData: whether any of the replies answers a command on keys. Other replies, such as that of PING,
+    /// - Parameter usesData: whether any of the replies answers a command with `Command.usesData`. Other replies, such
+    ///   as that of PING,
     ///   do not wait for replicas: a replica could not connect otherwise.
     func mustHoldReplies(usesData: Bool) -> Bool {
         guard mayHoldReplies else { return false }
@@ -106,7 +107,7 @@ extension Worker {
         heldClients = []
     }
 
-    /// Replaces replies by an error, and closes the connections.
+    /// Drops the held replies and closes the connections. Sends an error first, unless older replies were pending.
     private func abandonReplies(of clients: [Client]) {
         // The descriptors of clients that were closed meanwhile may belong to new connections.
         let clients = clients.filter { !$0.isClosed }

@@ -1,6 +1,6 @@
 // Periodic work of a worker. At each tick, it maintains its share of the partitions, and checks timeouts and memory.
 // The first worker also starts saves and does the periodic work of replication. In idle turns a worker continues with
-// unfinished work. It locks one partition at a time, for about 50 µs.
+// unfinished work. Maintenance locks one partition at a time, for a short slice of work.
 
 internal import CSystem
 internal import Commands
@@ -114,7 +114,7 @@ extension Worker {
         return isFree
     }
 
-    /// Does unfinished work in an idle turn. Returns whether more is left.
+    /// Does unfinished work in an idle turn. Returns whether more can be done at once.
     func doIdleWork() -> Bool {
         // If a slow command has locked the partition, the next tick tries again.
         let isFree = housekeeping.unfinished.first.map { maintain($0) } ?? false
@@ -239,7 +239,7 @@ extension Worker {
         housekeeping.defragmenter.passEnded(unused: unused, at: now)
     }
 
-    /// The number of blocks that are examined between two checks of the clock. This takes about 20 µs.
+    /// The number of blocks that are examined between two checks of the clock.
     private static let movedBlocks = 100
 
     // MARK: Configuration

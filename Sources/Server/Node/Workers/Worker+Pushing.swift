@@ -1,8 +1,8 @@
-// Sends messages of channels to the clients of this worker.
+// Sends messages of channels and invalidations to the clients of this worker.
 //
 // Most of the cost is one system call for each subscriber. So after a batch for many subscribers, the worker serves
-// other clients for as long as the batch has taken. Messages that arrive meanwhile are sent together. The more is
-// published, the fewer system calls a message needs.
+// other clients for as long as the batch has taken, up to 10 ms. Messages that arrive meanwhile are sent together. The
+// more is published, the fewer system calls a message needs.
 
 internal import Cluster
 internal import Engine
@@ -53,9 +53,9 @@ extension Worker {
         frame.bytes(version: client.version).withBytes { client.keep($0) }
     }
 
-    /// A batch for fewer clients takes less than a millisecond.
+    /// No pause follows a batch for fewer clients than this.
     private static let largeBatch = 100
-    /// The maximum time that messages wait for the next batch, in nanoseconds.
+    /// The longest pause between two batches, in nanoseconds.
     private static let longestPause: Int64 = 10_000_000
 
     /// Sends the messages that wait, unless the last batch was large and has just ended.
@@ -92,7 +92,7 @@ extension Worker {
         pushedClients.removeAll(keepingCapacity: true)
     }
 
-    /// Sends bytes that all subscribers share. Only those that the socket does not take are copied.
+    /// Sends bytes that all subscribers share. Only those that cannot be sent at once are copied.
     private func sendDirectly(_ bytes: Bytes, to client: Client) {
         var sentCount = 0
         if client.pending == nil {

@@ -38,7 +38,7 @@ extension Worker {
         flush(client)
     }
 
-    /// Writes pending replies until the socket takes no more.
+    /// Writes pending replies, unless they are held, until the socket takes no more.
     func flush(_ client: Client) {
         guard let pending = client.pending, client.held == nil else { return }
         guard write(pending, of: client) else { return close(client) }
@@ -82,8 +82,8 @@ extension Worker {
         }
     }
 
-    /// Whether the replies of the run exceed the client's hard limit. This includes bytes that the socket could take at
-    /// once, because all replies stay in memory until the run ends.
+    /// Whether the replies of the run and the pending ones exceed `outputByteLimit`. This includes bytes that the
+    /// socket could take at once, because all replies stay in memory until the run ends.
     @inline(__always)
     private func exceedsOutputLimit(to client: Client) -> Bool {
         executor.reply.hasOverflowed

@@ -1,7 +1,7 @@
 // A worker: a thread with an event loop and its own clients.
 //
-// A worker reads, runs and answers the commands of its clients itself. Other threads do not touch these clients, but
-// send messages to the worker.
+// A worker reads and answers the commands of its clients, and runs most of them itself. Other threads reach these
+// clients by sending messages to the worker.
 
 internal import Commands
 internal import Configuration
@@ -10,7 +10,7 @@ internal import Glibc
 internal import Protocol
 internal import Synchronization
 
-/// Memory: owns its read buffer. Thread: its own, from `run` on.
+/// Memory: owns its read buffer. Thread: its mutable state belongs to its own thread, from `run` on.
 @safe
 final class Worker: @unchecked Sendable {
     let index: Int
@@ -23,19 +23,19 @@ final class Worker: @unchecked Sendable {
     var configuration: Configuration
 
     var clients: [Int64: Client] = [:]
-    /// Clients with more input than may run in one turn.
+    /// Clients that are served in the next turn without a new event.
     var ready: [Client] = []
     /// The ready clients that the present turn has not served yet. The next one is the last.
     private var turn: [Client] = []
     /// Clients whose next command waits for changed conditions.
     var postponed: [Client] = []
-    /// Clients whose next command needs a partition that a slow command has locked.
+    /// Clients whose next command is retried in the next turn, usually because a partition is busy.
     var blocked: [Client] = []
     /// Work that waits for the next tick.
     private var afterTick: [@Sendable (Executor) -> Void] = []
     /// Whether replies may have to wait for the disk (`appendfsync always`) or for replicas (`replica-write-quorum`).
     var mayHoldReplies = false
-    /// Whether the append-only file cannot be written. New writes are refused then, so replies do not wait.
+    /// Whether the append-only file cannot be written. New writes are refused then, so no reply waits for the disk.
     var isDiskFailing = false
     /// Clients whose replies wait for the disk or for replicas.
     var heldClients: [Client] = []
@@ -49,13 +49,13 @@ final class Worker: @unchecked Sendable {
     var replicas: [Client] = []
     /// Clients of this worker that get a notice when slots move.
     var topologySubscribers: Set<Int64> = []
-    /// Clients that get messages of channels with the next batch.
+    /// Clients that get messages with the next batch.
     var pushedClients: [Client] = []
     /// When the next batch may be sent, in monotonic nanoseconds; 0: at once.
     var nextPushTime: Int64 = 0
     /// Closed clients. They are kept until the turn ends, because its events may still refer to them.
     var closed: [Client] = []
-    /// Whether connections wait that could not be accepted because no descriptor was free.
+    /// Whether accepting has failed, usually for lack of descriptors, so that the next tick must try again.
     var isAcceptingLate = false
     /// Listening sockets that have reached their limit for this turn. They continue in the next one.
     var busyListeners: Set<Poller.Token> = []
@@ -64,7 +64,8 @@ final class Worker: @unchecked Sendable {
     var rates = Rates()
     let pulse = Pulse()
     var housekeeping: Housekeeping
-    /// The size class of the largest client that may be closed for its memory. Other workers read it.
+    /// The size class of the largest client that may be closed for its memory. It may be outdated. Other workers read
+    /// it.
     let largestClientClass = Atomic<Int>(0)
     /// The size of the read buffer.
     static let readByteCount = 64 * 1024
@@ -188,8 +189,8 @@ final class Worker: @unchecked Sendable {
         if case .deliver(let bytes, let id) = message { deliver(bytes, to: id) } else { executor.handle(message) }
     }
 
-    /// Retries the commands that waited for a pause or for keys in transit, and redirects clients that wait for keys
-    /// that have moved.
+    /// Retries the commands that waited for changed conditions, and redirects clients that wait for keys that have
+    /// moved.
     private func conditionsDidChange() {
         resumedVersion = core.conditions.version
         if core.isClusterEnabled {
