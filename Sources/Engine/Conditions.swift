@@ -1,8 +1,8 @@
-// Conditions that commands respect besides the keys: the owners of slots, a pause, monitors, keys in transit.
+// Conditions that commands respect besides the keys, such as the owners of slots, pauses and keys in transit.
 //
 // A thread that changes a condition publishes it on the `ConditionBoard`. Each time a worker has locked partitions, it
 // compares the board's version with the one that it read last. So once every partition has been locked and unlocked
-// again, every running command knows the change.
+// again, every command that holds a partition knows the change.
 
 public import Cluster
 public import Keyspace
@@ -41,7 +41,7 @@ public struct Conditions: Sendable {
     /// The owner of each slot; nil if the node is not in a cluster.
     public var slotMap: SlotMap?
     public var pauses: [PauseReason: Pause] = [:]
-    /// Clients that receive every command (MONITOR).
+    /// The clients that have sent MONITOR.
     public var monitors: [SessionAddress] = []
     /// Whether clients want to be told about changes of keys with certain prefixes (`Broadcasts`).
     var isBroadcasting = false
@@ -59,9 +59,10 @@ public struct Conditions: Sendable {
     public var isImporting = false
     /// Whether clients cannot write, because this node is a replica.
     public var isReadOnly = false
-    /// Whether clients cannot read, because this replica has no connection to its primary.
+    /// Whether clients cannot read, because this replica is not in sync with its primary and `replica-serve-stale-data`
+    /// is off.
     public var isStale = false
-    /// Whether the data are being loaded. Commands that need them are refused.
+    /// Whether the data are being loaded. Commands that need them are delayed at first, and then refused.
     public var isLoading = false
     /// Whether new data are being loaded beside the present ones, which clients can use meanwhile.
     public var isStaging = false
@@ -81,8 +82,8 @@ public struct Conditions: Sendable {
 }
 
 extension Conditions {
-    /// The conditions for the commands of a log or of the primary. They run even if the node refuses such commands of
-    /// clients.
+    /// The conditions for the commands of a log, the primary or a slot import. They run even if the node refuses such
+    /// commands of clients.
     var whileReplaying: Conditions {
         var conditions = self
         (conditions.slotMap, conditions.pauses, conditions.decisionCount) = (nil, [:], 0)

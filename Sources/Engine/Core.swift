@@ -4,8 +4,8 @@ public import Commands
 public import Keyspace
 public import Synchronization
 
-/// The frequency of the processor's counter, which measures how long commands take. Reading the counter takes a third
-/// of the time that reading the system's clock takes.
+/// The frequency of the processor's counter, which measures how long commands take. Reading the counter is faster than
+/// reading the system's clock.
 public struct Ticks: Sendable {
     public let perMicrosecond: Double
 
@@ -13,7 +13,7 @@ public struct Ticks: Sendable {
 
     public func microseconds(_ ticks: UInt64) -> Double { Double(ticks) / perMicrosecond }
 
-    /// Returns the number of ticks, limited to about a century, so that sums cannot overflow.
+    /// Returns the number of ticks, limited to about a century.
     public func ticks(microseconds: Int64) -> UInt64 {
         UInt64(Double(min(max(0, microseconds), 3_000_000_000_000_000)) * perMicrosecond)
     }
@@ -122,7 +122,7 @@ public final class Core: @unchecked Sendable {
     }
 }
 
-/// A message from another thread to a worker.
+/// A message to a worker, from another thread or from the worker itself.
 public enum Message: Sendable {
     /// The reply to a command that waited for keys; nil if it has exceeded the output limit.
     case served(Wait, reply: [UInt8]?, ticks: UInt64)

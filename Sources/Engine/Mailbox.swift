@@ -38,7 +38,7 @@ public final class Mailbox<Message: Sendable>: Sendable {
 
     /// Announces that the receiver is going to sleep.
     ///
-    /// - Returns: false if there is a message, so that the receiver must not sleep.
+    /// - Returns: false if there may be a message or an `alert`, so that the receiver must not sleep.
     public func prepareToSleep() -> Bool {
         isAsleep.store(true, ordering: .sequentiallyConsistent)
         guard hasMessages.load(ordering: .sequentiallyConsistent) else { return true }

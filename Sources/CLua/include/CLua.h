@@ -1,4 +1,4 @@
-// LuaJIT's headers, and the functions that must be written in C because Lua errors unwind through them.
+// LuaJIT's headers, and the functions around it that are written in C, mainly because Lua errors unwind through them.
 //
 // An error must never unwind through Swift code. So Swift functions return their errors, and C code raises them.
 
@@ -58,5 +58,5 @@ bool apus_lua_has_room(lua_State *_Nonnull state);
 /// Writes a number to `text`, which must have 32 bytes. `digit_count` is at most 17. Returns the length.
 int apus_lua_format(char *_Nonnull text, double number, int digit_count);
 
-/// Returns the offset of `part` in `text`, or -1. Takes linear time. Swift does not import `memmem`.
+/// Returns the offset of `part` in `text`, or -1. Swift does not import `memmem`.
 long apus_lua_search(const void *_Nonnull text, size_t count, const void *_Nonnull part, size_t part_count);

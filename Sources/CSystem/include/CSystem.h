@@ -20,7 +20,7 @@ static inline void apus_pause(void) {
 #endif
 }
 
-/// The processor's tick counter. It never goes back, and its frequency must be measured.
+/// The processor's tick counter. Its frequency must be measured.
 static inline uint64_t apus_ticks(void) {
 #if defined(__x86_64__)
     return __builtin_ia32_rdtsc();
@@ -53,7 +53,7 @@ int apus_accept(int listener);
 void apus_name_thread(const char *name);
 
 /// Gives the calling thread a small share of the CPU and a long time slice. Since Linux 6.12, a waking thread with a
-/// shorter slice preempts it at once.
+/// shorter slice can preempt it.
 void apus_lower_priority(void);
 
 /// Lets the calling thread run only on these processors. Returns false if the system refuses.
@@ -73,7 +73,7 @@ void apus_add_signal_stack(void);
 void apus_open_syslog(const char *name, int facility);
 void apus_syslog(int severity, const char *message);
 
-/// Disables huge pages for this process, whatever the system's setting is.
+/// Disables transparent huge pages for this process, whatever the system's setting is.
 void apus_refuse_huge_pages(void);
 
 /// Copies the strings of the environment to the heap, so that their original memory can be overwritten. Call this once,

@@ -24,7 +24,7 @@ struct ChannelRights {
             || globs.contains { glob in glob.withBytes { isPattern ? $0.order(name) == 0 : globMatches($0, name) } }
     }
 
-    /// Returns the position of the first channel that the call must not use. A client may always unsubscribe.
+    /// Returns the position of the first channel that the call must not use. Unsubscribing needs no channel rights.
     func firstForbidden(_ command: Command, _ arguments: Arguments) -> Int? {
         guard !allowAll, command.flags.contains(.pubsub) else { return nil }
         switch command.name {

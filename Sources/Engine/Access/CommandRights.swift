@@ -8,7 +8,8 @@ struct CommandRights {
     private var isAllowed: [Bool]
     /// The first arguments with which a forbidden command is allowed (`+select|0`), by the number of the command.
     private var firstArguments: [Int: Set<[UInt8]>] = [:]
-    /// `+@all` or `-@all`, and the later rules in their order. A rule replaces earlier ones with the same name.
+    /// `+@all` or `-@all`, and the later rules in their order. A rule replaces earlier ones with the same name, and
+    /// those for its subcommands or first arguments.
     private(set) var rules: [Rule]
 
     private static let bar = UInt8(ascii: "|")

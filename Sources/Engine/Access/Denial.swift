@@ -1,4 +1,4 @@
-// Why the ACL rules deny a command, and the error texts. Those that Redis also has match it byte for byte.
+// Why the ACL rules deny a command, and the error texts.
 
 public import Commands
 public import Protocol

@@ -22,7 +22,8 @@ public struct DenialLog: Sendable {
 
     /// Longer names are cut, so that a client without rights cannot fill the memory.
     static let nameByteLimit = 4096
-    /// An event is counted in an existing entry if that is one of the last ten, and at most a minute old, as in Redis.
+    /// An event is counted in an existing entry if that is one of the last ten, and was updated within a minute, as in
+    /// Redis.
     private static let grouping = (entryCount: 10, milliseconds: Int64(60_000))
 
     /// The oldest comes first.

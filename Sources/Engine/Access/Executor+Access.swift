@@ -1,7 +1,7 @@
 // Checks calls against the rights of a session's user.
 //
-// Each session has a copy of its user, so a check needs no lock. A session with all rights is never checked. After a
-// change of users, each worker renews the copies of its sessions.
+// Each session has a copy of its user, so a check needs no lock. The check is skipped if one selector of the user
+// allows everything. After a change of users, each worker renews the copies of its sessions.
 
 public import Commands
 public import Protocol

@@ -2,7 +2,7 @@
 
 public import Configuration
 
-/// The table always contains the default user. A change that fails changes nothing.
+/// The table always contains the default user. If `change` or `load` fails, the table stays as it was.
 public struct UserTable: Sendable {
     public private(set) var defaultUser: User
     private var others: [[UInt8]: User] = [:]

@@ -1,4 +1,4 @@
-// The settings that each command reads, in the units in which it needs them.
+// The settings that a worker reads while it runs commands, in the units in which it needs them.
 
 public import Configuration
 internal import Glibc
@@ -15,7 +15,7 @@ public struct ExecutionSettings {
 
     let bulkByteCount: Int
     public let queryBufferByteCount: Int
-    /// The maximum number of output bytes of a client, at least 1. A client with more is closed.
+    /// The hard limit for the output of a normal client, in bytes; `Int.max` for none. A client with more is closed.
     public let outputByteLimit: Int
     /// Whether there is a `maxmemory`.
     public let isMemoryLimited: Bool
@@ -30,9 +30,9 @@ public struct ExecutionSettings {
     let mayEvict: Bool
     /// Whether the executor must know if a run has used keys (`replica-write-quorum`).
     let notesUseOfData: Bool
-    /// A command that takes this many ticks or more is reported to the slow log and the latency monitor.
+    /// The lower of the thresholds of the slow log and the latency monitor; `UInt64.max` if both are off.
     let slowTicks: UInt64
-    /// Whether quick commands may be timed together, because the slow log and the latency monitor need no exact times.
+    /// Whether quick commands may be timed together: no threshold for slow commands or large replies is too low.
     let timesTogether: Bool
     /// The threshold of the slow log. If it is negative, nothing is logged.
     let slowlogMicroseconds: Int64

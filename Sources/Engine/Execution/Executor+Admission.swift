@@ -1,11 +1,11 @@
-// Checks that can keep a command from running, in Redis's order. Most commands skip all of them.
+// Checks that can keep a command from running, and the replies that refuse it. Most commands skip these checks.
 
 internal import Commands
 internal import Keyspace
 internal import Protocol
 
 extension Executor {
-    /// Runs, queues, postpones or refuses a command for which an obstacle is set.
+    /// Runs, queues, postpones or refuses a command on the slow path, for example because an obstacle is set.
     @inline(never)
     func executeWithObstacles(
         _ command: Command,
@@ -207,7 +207,7 @@ extension Executor {
         return transaction.queued.contains { $0.command.flags.contains(.noAsyncLoading) }
     }
 
-    /// Whether a command or transaction with these flags must wait for the end of a pause.
+    /// Whether a command or transaction with these flags must wait because of a pause or `awaitsDecision`.
     func isHeldBack(_ flags: CommandFlags) -> Bool {
         let pauses = pauses.filter { now < $0.end }
         if pauses.contains(where: { $0.mode == .all }) { return true }
@@ -227,7 +227,7 @@ extension Executor {
     func mute(_ session: Session, since mark: Int) {
         guard session.suspension == nil else { return }
         switch session.replyMode {
-        case .on, .skipNext: break  // The command has switched replies on, or off for the next command.
+        case .on, .skipNext: break  // SKIP applies to the next command.
         case .off: reply.rewind(to: mark)
         case .skipping:
             reply.rewind(to: mark)
@@ -276,7 +276,8 @@ extension Executor {
         return .closes
     }
 
-    /// Refuses a request whose first word names no command.
+    /// Refuses a request whose first word names no command. But a replayed request runs if the command table knows its
+    /// recorded name.
     func refuseUnknown(_ arguments: Arguments, _ session: Session) -> Interruption? {
         if !session.obstacles.isDisjoint(with: [.killed, .closing]) { return .closes }
         if isReplaying, let command = core.table.command(recordedAs: arguments), command.arity.allows(arguments.count) {

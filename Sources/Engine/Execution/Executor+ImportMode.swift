@@ -1,5 +1,5 @@
 // In `import-mode`, a program copies the data of another server to this primary. That server decides when keys are
-// removed, so they neither expire nor are evicted here. Only the program's clients see expired keys.
+// removed, so neither expiry nor eviction removes them here. Only the program's clients see expired keys.
 
 internal import Commands
 internal import Keyspace
@@ -13,7 +13,7 @@ extension Executor {
     }
 
     /// Shows the expired keys of the locked partitions until `restoreExpiryMode`. Returns false and does nothing if the
-    /// node does not import.
+    /// node does not import or is a replica.
     func showExpiredKeys() -> Bool {
         let conditions = core.conditions.current
         guard conditions.isImporting, !conditions.isReplica else { return false }

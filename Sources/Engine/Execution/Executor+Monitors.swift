@@ -4,11 +4,12 @@ internal import Commands
 public import Protocol
 
 extension Executor {
-    /// Sends a command with its original arguments to all monitoring clients, unless its flags hide it. The messages
-    /// are posted while the partitions are still locked, so that they arrive in the order in which the commands ran.
+    /// Sends a command to all monitoring clients, unless its flags hide it. Secret arguments are replaced. The messages
+    /// are posted while the partitions are still locked, so that commands on the same key are shown in the order in
+    /// which they ran.
     func feedMonitors(_ command: Command, _ arguments: Arguments, _ session: Session) {
-        // Redis shows EXEC after the commands of its transaction. Here every command is shown when it ends, which gives
-        // the same order.
+        // Redis shows EXEC after the commands of its transaction. This function is called after a command's body, which
+        // gives the same order. Scripts are shown before they run (`ScriptCommands`).
         guard !command.flags.contains(.admin), !command.flags.contains(.skipMonitor) else {
             return
         }

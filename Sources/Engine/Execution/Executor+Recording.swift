@@ -3,17 +3,17 @@
 public import Commands
 internal import Keyspace
 
-/// Receives all changes of the data as commands. The append-only file is a recorder.
+/// Receives all changes of the data as commands. The server's recorder is `ChangeLog`.
 public protocol ChangeRecorder: AnyObject, Sendable {
-    /// Records the effects of one command or transaction, which must be applied as a whole. They are valid only during
-    /// the call.
+    /// Records effects that must be applied as a whole, such as those of one command or transaction. They are valid
+    /// only during the call.
     ///
     /// The partitions of the keys are still locked, so the calls about one key come in the order of its changes.
     /// Several workers may call this function at the same time, for keys of different partitions.
     func record(_ effects: Effects)
 
-    /// The workers that send changes to replicas, as bits. They are woken after each change. Bit 0 also stands for
-    /// worker 64, and so on.
+    /// The workers that send changes to replicas, as bits. They are woken when partitions are unlocked after changes.
+    /// Bit 0 also stands for worker 64, and so on.
     var readingWorkers: UInt64 { get }
 }
 
@@ -35,10 +35,11 @@ extension Executor {
         confirmConditions()
     }
 
-    /// Whether the call reports all changes, not only those of keys that are watched or waited for.
+    /// Whether the call must report changes even if no locked partition needs them (`KeyObservers.areNeeded`).
     var reportsAllChanges: Bool { settings.recordsChanges || recorder != nil || isBroadcasting }
 
-    /// Records the changes of the command that has just run. Those of a transaction are recorded together at its end.
+    /// Records the changes of the command that has just run. Those of a transaction or script are recorded together at
+    /// its end.
     func log() {
         call.concludeEffects()
         if !isInTransaction { recordEffects() }

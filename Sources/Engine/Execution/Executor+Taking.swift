@@ -12,7 +12,7 @@ enum Taking {
     case taken
     /// This node does not serve the keys: the command was answered with a redirection or an error.
     case refused
-    /// A slow command has locked one of the partitions.
+    /// One of the partitions is locked for other work.
     case busy
 }
 
@@ -93,7 +93,7 @@ extension Executor {
         return isSame
     }
 
-    /// The partitions that a command touches.
+    /// The partitions that a command needs at its start. SCAN and scripts may lock more later.
     func partitions(of command: Command, _ arguments: Arguments, _ session: Session? = nil) -> PartitionSet {
         let partitions = core.partitions
         switch command.scope {
@@ -248,7 +248,8 @@ extension Executor {
         if core.conditions.version != conditionsVersion { learnConditions() }
     }
 
-    /// Stops serving slots when the lease has ended. Called once for each run of commands, because it reads the clock.
+    /// Stops serving slots when the lease has ended. It reads the clock, so it is not called for each command, but at
+    /// the start of a run and after conditions have changed.
     @inline(__always)
     func confirmLease() {
         if hasLeaseEnded { leaseDidEnd() }
@@ -311,7 +312,8 @@ extension Executor {
         if isThere { obstacles.insert(obstacle) } else { obstacles.remove(obstacle) }
     }
 
-    /// Stops serving slots, because the lease has ended and other nodes may own them now. The next run checks again.
+    /// Stops serving slots, because the lease has ended and other nodes may own them now. The next `confirmConditions`
+    /// checks again.
     @inline(never)
     private func leaseDidEnd() {
         conditionsVersion = -1

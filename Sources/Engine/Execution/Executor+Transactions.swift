@@ -6,7 +6,8 @@ internal import Keyspace
 internal import Protocol
 
 extension Executor {
-    /// Runs the queued commands of `session` without interruption, and writes all replies as one array.
+    /// Runs the queued commands of `session`, and writes their replies as one array. Runs none if the transaction was
+    /// aborted or a watched key has changed.
     func runTransaction(_ session: Session) {
         guard let transaction = session.transaction else { return reply.error("ERR EXEC without MULTI") }
         let isBroken = session.watches.contains { $0.isBroken || hasExpired($0) }
@@ -117,7 +118,8 @@ extension Executor {
         if session.suspension == nil { resume(session) }
     }
 
-    /// Continues paused transactions that had to wait for the end of CLIENT PAUSE. Called when conditions have changed.
+    /// Continues paused transactions that had to wait until writes are allowed (`isHeldBack`). Called when conditions
+    /// have changed.
     public func resumeHeldTransactions() {
         guard !heldTransactions.isEmpty else { return }
         let held = heldTransactions
@@ -168,7 +170,7 @@ struct PausedTransaction {
 }
 
 /// A wait or a watch that partitions list for a client. When it has ended, it is ignored, and it is removed from the
-/// lists as soon as its partitions are free.
+/// lists by `unlist`.
 enum Registration {
     case wait(Wait)
     case watch(Watch)
@@ -195,7 +197,7 @@ extension Executor {
         }
     }
 
-    /// Removes ended waits and watches whose partitions were busy. No command may be running.
+    /// Removes ended waits and watches that `unlist` has deferred. No command may be running.
     public func removeEndedRegistrations() {
         guard !unlisted.isEmpty else { return }
         let registrations = unlisted

@@ -12,7 +12,7 @@ struct LocalKey: Hashable {
 }
 
 extension Executor {
-    /// Removes the keys in `localKeys` that have expired. Called several times per second.
+    /// Removes the keys in `localKeys` that have expired. Called `hz` times per second.
     public func expireLocalKeys() {
         guard !localKeys.isEmpty else { return }
         for local in localKeys {

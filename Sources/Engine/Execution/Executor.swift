@@ -1,6 +1,6 @@
 // Runs the requests of one client at a time: parse a batch, prefetch its keys, run it, write the replies.
 //
-// All commands take the same steps:
+// A command takes those of these steps that apply to it:
 //
 //     admit      may this session run it? authentication, arity, transactions, a pause (`Executor+Admission`)
 //     take       lock the partitions of its keys (`Executor+Taking`)
@@ -26,14 +26,14 @@ public enum Interruption {
     case postponed(Postponement)
     /// The last command has begun, and its reply comes later.
     case suspended
-    /// The connection ends once the replies are sent.
+    /// The connection must be closed.
     case closes
 }
 
 public enum Postponement {
     /// A needed partition is locked, or another short delay applies: try again soon.
     case busy
-    /// A pause, or keys in transit: try again when the conditions have changed.
+    /// A longer delay, such as a pause or keys in transit: try again when the conditions have changed.
     case conditions
 }
 
@@ -106,7 +106,7 @@ public final class Executor {
     public internal(set) var session: Session?
     /// Reasons why all commands of this worker must take the slow path (`executeWithObstacles`).
     var obstacles: Session.Obstacles = []
-    /// The owner of each slot; nil if the node is not in a cluster.
+    /// The owner of each slot. Nil outside a cluster, and while the commands of a file or of the primary run.
     public internal(set) var slotMap: SlotMap?
     /// The slot map in the conditions. Unlike `slotMap`, it stays set while `isReplaying`.
     var publishedSlotMap: SlotMap?
@@ -137,7 +137,7 @@ public final class Executor {
     public internal(set) var hasUsedData = false
     /// When the loading of data began, in Unix milliseconds.
     var loadingStart: Int64 = 0
-    /// Whether clients are changing the data of a replica.
+    /// Whether the running commands come from clients of a writable replica.
     var isWritableReplica = false
     /// The error that sends clients to the primary; nil on a primary and in a cluster.
     var redirectionToPrimary: String?
@@ -146,8 +146,8 @@ public final class Executor {
     /// The error for all writes; nil if writes are allowed.
     var writeRefusal: String?
     public var payloadRules = RDBReadingRules()
-    /// Whether the running commands come from the append-only file, the primary or a slot import. They must run
-    /// whatever the conditions are: the node may not know its slots yet, and the data may exceed `maxmemory`.
+    /// Whether the running commands come from the append-only file, the primary or a slot import. They ignore most
+    /// conditions (`Conditions.whileReplaying`). Of these commands, only those of a slot import respect `maxmemory`.
     public var isReplaying = false {
         didSet { conditionsVersion = -1 }
     }
@@ -161,7 +161,7 @@ public final class Executor {
     public var importMap: SlotMap? {
         didSet { isReplaying = importMap != nil }
     }
-    /// Whether expired keys exist for the running commands.
+    /// Whether the commands of the primary or of a slot import are running, which see expired keys.
     var seesExpiredKeys: Bool { isFollowing || importMap != nil }
     /// Whether commands must lock partitions or check the owners of slots.
     let mustTake: Bool
@@ -169,7 +169,7 @@ public final class Executor {
     var allowance = Int.max
     /// The partition from which keys are evicted next.
     var evictionPartition = 0
-    /// Whether the last attempt to reclaim memory has failed.
+    /// Whether the last attempt to reclaim memory before a command has failed.
     var isMemoryExhausted = false
     /// Whether the commands of a transaction or of a script are running.
     var isInTransaction = false
@@ -190,7 +190,7 @@ public final class Executor {
 
     /// Waits of this worker's sessions that have a deadline.
     var deadlines = Deadlines<Wait>()
-    /// Waits and watches that have ended, but are still registered because their partitions were busy.
+    /// Waits and watches that have ended, but are still registered because their partitions were not locked.
     var unlisted: [Registration] = []
     /// The reply of the running command, if other threads write a part of it.
     var lateReply: LateReply?
@@ -211,10 +211,10 @@ public final class Executor {
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.
     private let prepared = PreparedRequests()
-    /// Why the last request that was executed ended the run, if it did.
+    /// Why the run ends. Valid after `execute` has returned false.
     private var interruption: Interruption?
-    /// After this many bytes of replies, a run stops, so that they are sent. Otherwise one pipeline of large values
-    /// could fill the memory.
+    /// After this many bytes of replies, a run stops at the end of its batch, so that they are sent. Otherwise one
+    /// pipeline of large values could fill the memory.
     private static let replyLimitOfRun = 1 << 20
 
     public init(core: Core, index: Int, settings: ExecutionSettings) {
@@ -317,8 +317,8 @@ public final class Executor {
         prepareToRun()
     }
 
-    /// Sets the call's time, and adopts changed conditions. With one worker, it also takes all partitions, which costs
-    /// nothing.
+    /// Sets the call's time, and adopts changed conditions. A single worker also takes its partition, which needs no
+    /// lock, unless the worker is stalled.
     func prepareToRun() {
         call.now = now
         confirmConditions()
@@ -417,7 +417,7 @@ public final class Executor {
         return nil
     }
 
-    /// Counts the untimed calls since the last reading of the counter, and reads it.
+    /// If there are untimed calls, reads the counter and counts them.
     @inline(__always)
     func settle() { if untimed.count > 0 { settleUntimed() } }
 
@@ -438,7 +438,7 @@ public final class Executor {
         untimed.removeAll()
     }
 
-    /// A command with a larger reply is not quick.
+    /// A larger reply ends a series of quick commands that are timed together.
     static let quickReplyByteCount = 4096
 
     /// Runs and counts `command`, which is admitted and whose partitions are locked.
@@ -471,7 +471,7 @@ public final class Executor {
         return session.obstacles.isDisjoint(with: [.closing, .killed]) ? nil : .closes
     }
 
-    /// Reads the counter after other work between two commands, so that no command's duration includes that work.
+    /// Reads the counter, so that the next command's duration does not include the work before this call.
     @inline(__always)
     func readCounter() { lastEnd = apus_ticks() }
 

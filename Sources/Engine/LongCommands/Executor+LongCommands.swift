@@ -5,7 +5,7 @@
 //     lend the values of its keys                   ->    run the body again
 //     take them back, report the changes, reply     <-
 //
-// Meanwhile no partition is locked, and only commands that name the same keys must wait, as for keys in transit.
+// Meanwhile the command locks no partition. Its keys are in transit, so commands that may touch them must wait.
 // Blocking commands, replayed commands and those of a transaction or script stay on their worker. So does SORT with
 // patterns, because it may read any key.
 

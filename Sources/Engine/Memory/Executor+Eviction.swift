@@ -10,12 +10,13 @@ private enum Room {
     case enough
     /// The limit is exceeded, but more memory can be reclaimed: commands are not refused meanwhile.
     case working
-    /// The limit is exceeded, and no key may be evicted.
+    /// The limit is exceeded, and no key can be evicted.
     case exhausted
 }
 
 extension Executor {
-    /// Whether the keys of the locked partitions have grown beyond the allowance. Checked before every command.
+    /// Whether the keys of the locked partitions have grown beyond the allowance. False for the commands of a file or
+    /// of the primary.
     var isShortOfMemory: Bool {
         @inline(__always) get {
             settings.isMemoryLimited && call.hold.usedBytes > allowance && (!isReplaying || importMap != nil)
@@ -80,8 +81,8 @@ extension Executor {
         return perform(command, arguments, firstKey, session)
     }
 
-    /// Reclaims memory before `command` runs. Returns false if that fails and the command needs memory. Unlocks the
-    /// partitions, because keys in other partitions may have to be evicted.
+    /// Reclaims memory before `command` runs. Returns false if that fails and the command has the flag `denyoom`.
+    /// Unlocks the partitions, because keys in other partitions may have to be evicted.
     @inline(never)
     func makeRoom(for command: Command, _ session: Session) -> Bool {
         release()
@@ -124,7 +125,7 @@ extension Executor {
         var (room, fruitless, steps) = (Room.enough, 0, 0)
         var wasBusy = false
         while core.memory.room < 0 {
-            // No key is evicted while removed values can still be freed.
+            // Partitions with removed values to free come first, so that fewer keys are evicted.
             let partition = wasBusy ? evictionPartition : core.memory.partitionToFree ?? evictionPartition
             if partition == evictionPartition { evictionPartition = (partition + 1) % core.partitions.count }
             var hasFreed = false

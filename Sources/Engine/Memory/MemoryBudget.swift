@@ -1,6 +1,6 @@
 // The memory that the process may use (`maxmemory`), and how much of it is left.
 //
-// Partitions count the memory of keys, and workers count that of clients, both to the byte. The rest comes from the
+// Partitions count the memory of keys, and workers count that of clients. The rest comes from the
 // allocator's figure. This varies by hundreds of kilobytes with the allocator's caches, but such variations must not
 // cause evictions. So the rest is only updated when it has changed by more than a megabyte.
 
@@ -15,7 +15,7 @@ public final class MemoryBudget: Sendable {
     private let lastMeasured = Atomic<Int>(0)
     /// The memory of all keys. Counted only while there is a limit.
     private let keys = Atomic<Int>(0)
-    /// The memory of all clients' buffers.
+    /// The memory of the clients, as their workers have reported it.
     private let clients = Atomic<Int>(0)
     /// The partitions whose removed values still hold memory, a bit for each. Kept only while there is a limit.
     private let unfreed = Atomic<UInt64>(0)

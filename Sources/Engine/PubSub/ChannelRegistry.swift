@@ -88,7 +88,7 @@ public final class ChannelRegistry: Sendable {
 
     // MARK: Publishing
 
-    /// Calls `post` with the message for each worker that has subscribers of `channel`.
+    /// Calls `post` for the channel and for each matching pattern, once for each worker that has subscribers.
     ///
     /// - Returns: the number of receivers. A client counts once for each matching subscription.
     func publish(

@@ -11,8 +11,8 @@ extension Executor {
         if !events.isEmpty { publish(event, of: key.bytes, database: database, events) }
     }
 
-    /// Publishes an event on the channel of the key and on that of the event. The partition of the key is locked, so
-    /// the messages have the order of the changes.
+    /// Publishes an event on the channel of the key and on that of the event, as far as `events` enables them. The
+    /// partition of the key is locked, so the messages about the key have the order of the changes.
     func publish(_ event: KeyEvent, of key: Bytes, database: Int, _ events: KeyspaceEvents) {
         // The keys of a slot that is being moved here do not exist for clients yet.
         guard events.contains(event.kind.class), !core.channels.isEmpty, importMap == nil else { return }

@@ -2,7 +2,7 @@
 //
 //     publisher's worker                        subscriber's worker
 //     find the workers with subscribers
-//     encode the message once
+//     encode the message
 //     post it to these workers            ->    push it to each subscriber
 //
 // A worker also posts messages to itself. So a subscriber gets the messages in the order in which they were published,
@@ -109,7 +109,7 @@ extension Core {
 extension Session {
     /// The number of subscriptions of one kind.
     public final func subscriptionCount(_ kind: ChannelKind) -> Int { subscriptions?[kind].count ?? 0 }
-    /// The memory of the client's subscriptions, in bytes.
+    /// The estimated memory of the client's subscriptions, in bytes.
     public final var subscriptionByteCount: Int { subscriptions?.byteCount ?? 0 }
 
     /// Notes whether the client is a subscriber. With RESP2, it may then only send a few commands, because it could not

@@ -1,4 +1,4 @@
-// Finds the patterns that match a channel, without a look at those that cannot match.
+// Finds the patterns that match a channel, without testing those whose literal beginning differs.
 
 internal import Protocol
 

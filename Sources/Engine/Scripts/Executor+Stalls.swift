@@ -1,5 +1,5 @@
-// Keeps a worker responsive while it is stalled: it runs a slow script, or waits for something that a script has
-// locked.
+// Keeps a worker responsive while it is stalled: its script is slow or waits for another thread, or the worker waits
+// for something that a script has locked.
 //
 // The stalled work stays on the stack. The executor sets its state aside, and lets the worker do one limited turn of
 // its event loop. Nothing in such a turn may wait for a partition or use Lua.
@@ -42,7 +42,8 @@ extension Executor {
         learnConditions()
     }
 
-    /// Like `run`, for a stalled worker. It uses its own batch of requests, because the usual one is still in use.
+    /// Like `run`, for a stalled worker, but runs at most one request. It uses its own batch of requests, because the
+    /// usual one is still in use.
     public func runWhileStalled(_ session: Session, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         begin(session)
         defer { end() }
@@ -80,7 +81,7 @@ extension Executor {
 
     /// Returns how slow scripts affect the command; nil if it can run as usual.
     func hindrance(for command: Command, _ arguments: Arguments, _ session: Session) -> Hindrance? {
-        // This worker is still stalled, although the script has just ended.
+        // This worker is stalled, but no script is slow at present.
         guard let first = slowScripts.first else { return .postponed }
         if command.flags.contains(.allowBusy), command.keys.isEmpty {
             let isQueued = session.transaction != nil && !command.flags.contains(.transactional)

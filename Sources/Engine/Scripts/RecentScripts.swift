@@ -1,4 +1,4 @@
-// The scripts that a worker has run last. Finding one of them needs no lock, no hash and no allocation.
+// The scripts that a worker has looked up recently. Finding one of them needs no lock, no hash and no allocation.
 
 internal import Commands
 internal import Protocol

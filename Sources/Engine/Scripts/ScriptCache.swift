@@ -5,7 +5,7 @@ internal import Protocol
 struct ScriptCache {
     private final class Item {
         let program: Program
-        /// The value of `useCount` at the last use.
+        /// The value of `useCount` at the last lookup in this cache.
         var lastUse = 0
 
         init(_ program: Program) { self.program = program }

@@ -45,7 +45,7 @@ public enum ScriptCommands {
         let (executor, session) = (call.executor, call.session)
         // Monitors see the script before its commands.
         if executor.obstacles.contains(.monitored) { executor.showMonitors(call.command, call.arguments, session) }
-        // Redis checks the number of keys first, unless the name cannot be that of a script.
+        // For EVAL, and for EVALSHA with a digest of the right length, Redis checks the number of keys first.
         if naming == .source || naming == .digest && call.arguments[1].count == 40 { _ = try keyCount(call, naming) }
         // Earlier commands of a transaction may have replaced the script with which it was admitted.
         let script =

@@ -1,4 +1,4 @@
-// Admits and runs the commands of a script. The checks have Redis's order.
+// Admits and runs the commands of a script.
 
 internal import CSystem
 internal import Cluster
@@ -71,7 +71,7 @@ extension ScriptRunner: ScriptHost {
         if run.isReadOnly, !command.flags.isDisjoint(with: [.write, .mayReplicate]) {
             return "ERR Write commands are not allowed from read-only scripts."
         }
-        // A script that has begun to write must not fail half way.
+        // A script that has begun to write is not stopped by the next checks, which would leave it half done.
         guard command.flags.contains(.write), !run.hasWritten else { return nil }
         if let refusal = executor.refusalForState(of: command, session) { return refusal }
         return run.isOutOfMemory && command.flags.contains(.denyoom)

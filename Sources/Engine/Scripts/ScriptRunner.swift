@@ -12,7 +12,7 @@ internal import Synchronization
 
 /// Thread: the worker's.
 final class ScriptRunner {
-    /// The state of a running script. It retains nothing, so that each command can copy it for free.
+    /// The state of a running script. It retains nothing, so that each command can copy it cheaply.
     struct Run {
         let flags: ScriptFlags?
         /// The command that has started the script. The command table keeps it alive.

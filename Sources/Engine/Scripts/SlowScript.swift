@@ -38,7 +38,7 @@ final class SlowScript: Sendable {
     /// Returns false if the script was killed.
     func beginWriting() -> Bool { leaveReading(for: .writing) }
 
-    /// Returns false if the script has written.
+    /// Returns false if the script has written or was created as not killable.
     func kill() -> Bool { leaveReading(for: .killed) }
 
     private func leaveReading(for next: State) -> Bool {
@@ -51,7 +51,7 @@ extension Executor {
     /// The error for commands that cannot run beside a slow script; nil if there is no such script.
     public var busyText: String? { slowScripts.first?.busyText }
 
-    /// Kills the slow scripts or functions that have not written.
+    /// Kills the slow scripts or functions that can be killed. Throws if there is none.
     func killSlowScripts(_ kind: ScriptEnvironment.Kind) throws(ScriptError) {
         guard let busyText else { throw ScriptError(text: "NOTBUSY No scripts in execution right now.") }
         let results = slowScripts.filter { $0.kind == kind }.map { $0.kill() }

@@ -48,9 +48,9 @@ open class Session {
             mayGetPushes = isSubscriber || tracking != nil || isTrackingTarget
         }
     }
-    /// Whether the client gets the messages of tracking for another client.
+    /// Whether a client has named this one in CLIENT TRACKING … REDIRECT. It is not reset.
     public final var isTrackingTarget = false { didSet { if isTrackingTarget { mayGetPushes = true } } }
-    /// Whether the client may get messages besides its replies.
+    /// Whether the client may get published messages or invalidations.
     public internal(set) final var mayGetPushes = false
     /// The reason why the reply to the last command comes later; nil if it does not.
     public internal(set) final var suspension: Suspension?
@@ -83,13 +83,13 @@ open class Session {
         case longCommand(LongCommand)
     }
 
-    /// Conditions that delay, change or forbid the next command. They are checked together, once per command.
+    /// Conditions that make the next command take the slow path. They are checked together, once per command.
     public struct Obstacles: OptionSet, Sendable {
         public let rawValue: UInt32
         public init(rawValue: UInt32) { self.rawValue = rawValue }
 
         public static let unauthenticated = Obstacles(rawValue: 1 << 0)
-        /// The client's user does not have all rights.
+        /// No selector of the client's user allows everything.
         static let restricted = Obstacles(rawValue: 1 << 20)
         /// Commands are queued for EXEC.
         public static let transaction = Obstacles(rawValue: 1 << 1)
@@ -98,16 +98,16 @@ open class Session {
         public static let closing = Obstacles(rawValue: 1 << 3)
         /// The connection ends at once.
         public static let killed = Obstacles(rawValue: 1 << 4)
-        /// The next command is served in a slot that is being imported.
+        /// The client has sent ASKING, so the next command may be served in a slot that is being imported.
         public static let asking = Obstacles(rawValue: 1 << 5)
         /// The client has sent CLIENT IMPORT-SOURCE ON.
         public static let importSource = Obstacles(rawValue: 1 << 23)
-        /// The client is a monitor or a replica, and must not use keys.
+        /// The client is a monitor or a replica, so commands that read or write data are refused.
         public static let onlyListens = Obstacles(rawValue: 1 << 6)
         /// The client is a subscriber with RESP2, and may only send a few commands.
         static let onlySubscribes = Obstacles(rawValue: 1 << 7)
 
-        /// The keys that the client reads must be remembered.
+        /// CLIENT TRACKING is on, so the keys that the client reads may have to be remembered.
         static let tracksReads = Obstacles(rawValue: 1 << 18)
 
         // The following obstacles apply to all clients of a worker.
@@ -125,7 +125,7 @@ open class Session {
         static let refusesWrites = Obstacles(rawValue: 1 << 13)
         /// Writes are refused, because this node copies the data of a primary.
         static let readOnly = Obstacles(rawValue: 1 << 14)
-        /// Reads are refused, because this replica has no connection to its primary.
+        /// Commands without the flag `stale` are refused (`Conditions.isStale`).
         static let stale = Obstacles(rawValue: 1 << 15)
         /// The data are being loaded.
         static let loading = Obstacles(rawValue: 1 << 16)

@@ -16,7 +16,7 @@ public final class Transaction {
     public private(set) var flags: CommandFlags = []
     /// The partitions that the queued commands need.
     private(set) var partitions = PartitionSet.none
-    /// The memory that the queued commands use, in bytes.
+    /// The estimated memory that the queued commands use, in bytes.
     public private(set) var byteCount = 0
     /// The memory of a queued command besides its arguments.
     private static let ownByteCount = 96
@@ -34,7 +34,7 @@ public final class Transaction {
 
 extension Session {
     /// The flags of `command`. For EXEC, these are the flags of all queued commands together. The header of a script
-    /// can add flags.
+    /// can change the flags.
     func flags(of command: Command) -> CommandFlags {
         if command.flags.contains(.runsScript), let script { return script.admissionFlags(of: command) }
         return command.runsTransaction ? transaction?.flags ?? [] : command.flags

@@ -17,8 +17,7 @@ public final class Watch: Sendable {
     struct Item: Sendable {
         let key: WatchedKey
         let partition: Int
-        /// Whether the key existed when WATCH ran. If it does not exist at EXEC, it has expired, which counts as a
-        /// change.
+        /// Whether the key existed when WATCH ran. If such a key has expired at EXEC, this counts as a change.
         let wasThere: Bool
     }
 
@@ -38,7 +37,7 @@ public final class Watch: Sendable {
     /// An estimate of the memory that the watch uses, in bytes. It includes the entries in the partitions' lists.
     public var byteCount: Int { items.reduce(0) { $0 + $1.key.bytes.count + 200 } }
 
-    /// Whether a watched key was changed.
+    /// Whether a watched key was changed. EXEC checks separately for keys that have expired.
     public var isBroken: Bool { broken.load(ordering: .acquiring) }
     func markBroken() { broken.store(true, ordering: .releasing) }
 }

@@ -54,13 +54,13 @@ extension Executor {
         confirmConditions()
     }
 
-    /// Copies the next keys of these partitions, for about 50 µs. No command may be running.
+    /// Copies the next keys of these partitions, or the next parts of a large value. No command may be running.
     ///
     /// - Returns: whether more can be copied now.
     public func continueSnapshot(of partitions: [Int]) -> Bool {
         guard let snapshot else { return false }
         var hasMore = false
-        var isEnded = !snapshot.isOpen  // Too many copies waited to be written.
+        var isEnded = !snapshot.isOpen  // For example, the snapshot was cancelled or has exceeded its limit.
         if !isEnded, snapshot.mayContinue {
             if let partition = partitions.first(where: snapshot.needs) {
                 (hasMore, isEnded) = copyKeys(of: partition, for: snapshot)
@@ -110,7 +110,8 @@ extension Executor {
 
     /// Copies the keys that a command may change, unless the running snapshot has them already.
     ///
-    /// - Parameter session: nil if the command must not be delayed, because it was blocked or is part of a script.
+    /// - Parameter session: nil if the command must not be delayed, because it was blocked or is part of a running
+    ///   transaction or script.
     /// - Returns: why the command must wait; nil if it may run now.
     func preserveKeys(of command: Command, _ arguments: Arguments, _ session: Session?) -> Postponement? {
         guard let snapshot else { return nil }

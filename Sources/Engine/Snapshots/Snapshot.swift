@@ -4,7 +4,7 @@
 // follow when all small ones are copied, one value after the other, because a file contains each value in one piece.
 //
 // If the writing thread falls behind, the workers stop copying, except for what a command is about to change. These
-// copies must wait in memory. If they exceed the limit, the snapshot is given up, so that a slow disk stops no command.
+// copies must wait in memory. Near the limit, such commands are delayed briefly. Above it, the snapshot is given up.
 
 public import Keyspace
 internal import Synchronization
@@ -13,7 +13,7 @@ internal import Synchronization
 public enum SnapshotPart: Sendable {
     /// Entries to write. The batch must be returned with `Snapshot.recycle`.
     case entries(EntryBatch)
-    /// A large value is copied in parts. Some arrive before `endOfEntries`, because commands change the value.
+    /// A large value is copied in parts. Some may arrive before `endOfEntries`, because commands change the value.
     case value(GradualCopy)
     case elements(CopiedPart, of: GradualCopy)
     /// All entries were sent. The large values are complete one after the other, in the order in which they began.
@@ -58,8 +58,8 @@ public final class Snapshot: SnapshotOutput {
     private let byteLimit: Int
     /// When commands were first slowed down, in Unix milliseconds.
     private let firstDelay = Atomic<Int64>(0)
-    /// If more bytes are queued, workers stop copying until a batch was written. So a worker copies for less than half a
-    /// millisecond, and then sleeps. If it ran without a pause, other threads would wait for its core.
+    /// While this many bytes are queued, workers copy only what commands are about to change. If a worker copied
+    /// without a pause, other threads would wait for its core.
     private let queueLimit: Int
 
     /// A batch with more bytes is sent to the writing thread.

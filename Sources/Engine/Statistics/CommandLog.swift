@@ -61,7 +61,7 @@ public struct CommandLog {
 }
 
 extension Executor {
-    /// Logs a command that took longer than `slowlog-log-slower-than`, and informs the latency monitor.
+    /// Logs a command that took at least `slowlog-log-slower-than`, and informs the latency monitor.
     @inline(never)
     func noteSlow(_ command: Command, _ arguments: Arguments, _ ticks: UInt64, _ session: Session) {
         let microseconds = Int64(core.ticks.microseconds(ticks))

@@ -128,7 +128,7 @@ public struct CommandStatistics: ~Copyable {
     }
 }
 
-/// The calls of one command since the processor's counter was last read. Reading it takes 9 ns, as long as a GET needs
+/// The calls of one command since the processor's counter was last read. Reading it takes about as long as a GET needs
 /// to look up its key.
 struct UntimedCalls {
     private(set) var index = -1

@@ -106,7 +106,7 @@ public final class HotKeys: Sendable {
 }
 
 extension Executor {
-    /// Counts some of the keys of a client's command that has run.
+    /// Counts some of the keys of a client's command that has run. A flush deletes the counts of its keys.
     func sampleKeys(of command: Command, _ arguments: Arguments, _ session: Session) {
         guard settings.hotKeyPercent > 0 else { return }
         if case .allValues = command.scope, command.flags.contains(.write) {
@@ -126,8 +126,8 @@ extension Executor {
 }
 
 extension Command {
-    /// Whether HOTKEYS counts the command's keys. False if the command only inspects its keys, or if they are channels
-    /// or cursors. The commands of a script are counted in its place.
+    /// Whether HOTKEYS counts the command's keys. False for OBJECT and server commands, and if the keys are channels or
+    /// cursors. The commands of a script are counted in its place.
     fileprivate var accessesKeys: Bool {
         group != .server && group != .scripting && containerName != "object"
             && !keys.contains { $0.access.contains(.notKey) }

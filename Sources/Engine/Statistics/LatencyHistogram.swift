@@ -1,7 +1,7 @@
 // The durations of a command's calls, in steps that are fine enough for percentiles.
 
-/// Counts durations in steps. There are 16 steps between a power of two and the next one, so a step is at most 6 %
-/// wide.
+/// Counts durations in steps. There are 16 steps between a power of two and the next one, so a step is at most 6.25 %
+/// wide. Durations below 16 ticks count as 16.
 ///
 /// Thread: its owner's. Unit: ticks of the processor's counter.
 @safe
@@ -12,7 +12,7 @@ public final class LatencyHistogram: @unchecked Sendable {
     private let counts: UnsafeMutablePointer<UInt64>
     /// The duration of a call when calls were last recorded together and none of them was delayed.
     private var usualTicks: UInt64 = 0
-    /// Five microseconds or more, depending on the processor. No quick call takes so long by itself.
+    /// About five microseconds with a counter of 3 GHz. A quick call usually takes much less.
     private static let heldUpTicks: UInt64 = 16_384
 
     public init() {
@@ -89,7 +89,7 @@ public final class LatencyHistogram: @unchecked Sendable {
         return 0
     }
 
-    /// How many calls took at most `ticks`.
+    /// The number of calls in the steps that end at or below `ticks`.
     public func count(upTo ticks: Double) -> UInt64 {
         var seen: UInt64 = 0
         for index in 0..<Self.stepCount where Self.upperBound(index) <= ticks {

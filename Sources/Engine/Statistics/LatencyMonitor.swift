@@ -1,4 +1,4 @@
-// Delays of a worker longer than `latency-monitor-threshold`, as LATENCY shows them.
+// Delays of a worker that reach `latency-monitor-threshold`, as LATENCY shows them.
 
 /// The longest recent delays for each cause.
 public struct LatencyMonitor {

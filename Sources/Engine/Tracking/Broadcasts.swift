@@ -3,10 +3,10 @@
 internal import Protocol
 internal import Synchronization
 
-/// A key that has changed, and the client that has changed it last.
+/// A key that has changed, and the client that has changed it.
 struct ChangedKey: Sendable {
     let bytes: [UInt8]
-    /// The client's ID. Nil if no client made the change, as with expiry and eviction.
+    /// The client's ID. Nil if no client made the change, as with expiry and eviction, or if several clients did.
     let changer: Int64?
 }
 

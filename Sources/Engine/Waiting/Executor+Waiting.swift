@@ -2,7 +2,8 @@
 // handles messages from other threads, replies that they complete (`LateReply`), and `KeysInTransit`.
 //
 // Changed keys are noted while a command runs. After the command, or after the whole transaction, the clients that wait
-// for these keys are served in the order in which they came. Only then are the partitions unlocked.
+// for these keys are served in the order in which they came, before the partitions are unlocked. A client whose command
+// uses keys in transit is served later.
 
 internal import CSystem
 internal import Cluster
@@ -31,7 +32,7 @@ extension Executor {
             }
         }
         guard !isInTransaction else {
-            call.mustHandleWaits = false  // EXEC serves the waiting clients at its end.
+            call.mustHandleWaits = false  // EXEC or the script serves the waiting clients at its end.
             return false
         }
         // A long transaction must not serve keys that have expired meanwhile.
@@ -144,8 +145,8 @@ extension Executor {
         return true
     }
 
-    /// Runs `body`, which writes a reply for another session than the current one. The output limits of the two
-    /// sessions must not affect each other.
+    /// Runs `body`, which writes the reply of a suspended session, with a separate buffer. So the output limits of that
+    /// session and of a running one do not affect each other.
     private func writingApart<Result>(version: UInt8, _ body: () -> Result) -> Result {
         reply.exchange(with: otherReply)
         defer {
@@ -176,7 +177,7 @@ extension Executor {
         if case .keys(let present) = wait.session.suspension { present === wait } else { false }
     }
 
-    /// Ends a wait that this thread has claimed, with the reply that `write` writes.
+    /// Completes a wait that was served or ended, with the reply that `write` writes.
     private func finish(_ wait: Wait, ticks: UInt64, _ write: (ReplyBuffer) -> Void) {
         let session = wait.session
         if wait.deadline != nil { deadlines.remove(wait) }
@@ -232,7 +233,7 @@ extension Executor {
         if wait.deadline != nil { deadlines.insert(wait) }
     }
 
-    /// The first deadline of all waits, in Unix milliseconds.
+    /// The first deadline of this worker's waits, in Unix milliseconds; `Int64.max` for none.
     public var firstDeadline: Int64 { deadlines.first }
     public var deadlineCount: Int { deadlines.count }
 
@@ -326,7 +327,7 @@ extension Call {
 // MARK: - Keys in transit
 
 extension Executor {
-    /// Whether a command must wait because one of its keys is in transit.
+    /// Whether a command must wait because it may touch a key in transit.
     func waitsForTransit(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
         guard command.runsTransaction else { return touchesTransit(command, arguments) }
         return session.transaction?.queued.contains { touchesTransit($0.command, $0.arguments.arguments) } ?? false

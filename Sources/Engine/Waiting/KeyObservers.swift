@@ -12,7 +12,7 @@ final class KeyObservers: @unchecked Sendable {
     var watches = WatchRegistry()
     var waits = WaitRegistry()
     var transit = KeysInTransit()
-    /// The executor that has locked the partition. It is up to date only while `areNeeded` is true, changes are
+    /// The executor that has locked the partition. It may be outdated unless `areNeeded` is true, changes are
     /// recorded, or a snapshot is running.
     @safe unowned(unsafe) var executor: Executor?
     /// Whether changes are recorded, including expiry and eviction.

@@ -1,5 +1,5 @@
-// Keys that commands must not touch for a while: MIGRATE is sending them to another server, or a long command has
-// borrowed their values.
+// Keys that commands must not touch for a while: MIGRATE is moving them to another server, a long command has borrowed
+// their values, or a paused transaction still needs them.
 
 internal import Keyspace
 

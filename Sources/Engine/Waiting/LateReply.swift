@@ -1,4 +1,4 @@
-// Replies that other threads complete: CLUSTER INFO, CLIENT LIST, MIGRATE.
+// Replies that other threads complete, such as those of CLUSTER INFO, CLIENT LIST and MIGRATE.
 //
 // The command leaves a gap in its reply, and gives the other thread a ticket for it. After the command, or after its
 // transaction, the session is suspended until all gaps are filled. No partition is locked meanwhile. Only a script
@@ -9,7 +9,7 @@ internal import Protocol
 /// Thread: the client's worker.
 public final class LateReply: @unchecked Sendable {
     let session: Session
-    /// The bytes that the command has written itself.
+    /// The bytes that the command or its transaction has written itself.
     private var written: [UInt8] = []
     private var gaps: [(offset: Int, part: [UInt8]?)] = []
     private var missing = 0

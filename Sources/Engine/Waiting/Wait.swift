@@ -9,7 +9,7 @@ internal import Keyspace
 internal import Protocol
 internal import Synchronization
 
-/// A key of a database, named by its hash. If two keys share a hash, a command is run again needlessly.
+/// A key of a database, named by its hash. If two keys share a hash, a command may be run again needlessly.
 struct AwaitedKey: Hashable {
     let database: Int
     let hash: UInt64
@@ -52,7 +52,7 @@ public final class Wait: Timed, @unchecked Sendable {
 
     /// When the command must run again even if no key has changed; nil for never.
     var retryTime: Int64?
-    /// Whether the command was served just before its deadline, which then no longer applies.
+    /// Whether the command was served before its timeout was handled. The deadline then no longer applies.
     var isLate = false
     /// The position in its worker's heap of deadlines.
     var heapIndex = 0
@@ -112,8 +112,8 @@ public final class Wait: Timed, @unchecked Sendable {
     /// - Parameter isServed: whether the command has got its reply.
     func endTrying(isServed: Bool) { state.store(isServed ? .ended : .waiting, ordering: .releasing) }
 
-    /// Ends the wait on the client's worker. Returns false if the command was served. If another thread is running the
-    /// command again, this function waits until that attempt has ended.
+    /// Ends the wait on the client's worker. Returns false if the wait has already ended. If another thread is running
+    /// the command again, this function waits until that attempt has ended.
     func tryEnd() -> Bool {
         while true {
             let (isEnded, found) = state.compareExchange(

@@ -1,5 +1,5 @@
-// The commands that wait for keys of one partition, and which of these keys are ready: they have changed, so the
-// commands must be retried.
+// The commands that wait for keys of one partition, and which of these keys are ready: they have changed or a retry
+// time has come, so the commands must be retried.
 
 internal import Keyspace
 internal import Protocol

@@ -1,7 +1,8 @@
-// The globals of scripts. A script can reach only what this file lists, and can change none of it.
+// The globals of scripts. Besides KEYS and ARGV, a script gets only the globals that this file lists. The table of
+// globals and the tables of libraries are read-only.
 //
 // LuaJIT has no read-only tables. So scripts get empty tables, called views, whose metatables forward reads and refuse
-// writes. Functions that ignore metatables are replaced by ones that know the views.
+// writes. Functions such as `rawset` and `next`, which ignore metatables, are replaced by ones that know the views.
 
 enum Sandbox {
     /// Lua code. It takes the Swift functions, and returns the tables that `ScriptEnvironment` needs.

@@ -217,7 +217,7 @@ public final class ScriptEnvironment {
         }
     }
 
-    /// Returns the error on top of the stack as a text that begins with an error code.
+    /// Returns the error on top of the stack as a text: the field `err` of a table, or else a text with the code ERR.
     private func errorText() -> [UInt8] {
         let error = stack.count
         defer { stack.truncate(to: error) }

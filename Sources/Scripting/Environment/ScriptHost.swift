@@ -14,11 +14,11 @@ public protocol ScriptHost: AnyObject {
     func recordScript(inFile: Bool, forReplicas: Bool)
     /// - Parameter level: from 0 for debug to 3 for warning.
     func logForScript(_ text: String, level: Int)
-    /// Called every few microseconds while Lua code runs. Returns an error text if the code must end.
+    /// Called regularly while Lua code runs. Returns an error text if the code must end.
     func pollScript() -> String?
 }
 
-/// The reason why a script or a library is refused.
+/// The reason why a script, a library or a command about them is refused.
 public struct ScriptError: Error, Equatable {
     /// The error for the client. It begins with its code.
     public let text: String

@@ -77,7 +77,7 @@ final class ServerLibrary {
         return 1
     }
 
-    /// Like `call`, but returns errors.
+    /// Like `call`, but returns error tables. Other errors, such as a lack of Lua memory, are still raised.
     private func protectedCall(_ machine: LuaMachine, _ stack: LuaStack) throws(LuaError) -> Int {
         do {
             return try call(machine, stack)

@@ -9,7 +9,8 @@ struct JSONSettings: BitwiseCopyable {
 
     /// Whether a sparse array becomes an object. Otherwise it is an error.
     var convertsSparseArrays = Switch.off
-    /// An array is sparse if its last index exceeds both its count times `sparseRatio`, and `sparseMinimum`.
+    /// An array is sparse if its last index exceeds both its count times `sparseRatio`, and `sparseMinimum`. With a
+    /// ratio of 0, no array is sparse.
     var sparseRatio = 2
     var sparseMinimum = 10
     var encodingDepth = 1000
@@ -61,7 +62,7 @@ final class JSONLibrary {
         makeInstance(on: stack)
     }
 
-    /// Restores the default settings, so that a script cannot influence later ones.
+    /// Restores the default settings of the global `cjson`, so that a script's settings do not apply to later scripts.
     func resetSettings(on stack: LuaStack) {
         guard hasChangedSettings else { return }
         hasChangedSettings = false

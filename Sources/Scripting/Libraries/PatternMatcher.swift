@@ -43,7 +43,8 @@ struct PatternMatcher {
 
     var hasCaptures: Bool { captureCount > 0 }
 
-    /// Pushes all captures of the last match, or the whole match if the pattern has none. Returns their number.
+    /// Pushes up to `limit` captures of the last match, or the whole match if the pattern has none. Returns their
+    /// number.
     func pushCaptures(of match: Range<Int>, atMost limit: Int = .max, on stack: LuaStack) throws(LuaError) -> Int {
         let count = min(max(1, captureCount), limit)
         for index in 0..<count { try pushCapture(index, of: match, on: stack) }

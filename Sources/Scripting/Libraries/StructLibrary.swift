@@ -67,7 +67,7 @@ enum StructLibrary {
 
     private static let tooShort = LuaError.argument(2, "data string too short")
 
-    /// Pushes the field at the beginning of `rest`. Returns its number of bytes.
+    /// Pushes the field at the beginning of `rest`, unless it is a filler. Returns its number of bytes.
     private static func read(_ field: Field, from rest: Bytes, _ order: ByteOrder, _ stack: LuaStack) throws(LuaError)
         -> Int
     {

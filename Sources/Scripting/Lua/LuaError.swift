@@ -6,7 +6,7 @@ internal import Protocol
 enum LuaError: Error {
     /// The value on top of the stack.
     case value
-    /// A message. Lua puts the caller's line number before it.
+    /// A message. Lua puts the caller's line number before it, if that is known.
     case text(String)
     /// A message about the argument at this position.
     case argument(Int, String)

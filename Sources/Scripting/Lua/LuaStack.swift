@@ -5,7 +5,8 @@ internal import Protocol
 
 /// The stack of a running function. Positions count from 1, or from -1 at the top.
 ///
-/// No operation raises a Lua error, and only `call` runs Lua code: tables are accessed without their metatables.
+/// Unless `malloc` fails, no operation raises a Lua error. Only `call` runs Lua code: tables are accessed without their
+/// metatables.
 /// Memory: the `LuaMachine` owns the state. The bytes of a string are valid while Lua can reach the string.
 /// Invariant: a function that pushes more than a few dozen values checks `hasRoom`.
 @safe
