@@ -302,3 +302,12 @@ def test_replconf_version_accepts_what_valkey_accepts(start):
     for version in ("9.1.0", "7.2.4", "9.1", "x", "256.0.0"):
         ours, theirs = (node.call("REPLCONF", "version", version) for node in nodes)
         assert type(ours) is type(theirs), version
+
+
+@pytest.mark.apus_only
+def test_a_replica_gives_up_a_silent_primary(start, workers):
+    primary, replica = connected_nodes(start, workers, "--repl-timeout", 2, "--repl-ping-replica-period", 1)
+
+    primary.pause()
+
+    wait_for(lambda: info(replica)["master_link_status"] == "down")

@@ -77,7 +77,8 @@ extension Worker {
             }
             counters.sentBytes &+= Int64(count)
             client.sentByteCount &+= Int64(count)
-            client.lastInteraction = executor.now
+            // Confirmations to another node do not prove that it is alive.
+            if !client.sendsChanges { client.lastInteraction = executor.now }
             return count
         }
     }
