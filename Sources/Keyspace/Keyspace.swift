@@ -91,6 +91,8 @@ public final class Keyspace {
     var resizing: [(database: Int, slot: Int)] = []
     /// The walk of a snapshot through this partition; nil if no snapshot is running.
     var snapshotWalk: SnapshotWalk?
+    /// Whether flushed keys are kept for the running snapshot.
+    public internal(set) var hasRetiredKeys = false
     /// The unfinished snapshot copies of large values that were removed from their keys. Each copy owns its value.
     var removedCopies: [GradualCopy] = []
     var lazyFreeList = LazyFreeList()

@@ -55,7 +55,8 @@ struct CommandsTool: ParsableCommand {
 
     /// The command-line options that are needed to replay the run.
     private var options: String {
-        (workers.map { " --workers \($0)" } ?? "") + (cluster.map { " --cluster \($0)" } ?? "")
+        " --per-node \(perNode)" + (workers.map { " --workers \($0)" } ?? "")
+            + (cluster.map { " --cluster \($0)" } ?? "")
             + (payloads.map { " --payloads \($0)" } ?? "")
     }
 

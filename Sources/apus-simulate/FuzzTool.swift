@@ -34,7 +34,9 @@ struct FuzzTool: AsyncParsableCommand {
                 add()
                 guard let finding else { continue }
                 failures += 1
-                print("seed \(seed): \(finding)\nreplay: apus-simulate fuzz --first \(seed) --packets \(perVictim)")
+                print(
+                    "seed \(seed): \(finding)\nreplay: apus-simulate fuzz --first \(seed) --packets \(perVictim) --per-victim \(perVictim)"
+                )
             }
         }
         print("\(victims) seeds, \(victims * UInt64(perVictim)) packets, \(failures) failed")

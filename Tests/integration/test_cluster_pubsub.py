@@ -90,7 +90,7 @@ def test_shard_messages_reach_only_the_shard(mixed):
 
 
 @pytest.mark.parametrize("words", [
-    ("SSUBSCRIBE", CHANNEL), ("SPUBLISH", CHANNEL, "x"), ("SUNSUBSCRIBE", CHANNEL), ("SSUBSCRIBE", "a", "b"), ("SSUBSCRIBE", "{a}1", "{a}2"),
+    ("SSUBSCRIBE", "a"), ("SPUBLISH", "a", "x"), ("SUNSUBSCRIBE", "a"), ("SSUBSCRIBE", "a", "b"), ("SSUBSCRIBE", "{a}1", "{a}2"),
     ("SUNSUBSCRIBE", "a", "b"), ("SUNSUBSCRIBE",),
 ], ids=" ".join)
 def test_errors_are_those_of_the_other_servers(mixed, words):
@@ -101,8 +101,8 @@ def test_errors_are_those_of_the_other_servers(mixed, words):
             wire.send(command("PING"))
             return first, wire.read()
 
-    # The channel belongs to the first node, and {a} to the last one.
-    seen = [replies(node) for node in (mixed[0][1:] if CHANNEL in words else mixed[0][:2])]
+    # The channel "a" belongs to the last primary.
+    seen = [replies(node) for node in mixed[0][:2]]
     ours = replies(next(node for node in mixed[1] if node.kind == "apus"))
 
     assert all(reply == seen[0] for reply in seen), seen

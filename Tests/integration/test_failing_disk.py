@@ -282,7 +282,7 @@ def test_a_full_disk_refuses_writes_and_loses_nothing(start, small_disk, policy)
 def test_a_replica_keeps_its_data_until_it_can_store_those_of_its_primary(disk, start, workers):
     primary = start("apus", "--repl-diskless-sync-delay", "0", workers=workers)
     primary.call("SET", "large", "x" * 300_000)
-    machine = disk("--repl-diskless-load", "swapdb")
+    machine = disk()
     replica = machine.node
     machine.start()
     for number in machine.faults():

@@ -107,7 +107,7 @@ def test_the_file_has_the_keys_that_were_evicted_or_read_during_the_save(saving)
     with node.wire() as wire:
         wire.pipeline([("EXEC",), ("SORT_RO", "{a}large", "LIMIT", 0, 1), ("PFCOUNT", "{a}unique")])
     node.call("CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", 1)
-    wait_for(lambda: node.call("DBSIZE") == 0)
+    wait_for(lambda: node.call("DBSIZE") <= 1)  # Evicting the large set would free nothing during the save.
     finish_and_restart(node)
 
     assert node.call("DEBUG", "DIGEST") == node.digest

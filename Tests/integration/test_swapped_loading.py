@@ -72,7 +72,7 @@ def test_clients_read_the_old_data_until_the_new_ones_are_complete(pair):
 
     assert contents(replica) == before
     fields = replica.client().info()
-    assert 0 < fields["loading_loaded_bytes"] < fields["loading_total_bytes"]
+    assert 0 < fields["loading_loaded_bytes"] <= fields["master_sync_read_bytes"]
     assert (fields["master_link_status"], fields["db0"]["keys"]) == ("down", len([key for key in before if key[0] == 0]))
     assert replica.call("SET", "a", 1).startswith("READONLY")
     for line in "BGSAVE", "REPLICAOF NO ONE", "CONFIG SET repl-diskless-load disabled", "PSYNC ? -1":

@@ -38,9 +38,10 @@ extension Executor {
     func publishMemory() {
         call.hold.set.forEach { partition in
             let keyspace = call.hold.keyspace(ofSlot: partition)
-            if keyspace.hasGarbage != core.observers[partition].publishedGarbage {
-                core.observers[partition].publishedGarbage = keyspace.hasGarbage
-                core.memory.setHasGarbage(keyspace.hasGarbage, partition: partition)
+            let hasGarbage = keyspace.hasGarbage || keyspace.hasRetiredKeys
+            if hasGarbage != core.observers[partition].publishedGarbage {
+                core.observers[partition].publishedGarbage = hasGarbage
+                core.memory.setHasGarbage(hasGarbage, partition: partition)
             }
             let used = keyspace.usedBytes
             let change = used - core.observers[partition].publishedBytes

@@ -104,17 +104,12 @@ extension Keyspace {
     }
 
     public func endSnapshot() {
-        snapshotWalk = nil
+        (snapshotWalk, hasRetiredKeys) = (nil, false)
         for database in 0..<databaseCount { flush(retired(database), lazily: true) }
     }
 
     /// The number of the database that keeps the flushed keys of the database `original` until the snapshot ends.
     func retired(_ original: Int) -> Int { 2 * databaseCount + original }
-
-    /// Whether flushed keys are kept for the running snapshot.
-    public var hasRetiredKeys: Bool {
-        snapshotWalk != nil && (0..<databaseCount).contains { self[retired($0)].keyCount > 0 }
-    }
 
     /// If the snapshot still needs keys of `database`, empties it by moving its tables to a retired database, where the
     /// walk continues. Returns whether it did so.
@@ -123,6 +118,7 @@ extension Keyspace {
             return false
         }
         let target = retired(walk.originals[database])
+        if self[database].keyCount > 0 { hasRetiredKeys = true }
         swap(database, target)
         for slot in self[database].slots where self[database][slot].isHidden != self[target][slot].isHidden {
             self[database][slot].isHidden.toggle()

@@ -79,6 +79,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             _ = poller.watch(listener, token: UInt64(listeners.count), for: .readable)
         }
         settle()
+        file.sync()
     }
 
     func run() {

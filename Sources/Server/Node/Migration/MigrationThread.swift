@@ -137,7 +137,7 @@ final class MigrationThread: @unchecked Sendable {
     /// Sends waiting bytes, and ends the transfer when the target has answered everything.
     private func continueTransfer(_ connection: TargetConnection) {
         connection.takeOutput()
-        guard connection.send() else { return fail(connection, .writing) }
+        guard connection.send() else { return fail(connection, .writing, isTimeout: false) }
         guard let job = connection.job, job.conversation.isDone else { return }
         connection.job = nil
         connection.deadline = now() + Self.idleMilliseconds
@@ -154,7 +154,7 @@ final class MigrationThread: @unchecked Sendable {
         order.done()
     }
 
-    /// Closes the connection, and ends its transfer with the answers so far. If reading from a reused connection fails
+    /// Closes the connection, and ends its transfer with the answers so far. If a reused connection fails
     /// before the first answer, and not by a timeout, the transfer is retried once, because the target may have closed
     /// the connection while it was idle.
     private func fail(_ connection: TargetConnection, _ failure: Transfer.Failure, isTimeout: Bool = true) {

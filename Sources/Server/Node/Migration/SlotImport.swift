@@ -230,7 +230,7 @@ extension SlotMigration {
     fileprivate var hasEnded: Bool { current.isFinal || current == .cleansUp }
 
     /// The command that tells the replicas of the target the result.
-    fileprivate var end: [String] {
+    var end: [String] {
         let progress = progress
         let message = progress.message.isEmpty ? [] : ["MESSAGE", progress.message]
         return ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", progress.state.rawValue, "NAME", "\(name)"] + message

@@ -47,6 +47,7 @@ extension Node {
     func endTracking(_ executor: Executor) {
         for migration in slotMigrations.all where migration.current == .followsPrimary {
             endTracking(migration, .failed, "The primary has failed", executor)
+            changeLog.append(words: migration.end)  // Other replicas of the former primary hide the slots, too.
         }
     }
 }
