@@ -1,5 +1,4 @@
-// Tests the bit operations, which work on 64 bits at a time, against loops over single bits. Also tests the integer
-// types and overflow rules of BITFIELD.
+// Tests the bit operations against loops over single bits, and the integer types and overflow rules of BITFIELD.
 
 import Protocol
 import Testing

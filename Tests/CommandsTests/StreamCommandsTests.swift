@@ -6,7 +6,7 @@ import Testing
 @testable import Commands
 
 @Suite struct `Stream commands` {
-    /// Only a reported change aborts a transaction that watches the key. The rule is that of Valkey 9.1.
+    /// A reported change aborts a transaction that watches the key.
     @Test(arguments: [
         ("XADD s 9-0 a b", true), ("XDEL s 1-0", true), ("XDEL s 7-7", false), ("XTRIM s MAXLEN 1", true),
         ("XTRIM s MAXLEN 9", false), ("XADD no NOMKSTREAM 1-0 a b", false), ("XGROUP CREATE n g $ MKSTREAM", true),

@@ -36,7 +36,7 @@ import Testing
         #expect(limit == OutputBufferLimit(hardBytes: 1 << 48, softBytes: 1 << 48, softSeconds: 3_155_760_000))
     }
 
-    /// Errors of Redis 7.0 for these pairs.
+    /// The arguments of CONFIG SET, and the expected error.
     @Test(arguments: [
         (["nope", "1"], "Unknown option or number of arguments for CONFIG SET - 'nope'"),
         (["timeout", "5", "nope", "1"], "Unknown option or number of arguments for CONFIG SET - 'nope'"),

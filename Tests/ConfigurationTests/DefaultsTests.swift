@@ -1,4 +1,4 @@
-// Tests the default values of all directives, and the names of directives.
+// Tests the default values and the names of directives.
 
 import Configuration
 import Testing

@@ -5,7 +5,8 @@ import Configuration
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 
-/// An environment with the given files, the commands GET and SET, and all directories except `/nonexistent`.
+/// An environment with the given files, and the commands GET and SET. Entering a directory fails if its path is empty
+/// or `/nonexistent`.
 func environment(files: [String: String] = [:]) -> LoadingEnvironment {
     LoadingEnvironment(
         read: { path throws(Refusal) in

@@ -10,7 +10,7 @@ import Testing
 @testable import Engine
 
 @Suite struct `Workers that share keys` {
-    /// Runs `body` on a thread for each worker, and waits for all.
+    /// Calls `body` concurrently, once for each worker, and waits for all calls.
     private func onThreads(_ node: TestNode, _ body: @escaping @Sendable (TestClient, Int) -> Void) {
         let clients = Shared((0..<node.core.workerCount).map { node.client(on: $0) })
         DispatchQueue.concurrentPerform(iterations: node.core.workerCount) { body(clients.value[$0], $0) }

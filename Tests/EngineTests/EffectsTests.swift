@@ -8,8 +8,9 @@ import Testing
 @testable import Engine
 @testable import Keyspace
 
-/// Command sequences. Every write command changes something in at least one of them. `2:` starts a line of a second
-/// client, which may block. `+5` advances the time by 5 ms. `<a>` stands for the reply to DUMP for the key `a`.
+/// Command sequences. Each write command of `TestNode` changes something in at least one of them. `2:` starts a line of
+/// a second client, which may block. `+5` advances the time by 5 ms. `<a>` stands for the reply to DUMP for the key
+/// `a`.
 private let conversations: [[String]] = [
     // Pub/sub messages, which are replicated too
     ["PUBLISH channel message", "SPUBLISH channel message"],
@@ -181,7 +182,7 @@ private let conversations: [[String]] = [
         "RPUSH a 3 1 2", "SORT a STORE b", "SADD s 3 1 2 x 9", "SORT s BY nosort STORE c", "SET w1 3", "SET w2 1",
         "SORT a BY w* STORE d",
     ],
-    // The long member makes the set a hash table, whose order differs between the node and its copy.
+    // The long member makes the set a hash table, whose order can differ between the node and its copy.
     ["SADD s a b c d e f g h \(String(repeating: "i", count: 65))", "SORT s BY w* ALPHA STORE d"],
     // Transactions
     [

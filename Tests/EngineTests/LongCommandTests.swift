@@ -8,10 +8,10 @@ import Testing
 
 @testable import Engine
 
-/// More elements than a command may visit on its worker.
+/// The smallest number of visited elements that makes a command count as long.
 private let count = Call.longVisit + 1
 
-/// A node with one large value of each type: `l`, `s`, `t`, `z` and `h`.
+/// A node with five large values: the list `l`, the sets `s` and `t`, the sorted set `z` and the hash `h`.
 private func nodeWithLargeValues(workers: Int = 1) -> (TestNode, TestClient) {
     let node = TestNode(workers: workers)
     let client = node.client()

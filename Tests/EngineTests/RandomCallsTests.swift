@@ -1,5 +1,5 @@
 // Tests random commands with extreme arguments. `apus-simulate commands` runs the same calls, but its release build
-// lacks the checks of memory accesses that the test build has.
+// lacks the assertions of the test build, such as the bounds checks of `Bytes`.
 
 import NodeSimulator
 import Testing

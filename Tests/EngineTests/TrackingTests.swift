@@ -56,7 +56,7 @@ import Testing
         let client = tracker(node)
         for number in 0..<50 { client.say("GET \(number)") }
 
-        // Each partition keeps at least the key that was read last.
+        // The limit can be exceeded: a read drops tracked keys only in its own partition, and spares its own key.
         let told = client.pushes?.split(separator: ">").count ?? 0
         #expect(node.core.trackingTotals.keyCount == 50 - told)
         #expect(told > 30)

@@ -148,7 +148,7 @@ private struct Run {
 
     mutating func below(_ limit: Int) -> Int { Int.random(in: 0..<limit, using: &random) }
 
-    /// Adds strings of all sizes, and collections that grow side by side, so that their blocks are mixed.
+    /// Adds strings of many sizes, and collections that grow side by side, so that their blocks are mixed.
     mutating func fill() {
         for number in 0..<6000 { set("string:\(number)") }
         keyspace.limits.listNodeSize = 5
@@ -298,7 +298,7 @@ private func pushHugeElements(to name: String, in keyspace: Keyspace) {
     }
 }
 
-/// Marks every chunk as one to be emptied, even if it is full.
+/// Marks every chunk with live blocks as one to be emptied, even if it is full. Returns the chunks in use.
 private func markAllChunks(of keyspace: Keyspace) -> [Chunk] {
     let memory = keyspace.memory
     for index in 0..<SizeClass.count { memory.returnRecent(index) }

@@ -1,4 +1,4 @@
-// Tests the hash table that stores hashes and large sets, against a dictionary.
+// Tests the hash table that stores large hashes and sets, against a dictionary.
 
 import Protocol
 import Testing

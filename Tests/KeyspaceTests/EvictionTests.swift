@@ -41,7 +41,7 @@ private func policy(_ order: EvictionPolicy.Order, volatileOnly: Bool = false, s
 
         let numbers = keyspace.evicted(1000)
 
-        // Exact LRU would evict the oldest third. Nearly all evicted keys must be in the older half.
+        // Exact LRU would evict the oldest third. More than 85 % of the evicted keys must be in the older half.
         #expect(Set(numbers).count == 1000)
         #expect(numbers.count { $0 < 1500 } > 850)
         #expect(numbers.allSatisfy { $0 < 2900 })

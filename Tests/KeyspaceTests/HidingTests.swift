@@ -1,4 +1,4 @@
-// Tests hidden slots. A slot is hidden while it is imported: its keys are not counted, listed, expired or evicted.
+// Tests slots that are hidden during an import: counts, scans, active expiry and eviction skip their keys.
 
 import Protocol
 import Testing

@@ -90,7 +90,7 @@ private final class ModelledListpack {
     }
 }
 
-/// The sizes of the elements in a test, and their approximate number.
+/// The sizes of the elements in a test, and their approximate number. Size 0 stands for a random integer.
 struct ListpackShape: CustomTestStringConvertible, Sendable {
     let byteCounts: [Int]
     let count: Int

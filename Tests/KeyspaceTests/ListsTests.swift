@@ -214,7 +214,7 @@ extension Array<String> {
         #expect(deep.texts() == flat.texts())
     }
 
-    /// Values of `list-max-listpack-size` and their meaning, according to redis.conf of Redis 7.0.
+    /// Values of `list-max-listpack-size`, and the resulting limits on a node's bytes and elements.
     @Test(arguments: [
         (-1, 4096, Int.max), (-2, 8192, .max), (-3, 16384, .max), (-4, 32768, .max), (-5, 65536, .max),
         (-9, 65536, .max),

@@ -44,7 +44,7 @@ private struct Block {
         unsafe base.initializeMemory(as: UInt8.self, repeating: mark, count: byteCount)
     }
 
-    /// Checks every seventh byte. That is enough, because an overlapping block overwrites at least eight.
+    /// Whether every seventh byte, from the first on, still equals `mark`.
     func isWhole(upTo count: Int? = nil) -> Bool {
         stride(from: 0, to: count ?? byteCount, by: 7).allSatisfy {
             unsafe base.load(fromByteOffset: $0, as: UInt8.self) == mark
@@ -59,7 +59,7 @@ private struct Blocks {
     var blocks: [Block] = []
 
     var classBytes: Int { blocks.reduce(0) { $0 + SizeClass.byteCount($1.byteCount) } }
-    /// The number of bytes that the kernel has provided and that were not returned.
+    /// The bytes in use, plus the unused bytes in the allocator's chunks.
     var heldBytes: Int { memory.usedBytes + memory.unusedChunkBytes }
     var areWhole: Bool { blocks.allSatisfy { $0.isWhole() } }
 
@@ -174,7 +174,7 @@ private struct Blocks {
         #expect(other.usedBytes == 0)
         #expect(own.allSatisfy { $0.isWhole() })
 
-        // The blocks that the other thread has freed are reused before new memory is mapped.
+        // The blocks that the other thread has freed can be reused.
         let held = memory.usedBytes + memory.unusedChunkBytes
         let more = Blocks.many(of: memory)
         #expect(memory.usedBytes + memory.unusedChunkBytes <= held + 4 << 20)
@@ -186,7 +186,7 @@ private struct Blocks {
     }
 }
 
-/// Blocks that another thread frees. No other thread uses them or `memory`.
+/// Blocks for a second thread to free. While `freeAll` runs, only that thread uses the blocks and `memory`.
 private struct Receiver: @unchecked Sendable {
     let blocks: [Block]
     let memory: Memory

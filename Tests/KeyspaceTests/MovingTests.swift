@@ -8,7 +8,7 @@ import Testing
 @Suite struct `A detached entry` {
     private let values = ["12", "short", String(repeating: "x", count: 900), String(repeating: "y", count: 100_000)]
 
-    /// Moves the entry of `name` to `newName` in another keyspace.
+    /// Moves the entry of `name` to `newName` in database 1 of `target`.
     private func move(_ name: String, from source: Keyspace, _ database: Int, to target: Keyspace, as newName: String) {
         target.with(newName) { newKey in
             source.with(name) { key in
@@ -121,7 +121,7 @@ import Testing
         }
 
         #expect(frequency("rare") == 5)
-        // Redis's documentation gives 49 for 10,000 hits with factor 10.
+        // The counter grows randomly. With factor 10, it is about 50 after 10,000 hits.
         #expect((30...70).contains(frequency("frequent") ?? 0))
 
         let counted = frequency("frequent") ?? 0

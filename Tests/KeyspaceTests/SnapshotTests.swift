@@ -342,7 +342,7 @@ private struct Run {
         keyspace.takeRemovedCopies(of: borrower, slot: key.slot)
     }
 
-    /// Does the work that workers do between commands.
+    /// Runs slices of lazy freeing, rehashing, field expiry and defragmentation, and sometimes advances the time.
     mutating func doHousekeeping() {
         _ = keyspace.collectGarbage(budget: 20)
         _ = keyspace.rehashSlice(budget: 20)

@@ -138,7 +138,7 @@ private struct Run {
         for number in 0..<500 { value.note("m", from: "\(number)", as: StreamID(1, 0), now: 0) }
         #expect(keyspace.usedBytes > before + 500 * 40)
 
-        // Each new message also removes the expired messages of one other producer.
+        // Handling a message also removes the expired messages of one producer, chosen round-robin.
         for number in 0..<510 {
             #expect(value.entryID("\(number)", from: "new", now: 100_000) == nil)
             value.note("\(number)", from: "new", as: StreamID(2, 0), now: 100_000)

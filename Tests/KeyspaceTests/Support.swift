@@ -34,7 +34,7 @@ extension Keyspace {
     @discardableResult
     func remove(_ name: String, in database: Int = 0) -> Bool { with(name) { remove($0, in: database) } }
 
-    /// Finishes all resizes and all lazy freeing.
+    /// Finishes lazy freeing, and the resizes of the tables of keys.
     func settle() {
         while rehashSlice(budget: 1000) {}
         while collectGarbage(budget: 1000) {}

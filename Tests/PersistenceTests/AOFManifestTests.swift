@@ -9,8 +9,7 @@ private func parsed(_ text: String) throws(AOFManifestError) -> AOFManifest {
     try Array(text.utf8).withBytes { (text) throws(AOFManifestError) in try AOFManifest(parsing: text) }
 }
 
-/// The fixed manifests in this suite were checked with Redis 7.0.15, which accepts and refuses the same ones for the
-/// same reasons.
+/// The error texts are those of Redis 7.0.15.
 @Suite struct `The manifest of the append-only file` {
     @Test(arguments: [
         ("file a.incr seq 1 type i\n", "a.incr"),

@@ -67,7 +67,7 @@ import Testing
     }
 }
 
-/// The expected lines are those of redis-check-aof 7.0.15 for the same files.
+/// The wording of the reports follows redis-check-aof 7.0.15.
 @Suite struct `The check of an append-only file` {
     private static let file = ["SELECT 0", "SET a 1", "SET b 2"].flatMap(command)
     private static let timed =

@@ -128,7 +128,7 @@ private func dump(_ value: [UInt8], compressing: Bool = true) -> [UInt8] {
             return (state >> 33) % limit
         }
         for _ in 0..<400 {
-            // Half of the inputs are valid payloads with a few changed bytes. The other half are the type byte of a
+            // About half of the inputs are valid payloads with a few changed bytes. The rest are the type byte of a
             // string, followed by random bytes.
             var content: [UInt8] = [0] + (0..<random(40)).map { _ in UInt8(random(256)) }
             if random(2) == 0 {

@@ -46,7 +46,7 @@ private func content(of frame: [UInt8], pieces: Int = .max) throws(LZ4Error) -> 
         }
     }
 
-    /// Without checksums, the changed bytes reach the decompression.
+    /// Passes random blocks directly to the decompressor, as a damaged frame without checksums would.
     @Test(arguments: 0..<100)
     func `is read or refused with changed bytes if it has no checksums`(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
@@ -60,7 +60,6 @@ private func content(of frame: [UInt8], pieces: Int = .max) throws(LZ4Error) -> 
         }
     }
 
-    /// From the specification of xxHash.
     @Test(arguments: [("", 0x02CC_5D05), ("a", 0x550D_7456), ("abc", 0x32D1_53FF)] as [(String, UInt32)])
     func `has checksums of XXH32`(text: String, expected: UInt32) {
         #expect(Array(text.utf8).withBytes { XXHash32.checksum(of: $0) } == expected)

@@ -101,7 +101,8 @@ private func save(
         #expect(try lines(of: saved).last == "end")
     }
 
-    /// The encoder must flush its buffer while it writes a large set, sorted set or string.
+    /// The encoder must flush its buffer while it writes a large set or sorted set. A large string is passed on as one
+    /// block.
     @Test func `passes large values on in small blocks`() throws {
         let keyspace = Keyspace(databaseCount: 4, seed: 1)
         func key(_ name: String, _ body: (Key) -> Void) { Array(name.utf8).withBytes { body(keyspace.key($0)) } }

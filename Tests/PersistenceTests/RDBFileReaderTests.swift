@@ -1,4 +1,4 @@
-// Tests the reading of RDB files: every kind of item, errors, and the memory that a reader needs.
+// Tests the reading of RDB files: their items, errors, and the memory that a reader needs.
 
 import Keyspace
 import Protocol

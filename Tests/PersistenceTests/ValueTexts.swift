@@ -3,7 +3,7 @@
 import Keyspace
 import Protocol
 
-/// The value of `entry`: a string as it is, and the elements of a collection with spaces between them.
+/// The value of `entry` as text, with spaces between the elements of a collection. Long strings are shortened.
 func valueText(of entry: Entry, in keyspace: Keyspace) -> String {
     var parts: [String] = []
     switch entry.type {

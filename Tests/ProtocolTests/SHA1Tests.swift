@@ -1,4 +1,4 @@
-// Tests SHA-1 with the examples of FIPS 180.
+// Tests SHA-1 with the empty message and two examples of FIPS 180.
 
 import Protocol
 import Testing

@@ -100,7 +100,7 @@ private final class Subject {
                 (now, spent) = (now + slice + 20_000, spent + slice + 20_000)
                 subject.defragmenter.noteSpent(slice + 20_000)
             }
-            // The worker sleeps for whole milliseconds. Without a pause, one iteration of its event loop takes 5 µs.
+            // The simulated worker sleeps for whole milliseconds. Without a pause, an iteration takes 5 µs.
             let pause = (subject.defragmenter.pause + millisecond - 1) / millisecond * millisecond
             now += max(pause, 5000)
         }

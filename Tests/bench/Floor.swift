@@ -1,5 +1,5 @@
-// A minimal server for comparison. It only counts requests and answers each with +OK, so nearly all its time is spent
-// in the kernel. Every server needs this time, so it is the lower limit, the floor. `./bench floor` measures it.
+// A minimal server for comparison. It counts requests and answers each with +OK, so its CPU time estimates the kernel's
+// cost of serving them with epoll: the floor. `./bench floor` measures it.
 
 import CSystem
 import Glibc
@@ -73,7 +73,7 @@ private func watch(_ file: Int32, with poller: Int32) {
     epoll_ctl(poller, EPOLL_CTL_ADD, file, &event)
 }
 
-/// Counts the asterisks. Each request of redis-benchmark has exactly one, at its start.
+/// Counts the asterisks. This assumes that each request has exactly one, at its start.
 private func countRequests(in bytes: [UInt8], upTo end: Int) -> Int {
     bytes.withUnsafeBufferPointer { bytes in
         var count = 0

@@ -134,7 +134,7 @@ private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfigurati
 
     @Test(arguments: [1, 2] as [UInt64])
     func `is kept while many nodes fail, and their failure is detected in time`(seed: UInt64) throws {
-        // Each node must hear from 59 others within 2.5 seconds. The headers alone need more than 60 kB/s.
+        // Sending one full header to each of 59 peers every half node timeout already takes 53 kB/s.
         let ceiling = 150_000
         var measurement = Measurement(nodeCount: 60, seed: seed, nodeTimeout: .seconds(5)) { _, configuration in
             configuration.heartbeatBytesPerSecond = ceiling

@@ -1,4 +1,4 @@
-// Tests where a command must run: all rules of redirection in the order of Valkey 9.1, and the exact error texts.
+// Tests where a command must run: the rules of redirection in the order of Valkey 9.1, and the exact error texts.
 
 import Protocol
 import Testing

@@ -14,7 +14,7 @@ import Testing
         let replicas = failover.replicas(of: 0)
 
         failover.cluster.crash(0, silently: seed % 2 == 0)
-        // The primary is suspected within 1.5 node timeouts. Gossip and votes take another second.
+        // The limit allows 1.5 node timeouts (3 s) to suspect the primary, and 2 s for gossip and votes.
         let isReplaced = failover.run(within: .seconds(5)) { failover in
             failover.owner(ofShare: 0).map { replicas.contains($0) && failover.serves($0) } ?? false
         }

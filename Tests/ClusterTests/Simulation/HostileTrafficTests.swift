@@ -1,4 +1,4 @@
-// Tests hostile packets and damaged files. `apus-simulate fuzz` runs millions of them, these tests a few thousand.
+// Tests a few thousand hostile packets and damaged files. `apus-simulate fuzz` does longer runs.
 
 import Simulator
 import Testing

@@ -30,7 +30,6 @@ func formedCluster(seed: UInt64, nodeCount: Int, nodeTimeout: Duration = .second
         try cluster.meet(0, 1)
         try cluster.meet(0, 2)
 
-        // With three nodes, the first packets already contain gossip about the third.
         let isKnown = cluster.run(within: .seconds(10)) { cluster in
             (0..<3).allSatisfy { number in
                 let lines = cluster[number].nodesText(for: ClientView()).split(separator: "\n")

@@ -146,8 +146,7 @@ struct FourNodes {
         #expect(cluster.flags(of: 0).contains(.failed))
     }
 
-    /// Only a PONG clears the failure flag, so a dead node must get PINGs even while it sends PINGs itself. The
-    /// simulator found this case with seed 99.
+    /// It takes a PONG to clear the failure flag, so a dead node must get PINGs even while it sends PINGs itself.
     @Test func `gets a PING if it is dead and sends packets again`() throws {
         var cluster = try FourNodes()
         cluster.subject.live(.seconds(3), with: cluster.peers)

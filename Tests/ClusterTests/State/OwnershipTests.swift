@@ -261,7 +261,7 @@ import Testing
             cluster.subject.handle(.linkClosed(link))
         }
 
-        // A MEET may tell this node its own address. Nothing else may change.
+        // A MEET may tell this node its own IP address, so the comparison of nodes.conf ignores that address.
         func withoutAddress(_ text: String) -> [Substring] {
             text.split(separator: "\n").map { $0.contains("myself") ? $0.drop { $0 != ":" } : $0 }
         }

@@ -69,7 +69,7 @@ import Testing
 
     @Test func `is reported in the log if a member does not understand the request`() throws {
         var subject = Subject()
-        let (gone, deaf) = (Peer("b", ip: "10.0.0.2"), Peer("c", ip: "10.0.0.3"))  // Redis 7.0 has no extensions.
+        let (gone, deaf) = (Peer("b", ip: "10.0.0.2"), Peer("c", ip: "10.0.0.3"))  // Without extensions.
         _ = try subject.join(gone)
         _ = try subject.join(deaf)
 

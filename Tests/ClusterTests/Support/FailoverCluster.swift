@@ -16,7 +16,7 @@ struct FailoverCluster {
     let seed: UInt64
     /// The replication offset of each node.
     private(set) var offsets: [UInt64]
-    /// The nodes that are cut off from all others.
+    /// The nodes that are cut off from the rest of the cluster. They still reach each other.
     private(set) var isolated: Set<Int> = []
     private var heldBack: Set<Int> = []
     private var effectCounts: [Int]
@@ -24,7 +24,7 @@ struct FailoverCluster {
     /// The broken safety rules.
     private(set) var violations: [String] = []
     private var epochs: [(current: UInt64, vote: UInt64)]
-    /// The time between two checks. It is shorter than the delay of most packets.
+    /// The simulated time between two checks of the safety rules.
     var step = Duration.milliseconds(5)
     private var sinceReplication = Duration.zero
 
