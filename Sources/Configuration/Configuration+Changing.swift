@@ -68,8 +68,9 @@ extension Configuration {
     ///
     /// - Parameter allowsProtected: whether this client may set protected directives: see `protectedConfigsPermission`.
     /// - Parameter apply: puts the new values into effect, and may adjust them (`dir` becomes absolute). It gets the
-    ///   directives whose values have changed. If it throws an error, it is called again with old and new values
-    ///   exchanged, to undo what it has done. An error of this second call is ignored.
+    ///   directives whose values have changed, and the given ones with the trait `reloads`. If it throws an error, it
+    ///   is called again with old and new values exchanged, to undo what it has done. An error of this second call is
+    ///   ignored.
     public mutating func change(
         _ pairs: [(name: [UInt8], value: [UInt8])],
         allowsProtected: Bool,

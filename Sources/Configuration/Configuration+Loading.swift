@@ -2,7 +2,7 @@
 
 /// The reason why the server cannot start with a configuration.
 public enum LoadingError: Error, Equatable {
-    /// A line is invalid. Its number counts from 1 in the file that contains it.
+    /// A line is invalid. Its number counts from 1 in an included file, or else in the text given to `load`.
     case line(number: Int, text: [UInt8], reason: String)
     /// The values contradict each other.
     case contradiction(String)

@@ -1,11 +1,12 @@
 // CONFIG REWRITE: updates the text of a configuration file, and keeps its comments and order.
 
 extension Configuration {
-    /// Returns `file` with changes, so that loading it gives this configuration.
+    /// Returns `file`, updated with the values of this configuration. Included files are not read.
     ///
     /// A line that sets a directive is replaced by one with the current value. Surplus lines are removed. Directives
-    /// that the file does not contain are appended if their values differ from the defaults. Comments, `include`,
-    /// `rename-command` and `loadmodule` are kept. An invalid line becomes a comment. A second rewrite changes nothing.
+    /// that the file does not contain are appended if their values differ from the defaults; `save` is written in any
+    /// case. Comments, `include`, `rename-command` and `loadmodule` are kept. A line with an unknown name or invalid
+    /// quotes becomes a comment. A second rewrite changes nothing.
     ///
     /// - Parameter users: the texts after `user` in the lines for all users; nil keeps the existing lines.
     /// - Parameter everything: whether directives with default values are appended, too.

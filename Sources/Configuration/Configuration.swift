@@ -1,13 +1,13 @@
-// Stores the values of redis.conf, each in a field that the server reads directly.
+// Stores the values of redis.conf, most of them in fields that the server reads directly.
 
 public import Cluster
 
 /// The current values. Since this is a value type, a change is prepared on a copy and takes effect completely or not at
 /// all.
 ///
-/// The initial value of a field is the directive's default. Defaults follow Redis 7.0, except that lazy freeing and the
-/// size of the backlog follow Valkey 9.1. The declarations in `Directive.all` say which directive sets a field and
-/// which values are valid. For some directives, 0 means “no limit” or “never”.
+/// The initial value of a field is the directive's default. Most defaults follow Redis 7.0. Some, such as lazy freeing
+/// and the size of the backlog, follow Valkey 9.1. The declarations in `Directive.all` say which directive sets a field
+/// and which values are valid. For some directives, 0 means “no limit” or “never”.
 public struct Configuration: Sendable {
     // Network
     public var binds = ["*", "-::*"]
@@ -147,7 +147,7 @@ public struct Configuration: Sendable {
     public var clusterDatabases = 1
     public var clusterConfigFile = "nodes.conf"
     public var clusterNodeTimeoutMilliseconds = 15_000
-    /// The port of the cluster bus; 0 means `port` + 10000.
+    /// The port of the cluster bus; 0 means `port` + 10000, or `tls.port` + 10000 with `tls-cluster`.
     public var clusterPort = 0
     public var clusterAnnounceIP = ""
     public var clusterAnnounceHostname = ""
@@ -170,7 +170,7 @@ public struct Configuration: Sendable {
     /// How long a node may be silent before it is sent a PING; 0 means 3/8 of the node timeout.
     public var clusterPingIntervalMilliseconds = 0
     public var clusterReplicaNoFailover = false
-    /// How old a replica's data may be for an election, in node timeouts; 0 means any age.
+    /// How old a replica's data may be for an election, in node timeouts beyond a basic allowance; 0 means any age.
     public var clusterReplicaValidityFactor = 10
     public var clusterManualFailoverTimeoutMilliseconds = 5000
     public var clusterAllowsReplicaMigration = true
@@ -219,10 +219,10 @@ public struct Configuration: Sendable {
     public var busyReplyThresholdMilliseconds = 5000
     /// The maximum memory of each Lua environment, in bytes.
     public var scriptMemoryLimit = 512 << 20
-    /// The pause after each key in a snapshot, in microseconds. Only tests set it.
+    /// The pause after each key in a snapshot, in microseconds. It is meant for tests.
     public var saveDelayMicroseconds = 0
-    /// The pause after each key that is loaded, in microseconds. −n means one microsecond after every n keys. Only
-    /// tests set it.
+    /// The pause after each key that is loaded, in microseconds. −n means one microsecond after every n keys. It is
+    /// meant for tests.
     public var loadDelayMicroseconds = 0
 
     // Key events
@@ -233,7 +233,7 @@ public struct Configuration: Sendable {
     public var primaryUser: [UInt8] = []
     public var primaryPassword: [UInt8] = []
     public var replicaAnnouncedHost = ""
-    /// The port that INFO of the primary shows for this node; 0 means `port`.
+    /// The port that INFO of the primary shows for this node; 0 means the listening port (`replicaPort`).
     public var replicaAnnouncedPort = 0
     public var isReplicaReadOnly = true
     public var replicaServesStaleData = true
@@ -257,7 +257,7 @@ public struct Configuration: Sendable {
     public var disklessReplicaLimit = 0
     public var backlogByteCount = 10 << 20
     public var backlogLifetimeSeconds = 3600
-    /// Whether a write is acknowledged only after it is synced to the disk.
+    /// Whether the append-only file is on with `appendfsync always`, so that replies wait for the disk.
     public var savesEachChange: Bool { isAppendOnly && appendSync == .always }
     /// The number of replicas that must have a write before it is acknowledged; 0 means that replies do not wait.
     public var replicaWriteQuorum = 0

@@ -39,10 +39,10 @@ public struct Directive: Sendable {
     public let aliases: [String]
     public let traits: Traits
     /// Whether the directive has an effect. One without an effect is accepted and shown. The log contains a
-    /// warning if a file or the command line sets it.
+    /// warning if it is set at the start or changed later.
     public let isEffective: Bool
 
-    /// Whether any number of arguments is valid instead of exactly one. A single argument is then split at its spaces.
+    /// Whether the number of arguments may differ from one. A single argument is then split at its spaces.
     let takesSeveralArguments: Bool
     /// Whether further lines in a file add to the value instead of replacing it.
     let addsUp: Bool

@@ -1,5 +1,5 @@
 // Declares most directives of redis.conf, by subject; `Directive.all` lists all groups. Directives declared with
-// `ignored` have no effect. Ranges are those of Redis 7.0 if it has the directive.
+// `ignored` have no effect. Most ranges are those of Redis 7.0.
 
 private let int32 = 0...Int(Int32.max)
 private let uint32 = 0...Int(UInt32.max)

@@ -6,7 +6,7 @@ public enum Invocation: Equatable, Sendable {
     case version
     case help
 
-    /// The sources of the configuration. They are read in this order, and later values replace earlier ones.
+    /// The sources of the configuration. They are read in this order, like the parts of one file.
     public struct Sources: Equatable, Sendable {
         public var file: String?
         public var readsStandardInput: Bool
@@ -52,8 +52,8 @@ public enum Invocation: Equatable, Sendable {
     /// Converts arguments to configuration lines. Each `--name` begins a line, and the following arguments are appended
     /// to that line in quotes.
     ///
-    /// The argument directly after a bare `--name` is always a value, even if it begins with dashes, as a password may.
-    /// Only `--save` can stand alone, and then means `save ""`.
+    /// The argument directly after a bare `--name` is a value, even if it begins with dashes, as a password may. The
+    /// exception is `--save`: before another option or at the end, it means `save ""`.
     private static func optionLines(_ arguments: ArraySlice<[UInt8]>) -> [UInt8] {
         var text: [UInt8] = []
         var isValueDue = false

@@ -1,4 +1,4 @@
-// The kinds of values that only a cluster needs: announced addresses and names, and seeds.
+// The kinds of values for a cluster: announced addresses and names, the availability zone, and seeds.
 
 internal import Cluster
 

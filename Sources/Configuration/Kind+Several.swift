@@ -1,7 +1,7 @@
 // Parses and formats configuration values that have a syntax of their own. Most of them have several arguments.
 
 extension Kind where Value == [String] {
-    /// The addresses to listen on. Without an address, the server does not use TCP.
+    /// The addresses to listen on. Without an address, the server accepts no TCP clients.
     static var addresses: Kind {
         Kind(
             several: { (arguments, _) throws(Refusal) in

@@ -10,7 +10,7 @@ struct Kind<Value: Equatable & Sendable>: Sendable {
     let show: @Sendable (Value) -> [UInt8]
     let lines: @Sendable (_ value: Value, _ standard: Value) -> [Directive.Line]
 
-    /// Creates a kind with any number of arguments.
+    /// Creates a kind whose `read` gets all arguments, and checks their number itself.
     init(
         several read: @escaping Read,
         addsUp: Bool = false,
@@ -183,7 +183,7 @@ extension Kind where Value == MemoryOrPercent {
 // MARK: Text
 
 extension Kind where Value == String {
-    /// Any text.
+    /// A text in UTF-8.
     ///
     /// - Parameter whenEmpty: whether CONFIG REWRITE writes an empty text (`value`), or omits the line (`unset`).
     /// - Parameter objection: returns the reason why a text is invalid; nil if it is valid.

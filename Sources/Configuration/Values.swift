@@ -1,6 +1,7 @@
 // The types of configuration values that are not simply numbers, flags or texts.
 
-/// The largest times and sizes that are stored. A file or CONFIG SET may give any 64-bit number, as in Redis.
+/// Upper limits for the stored times and sizes of some directives. Larger numbers are accepted, as in Redis, and
+/// reduced to these limits.
 ///
 /// A century is practically unlimited, and no machine has 2⁴⁸ bytes of memory. With these limits, the server can add a
 /// timestamp or an offset to a value, or convert a time to nanoseconds, without an overflow.
@@ -114,7 +115,7 @@ public struct ShutdownOptions: OptionSet, Sendable {
     public static let noSave = ShutdownOptions(rawValue: 2)
     public static let now = ShutdownOptions(rawValue: 4)
     public static let force = ShutdownOptions(rawValue: 8)
-    /// Refuses to stop a primary with slots.
+    /// Refuses to stop a primary with slots, unless `force` is set.
     public static let safe = ShutdownOptions(rawValue: 16)
     /// Lets a replica take over the slots first.
     public static let failover = ShutdownOptions(rawValue: 32)

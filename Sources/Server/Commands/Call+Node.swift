@@ -13,13 +13,13 @@ extension Call {
     /// The current configuration.
     var configuration: Configuration { worker.configuration }
 
-    /// An offset in the change log after the client's last change.
+    /// An offset in the change log at or after the end of the client's last change.
     var changeOffset: Int64 { executor.hasRecordedInRun ? node.changeLog.endOffset : client.changeOffset }
 
     // MARK: Workers
 
-    /// Runs `part` on every worker, and then calls `write` to write the reply. No worker blocks another. With several
-    /// workers, the reply is sent later, when all of them have answered.
+    /// Runs `part` on every worker, and then calls `write` to write the reply. With several workers, the reply is sent
+    /// later, when all of them have answered.
     func askWorkers<Part: Sendable>(
         _ part: @escaping @Sendable (Worker) -> Part,
         _ write: @escaping ([Part], ReplyBuffer) -> Void

@@ -47,7 +47,7 @@ enum ClusterScanCommand {
         for key in keys { key.withBytes { call.reply.bulk($0) } }
     }
 
-    /// Returns the next keys and advances `cursor`. Stops at the first slot of another node.
+    /// Returns the next keys and advances `cursor`. Does not continue into a slot whose keys this node does not hold.
     private static func scan(_ cursor: inout Cursor, _ slots: Range<Int>, _ options: Options, _ call: Call) -> [[UInt8]]
     {
         let map = call.executor.slotMap
@@ -154,7 +154,8 @@ private struct Options {
         return pattern.map { globMatches($0, entry.key) } ?? true
     }
 
-    /// The slot of all matching keys, if the pattern has no wildcard, or has a hash tag before the first wildcard.
+    /// The slot of all matching keys, if the pattern has no wildcard or backslash, or has a hash tag before the first
+    /// one.
     private var slotOfPattern: Int? {
         guard let pattern else { return nil }
         let literal = pattern.array.prefix { !"*?[\\".utf8.contains($0) }

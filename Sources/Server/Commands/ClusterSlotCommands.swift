@@ -1,4 +1,4 @@
-// The subcommands of CLUSTER that assign and move slots, and that show or delete the keys of a slot.
+// The subcommands of CLUSTER that compute, assign and move slots, and that show or delete the keys of a slot.
 
 internal import Cluster
 internal import Commands

@@ -1,4 +1,4 @@
-// The subcommands of CLUSTER that show nodes, slots, shards and links.
+// The subcommands of CLUSTER that show the cluster's state, nodes, slots, shards and links.
 
 internal import Cluster
 internal import Commands
@@ -99,7 +99,7 @@ enum ClusterViewCommands {
     }
 
     /// Replies with the endpoint to which clients should connect. The metadata contains the other addresses of the
-    /// node.
+    /// node, and its availability zone.
     private static func write(
         _ node: NodeEndpoint,
         _ preferred: EndpointType,

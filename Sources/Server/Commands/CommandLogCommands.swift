@@ -65,7 +65,8 @@ enum CommandLogCommands {
         clear(try kind(call.arguments[2]), call)
     }
 
-    /// Replies with the newest `limit` entries from the logs of all workers. A `limit` of −1 means all entries.
+    /// Replies with the newest `limit` entries from the logs of all workers. A `limit` of −1 means the configured
+    /// length of the log, which is also the maximum.
     static func show(_ kind: CommandLog.Kind, limit: Int64, _ call: Call) {
         let most = min(limit < 0 ? .max : Int(limit), kind.length(in: call.configuration))
         call.askWorkers {

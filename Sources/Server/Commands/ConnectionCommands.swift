@@ -23,8 +23,7 @@ enum ConnectionCommands {
     ) { call throws(CommandError) in
         switch call.arguments.count {
         case 1...2 where call.session.isSubscriber && call.session.version == 2:
-            // A RESP2 subscriber expects only arrays, so the reply has the form of a Pub/Sub message of the type
-            // "pong".
+            // A RESP2 subscriber expects messages, so the reply has the form of a Pub/Sub message of the type "pong".
             call.reply.array(2)
             call.reply.bulk("pong")
             if call.arguments.count == 2 { call.reply.bulk(call.arguments[1]) } else { call.reply.bulk("") }

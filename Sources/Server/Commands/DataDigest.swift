@@ -10,7 +10,7 @@ struct DataDigest {
 
     init() {}
 
-    /// Computes the digest of a key with its value and expiry.
+    /// Computes the digest of a key with its database, value and expiry. Expiries of hash fields are not included.
     init(of entry: Entry, in keyspace: Keyspace, database: Int) {
         absorb(entry.key)
         absorb(UInt64(database))

@@ -1,4 +1,4 @@
-// INFO, which describes the node with the sections and field names of Redis.
+// INFO, which describes the node mostly with the sections and field names of Redis and Valkey.
 
 internal import CSystem
 internal import Commands
@@ -119,7 +119,8 @@ struct InfoReport {
         Section(name: "Keyspace", isDefault: true) { $0.keyspace() },
     ]
 
-    /// Returns the sections with these lowercase names; the default sections if there are no names.
+    /// Returns the sections that these lowercase names select. `all`, `everything` and `default` select several, and no
+    /// name means `default`.
     func text(of names: [String]) -> String {
         let wantsAll = !names.isEmpty && !Set(names).isDisjoint(with: ["all", "everything"])
         let wantsDefault = names.isEmpty || names.contains("default")

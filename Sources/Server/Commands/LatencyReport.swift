@@ -3,8 +3,8 @@
 internal import Engine
 
 enum LatencyReport {
-    /// Draws a column of up to four rows for each sample, with the latest on the right. The age of the sample is below
-    /// the column.
+    /// Draws a column of up to four rows for each of the last 80 samples, with the latest on the right. The age of the
+    /// sample is below the column.
     static func graph(_ name: String, _ event: LatencyMonitor.Event, now: Int64) -> String {
         let samples = event.samples.suffix(80)
         let high = samples.map(\.milliseconds).max() ?? 0

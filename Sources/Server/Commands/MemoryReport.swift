@@ -30,10 +30,10 @@ struct MemoryReport {
     let tables: Int
     let system: Int
 
-    /// The memory that is not used by data: buffers of clients, tables, changes that wait to be sent or written, and what
-    /// the process needed at its start.
+    /// The part of `used` that is not data: buffers of clients, tables, changes that wait to be sent or written, and
+    /// what the process needed at its start.
     var overhead: Int { startup + clients + tables + notCountedForEviction }
-    /// Memory that `maxmemory` does not limit.
+    /// The part of `used` that `maxmemory` does not limit.
     var notCountedForEviction: Int { backlog + slowReplicas + unwrittenChanges }
     var dataset: Int { max(0, used - overhead) }
 

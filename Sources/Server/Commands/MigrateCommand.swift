@@ -2,7 +2,8 @@
 //
 // The worker first copies the values. From then on, commands that use these keys wait. The migration thread sends the
 // copies and receives the replies, while the worker serves other commands. Finally the worker removes the keys whose
-// arrival the target has confirmed, and the waiting commands continue. If a reply is lost, both servers have the key.
+// arrival the target has confirmed, and the waiting commands continue. If a reply is lost, both servers may have the
+// key. With COPY, no other command waits and no key is removed.
 
 internal import Commands
 internal import Engine
@@ -91,7 +92,8 @@ enum MigrateCommand {
         let wasReplica: Bool
     }
 
-    /// Ends a transfer, and passes the reply to `answer`. If CLIENT PAUSE forbids removing the keys, tries again later.
+    /// Ends a transfer, and passes the reply to `answer`. If keys must be removed while CLIENT PAUSE is the only pause,
+    /// tries again later.
     private static func finish(
         _ departure: Departure,
         _ executor: Executor,

@@ -220,7 +220,8 @@ enum ReplicationCommands {
         return true
     }
 
-    /// Sends an RDB file for `redis-cli --functions-rdb`, and ends the connection.
+    /// Sends an RDB file without keys, as for `redis-cli --functions-rdb`, and ends the connection. Replies with an
+    /// error instead if the client has not set `rdb-only`.
     private static func sendFileWithoutKeys(_ call: Call) {
         guard let replica = call.client.replica, replica.wantsOnlySnapshot else {
             return call.reply.error("ERR Filtered replica requires rdb-only")

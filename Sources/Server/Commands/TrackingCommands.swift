@@ -50,7 +50,7 @@ extension ClientCommands {
         _ session: Session
     ) {
         var prefixes = (session.tracking?.prefixes ?? []) + request.prefixes
-        // Without a prefix, the client is told about all keys.
+        // With BCAST and no prefix, the client is told about all keys.
         if request.options.contains(.broadcast), request.prefixes.isEmpty, !prefixes.contains([]) {
             prefixes.append([])
         }
@@ -195,7 +195,7 @@ private struct TrackingRequest: Sendable {
     private static let afterSwitchingOff =
         "before disabling tracking for this client, and then re-enabling it with a different mode."
 
-    /// Returns the error if a key could begin with two of the prefixes.
+    /// Returns the error if a requested prefix overlaps with another requested one, or with one in `present`.
     private func overlap(with present: [[UInt8]]) -> String? {
         // After sorting, a prefix is directly followed by those that begin with it.
         let sorted = (prefixes + present).enumerated().sorted { $0.element.lexicographicallyPrecedes($1.element) }

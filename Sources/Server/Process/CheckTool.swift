@@ -4,7 +4,7 @@ internal import Glibc
 internal import Persistence
 internal import Protocol
 
-/// Prints what the tools of Redis print, and ends with their exit codes.
+/// Prints reports in the format of the tools of Redis. The exit code is 0 on success, and 1 otherwise.
 public enum CheckTool {
     /// Checks an RDB file and exits. `arguments` are the words after the tool's name.
     public static func checkDump(_ arguments: [String]) -> Never {

@@ -10,7 +10,7 @@ internal import Protocol
 internal import Synchronization
 
 extension Node {
-    /// Starts all threads and serves until the process ends.
+    /// Opens the listening sockets, starts the workers and the loading, and handles signals until the process ends.
     func run(_ configuration: Configuration, warnings: [String]) -> Never {
         var configuration = configuration
         var signals = Self.handledSignals()
@@ -57,7 +57,7 @@ extension Node {
         return signals
     }
 
-    /// Waits for signals. The first one starts a shutdown, and a second SIGINT ends the process at once.
+    /// Waits for SIGTERM and SIGINT, which start a shutdown. During that shutdown, SIGINT ends the process at once.
     private func handleSignals(_ signals: inout sigset_t) -> Never {
         while true {
             var received: Int32 = 0
@@ -109,7 +109,7 @@ extension Node {
         for worker in workers { worker.configurationDidChange(reduced) }
     }
 
-    /// The number of descriptors that are not for clients.
+    /// The number of descriptors that are reserved in addition to those for clients.
     private static let reservedFiles = 32
 
     /// Raises the limit of open files if necessary. Returns false if the system refuses.

@@ -18,7 +18,7 @@ enum Clock {
     static func monotonicNanoseconds() -> Int64 { read(CLOCK_MONOTONIC) }
     /// The time since the machine started. Unlike the monotonic clock, it includes the time in suspension.
     static func bootMilliseconds() -> Int64 { read(CLOCK_BOOTTIME) / 1_000_000 }
-    /// The monotonic clock as of the kernel's last tick: a few milliseconds late, but read in a tenth of the time.
+    /// The monotonic clock as of the kernel's last tick: up to a few milliseconds late, but faster to read.
     static func coarseMonotonicMilliseconds() -> Int64 { read(CLOCK_MONOTONIC_COARSE) / 1_000_000 }
     static func unixMilliseconds() -> Int64 { read(CLOCK_REALTIME) / 1_000_000 }
     static func unixMicroseconds() -> Int64 { read(CLOCK_REALTIME) / 1000 }

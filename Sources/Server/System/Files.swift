@@ -1,4 +1,4 @@
-// File system operations: reading and replacing whole files, syncing folders, and looking up paths and sizes.
+// File system operations, such as reading and replacing whole files, syncing folders, and looking up paths and sizes.
 
 internal import Glibc
 internal import Protocol
@@ -63,7 +63,7 @@ enum Files {
 
     static func remove(_ path: String) { unsafe unlink(path) }
 
-    /// Sets the group that owns a file. Call this before other threads start, because `getgrnam` is not thread-safe.
+    /// Sets the group that owns a file. Thread: one at a time, because `getgrnam` is not thread-safe.
     static func setGroup(of path: String, to name: String) throws(SystemError) {
         guard let group = unsafe getgrnam(name)?.pointee.gr_gid else {
             throw SystemError("group \(name)", code: EINVAL)
@@ -78,7 +78,7 @@ enum Files {
         return (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
     }
 
-    /// Returns the size of a file; 0 if it does not exist.
+    /// Returns the size of a file; 0 if `stat` fails, as for a missing file.
     static func size(_ path: String) -> Int {
         var status = stat()
         return unsafe stat(path, &status) == 0 ? Int(status.st_size) : 0

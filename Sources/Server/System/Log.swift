@@ -74,7 +74,7 @@ final class Log: Sendable {
         let path = settings.withLock { $0.path }
         let file = unsafe path.isEmpty ? STDOUT_FILENO : open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         guard file >= 0 else { return }
-        // Lines of different threads do not mix, because each is written with one call.
+        // One call writes the whole text, so that lines of different threads do not mix in the log file.
         _ = unsafe Array(text.utf8).withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) }
         if !path.isEmpty { close(file) }
     }

@@ -1,7 +1,6 @@
 // Waits for events of descriptors: epoll, edge-triggered, with one registration per descriptor.
 //
-// The only file that depends on epoll. Another engine (io_uring, kqueue) must offer the same: watch, unwatch, wait,
-// wake.
+// The only file that calls epoll. Another engine (io_uring, kqueue) must offer the same: watch, unwatch, wait, wake.
 
 internal import CSystem
 internal import Glibc
@@ -42,8 +41,8 @@ final class Poller: @unchecked Sendable {
         unsafe events.deallocate()
     }
 
-    /// Registers `file` for the events in `interest`, edge-triggered. The caller must therefore read and write until
-    /// the kernel returns EAGAIN.
+    /// Registers `file` for the events in `interest`, edge-triggered. Readiness is reported once, so the caller must
+    /// remember if it has left data unread.
     ///
     /// - Returns: false if the kernel refuses to watch the descriptor.
     func watch(_ file: Int32, token: Token, for interest: Readiness = [.readable, .writable, .peerClosed]) -> Bool {
@@ -64,15 +63,15 @@ final class Poller: @unchecked Sendable {
         _ = unsafe write(wakeDescriptor, &one, 8)
     }
 
-    /// Waits until an event arrives or the time has passed. A negative time means no limit.
+    /// Waits until an event or a signal arrives, or the time has passed. A negative time means no limit.
     ///
     /// - Returns: the number of events, for `event(at:)`.
     func wait(milliseconds: Int32) -> Int {
         unsafe max(0, Int(epoll_wait(descriptor, events, Int32(Self.batch), milliseconds)))
     }
 
-    /// Waits until `wake` is called or the time has passed. Nil means no limit. Use this only on a poller that watches
-    /// no descriptors, because their events would be lost.
+    /// Waits until `wake` is called, a signal arrives, or the time has passed. Nil means no limit. Use this only on a
+    /// poller that watches no descriptors, because their events would be lost.
     func waitForWake(nanoseconds: Int64?) {
         guard let nanoseconds else { return _ = wait(milliseconds: -1) }
         var time = timespec(tv_sec: Int(nanoseconds / 1_000_000_000), tv_nsec: Int(nanoseconds % 1_000_000_000))

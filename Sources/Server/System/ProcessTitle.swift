@@ -13,8 +13,8 @@ struct ProcessTitle: @unchecked Sendable {
     private let base: UnsafeMutablePointer<UInt8>
     private let capacity: Int
 
-    /// Call this before any thread starts. Returns nil if the kernel does not report the addresses, or if the
-    /// environment does not directly follow the arguments.
+    /// Call this before the server starts its own threads, because it moves the environment. Returns nil if the kernel
+    /// does not report the addresses, or if the environment does not directly follow the arguments.
     init?() {
         // Fields 48 to 51 of /proc/self/stat, counted from 1, are the start and the end of the arguments and of the
         // environment. The second field is a name in parentheses that may contain any character.

@@ -37,7 +37,8 @@ struct ListeningOptions {
 }
 
 enum Socket {
-    /// Listens on `port` of `host`, which is an address, `*` (all IPv4 addresses) or `::*` (all IPv6 addresses).
+    /// Listens on `port` of `host`, which is an address, a name, `*` (all IPv4 addresses) or `::*` (all IPv6
+    /// addresses).
     static func listen(host: String, port: Int, _ options: ListeningOptions) throws(SystemError) -> Int32 {
         let node = host == "*" ? "0.0.0.0" : host == "::*" ? "::" : host
         let (file, address, length) = try resolved(node, port, passive: true, multipath: options.usesMultipath)
@@ -144,7 +145,8 @@ enum Socket {
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_CONGESTION, name.utf8Start, UInt32(name.utf8CodeUnitCount))
     }
 
-    /// Blocks until `event` occurs. Fails with ETIMEDOUT if this takes longer than `milliseconds`.
+    /// Blocks until `event`, an error or a hang-up occurs. Fails with ETIMEDOUT after `milliseconds`; a signal restarts
+    /// this time.
     static func wait(for event: Int32, of file: Int32, milliseconds: Int32) throws(SystemError) {
         var request = pollfd(fd: file, events: Int16(event), revents: 0)
         while true {
@@ -155,7 +157,7 @@ enum Socket {
         }
     }
 
-    /// Returns the error code of a failed connection; 0 if it did not fail.
+    /// Returns and clears the socket's pending error code; 0 if there is none.
     static func pendingError(_ file: Int32) -> Int32 {
         var (code, length): (Int32, UInt32) = (0, 4)
         unsafe getsockopt(file, SOL_SOCKET, SO_ERROR, &code, &length)
@@ -234,7 +236,7 @@ enum Socket {
         }
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
         var file = unsafe socket(info.ai_family, kind, multipath ? Int32(IPPROTO_MPTCP) : 0)
-        // A kernel without Multipath TCP uses plain TCP, as it does with a peer that lacks it.
+        // Falls back to plain TCP, because the kernel may lack Multipath TCP.
         if file < 0, multipath { file = unsafe socket(info.ai_family, kind, 0) }
         guard file >= 0 else { throw SystemError("creating socket") }
         return unsafe (file, storage, info.ai_addrlen)

@@ -29,7 +29,7 @@ struct Transport: Sendable {
         return tls.send(bytes, to: file)
     }
 
-    /// Sends a short text unless the socket is full.
+    /// Tries once to send a short text. It may be dropped, for example if the socket is full.
     func offer(_ text: String) {
         Array(text.utf8).withBytes { bytes in
             if let tls { tls.offer(bytes, to: file) } else { _ = send(bytes) }

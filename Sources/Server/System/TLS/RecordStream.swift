@@ -14,21 +14,22 @@ final class RecordStream {
     private var unsent: ReplyBuffer?
     /// Whether records wait for `flush`, so that several are sent with one system call.
     private var gathers = false
-    /// The number of bytes that the current operation may still read. Each call of `begin` starts an operation.
+    /// The bytes left in the read budget of the current operation. The last read may exceed the budget. Each call of
+    /// `begin` starts an operation.
     private var allowance = 0
-    /// Whether the last read of this operation has emptied the socket.
+    /// Whether the last successful read of this operation was short, which means that it emptied the socket.
     private(set) var isDrained = false
     /// Whether this operation stopped reading because it used up `allowance`, so that other connections get their turn.
     private(set) var wasInterrupted = false
     private(set) var isBroken = false
 
-    /// Only a peer that provokes alerts and never reads them reaches this limit.
+    /// The limit of buffered output. It stops a peer that provokes alerts and never reads them.
     private static let mostUnsentBytes = 1 << 20
     private static let bytesPerOperation = 128 << 10
 
     var hasUnsentBytes: Bool { unsent != nil }
 
-    /// Prepares a read, a write, or a step of the handshake.
+    /// Prepares a read, a write, a step of the handshake, or the shutdown.
     func begin(on file: Int32, gathers: Bool = false) {
         (self.file, self.gathers) = (file, gathers)
         (allowance, isDrained, wasInterrupted) = (Self.bytesPerOperation, false, false)

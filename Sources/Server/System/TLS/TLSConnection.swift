@@ -55,7 +55,7 @@ final class TLSConnection: @unchecked Sendable {
         }
     }
 
-    /// The reason why the connection has failed; nil if it has not.
+    /// The reason why the handshake, decryption or encryption has failed. A failed socket write may leave it nil.
     var error: TLSError? { lock.withLock { _ in failure } }
 
     /// Whether encrypted bytes are buffered until the socket becomes writable.
@@ -68,7 +68,8 @@ final class TLSConnection: @unchecked Sendable {
         return false
     }
 
-    /// Like `recv`. Fewer bytes than `capacity` mean that no more have arrived, unless `hasMoreInput` is set.
+    /// Like `recv`, but returns 0 after a failure. Fewer bytes than `capacity` mean that no more have arrived, unless
+    /// `hasMoreInput` is set.
     func receive(from file: Int32, into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
         let count = lock.withLock { _ in
             guard establish(on: file) else { return failure == nil ? -1 : 0 }
@@ -88,7 +89,7 @@ final class TLSConnection: @unchecked Sendable {
         return -1
     }
 
-    /// Sends a few bytes unless the socket is full. The caller need not try again.
+    /// Tries once to send a few bytes. They may be dropped, for example if the socket is full.
     func offer(_ bytes: Bytes, to file: Int32) {
         lock.withLock { _ in
             guard !owesByte, establish(on: file) else { return }
@@ -97,7 +98,8 @@ final class TLSConnection: @unchecked Sendable {
         }
     }
 
-    /// Sends the TLS alert close_notify. Does not wait for the peer's answer.
+    /// Sends the TLS alert close_notify if the connection is established and has not failed. Does not wait for the
+    /// peer's answer.
     func end(on file: Int32) {
         lock.withLock { _ in
             guard isEstablished, failure == nil else { return }

@@ -19,7 +19,7 @@ struct TLSError: Error, CustomStringConvertible {
 
 /// The settings that new connections get. A reload creates a new context, and open connections keep theirs.
 ///
-/// Memory: owns one reference to OpenSSL's context. Thread: any; nothing changes after `init`.
+/// Memory: owns one reference to OpenSSL's context. Thread: any; the settings do not change after `init`.
 @safe
 final class TLSContext: @unchecked Sendable {
     let handle: OpaquePointer
