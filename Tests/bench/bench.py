@@ -1,7 +1,7 @@
-"""Compares Apus with redis-server and valkey-server: CPU per command, throughput, latency, memory and start-up time.
+"""Compares Apus with redis-server and valkey-server: CPU, latency, memory, persistence, replication and more.
 
-Rounds alternate between the servers, so that other processes affect all of them equally. The results are medians.
-Redis and Valkey are called the *peers*. Ratios are relative to the better one: below 1, Apus is better.
+Most CPU results are medians of rounds that alternate between the servers, to spread the effect of other processes.
+Redis and Valkey are called the *peers*. A ratio is the value of Apus divided by that of the better peer.
 """
 
 import argparse
@@ -22,7 +22,7 @@ from replication import Replication
 from scripts import Scripts
 from space import Space
 
-#: The parts in the order in which they run, each with its measurement.
+#: The parts of the benchmark in their default order, each with the function that runs it.
 PARTS = {
     "throughput": lambda *setting: CPU(*setting).throughput(cluster=False),
     "cluster": lambda *setting: CPU(*setting).throughput(cluster=True),

@@ -1,4 +1,4 @@
-"""The compared servers, their start, the CPU time of a load, and the tables, for all parts of the benchmark.
+"""Shared code of the benchmarks: starts the compared servers, measures CPU time and memory, and prints tables.
 
 The CPU time is the user and system time of all threads of the server, as measured by the kernel.
 """
@@ -34,7 +34,7 @@ class Server:
         return node
 
     def time_start(self, folder):
-        """Returns the milliseconds from the start of the process to its first reply."""
+        """Returns the milliseconds from the start of the process to its first PONG."""
         node = Node(self.kind, folder, workers=self.workers)
         started = time.perf_counter()
         node.launch()
@@ -92,11 +92,11 @@ class Workload:
 
 @dataclasses.dataclass(frozen=True)
 class Figures:
-    """The measurements of a server: medians over alternating rounds."""
+    """The measurements of a server: those of one round, or the medians of several rounds."""
 
     #: Microseconds of CPU per command, user and system.
     cpu: float
-    #: The user time alone. The kernel's time for reading and writing is the same for all servers.
+    #: Microseconds of user time per command.
     user: float
     #: Commands per second.
     rate: float
@@ -135,7 +135,7 @@ def user_seconds(node):
 
 
 def cpu_nanoseconds(node):
-    """Returns the run time of the server's threads in nanoseconds. It is exact to 10 ms if the kernel has no exact times."""
+    """Returns the CPU time of the server's threads in nanoseconds. Without `schedstat`, the resolution is 10 ms."""
     total = 0
     for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
         try:
@@ -169,14 +169,14 @@ class Report:
 
 
 def memory(node):
-    """Returns the resident bytes, and the bytes that the server counts."""
+    """Returns the resident set size and `used_memory`, both in bytes."""
     status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
     resident = int(next(line.split()[1] for line in status.splitlines() if line.startswith("VmRSS"))) * 1024
     return resident, node.client().info("memory")["used_memory"]
 
 
 class Benchmark:
-    """The measurements of one subject. Each public method prints the tables of one part of ./bench."""
+    """The base class of the benchmarks. `PARTS` in bench.py names the methods of subclasses that ./bench runs."""
 
     def __init__(self, folder, servers, quick):
         self.folder, self.servers, self.quick = folder, servers, quick

@@ -1,4 +1,4 @@
-"""CPU time, throughput and instructions per command, and the time of a start."""
+"""Measures CPU time and instructions per command, throughput, memory per element, and start-up time."""
 
 import pathlib
 import socket
@@ -25,7 +25,7 @@ def matrix(quick):
 
 class CPU(Benchmark):
     def throughput(self, cluster):
-        """Measures CPU per command and throughput for all combinations."""
+        """Measures CPU per command and throughput for each workload of `matrix`."""
         rounds = 3 if self.quick else 5
         cpu, user, rate = {}, {}, {}
         nodes = self.start_all(self.servers, cluster)
@@ -67,7 +67,7 @@ class CPU(Benchmark):
         self.report.compared(f"Of which user time, µs ({keys:,} keys)", "load", user, ".2f")
 
     def floor(self):
-        """Measures the part of the CPU time that the kernel needs, with a server that only reads and writes."""
+        """Compares CPU per command with a lower bound: that of a minimal server that stores no data (`Floor`)."""
         loads = [Workload(command, 3, pipeline, 50) for pipeline in (1, 32) for command in ("GET", "SET")]
         cpu = {}
         nodes = self.start_all(self.single_worker())
@@ -90,7 +90,7 @@ class CPU(Benchmark):
         self.report.table("Server CPU per command, µs, compared with a minimal server", columns, rows)
 
     def types(self):
-        """Measures CPU per command and bytes per element for all types of values."""
+        """Measures CPU per command and bytes per element for the collections in values.py."""
         rounds = 3 if self.quick else 5
         cpu, user = {}, {}
         nodes = self.start_all(self.single_worker())
@@ -135,7 +135,7 @@ class CPU(Benchmark):
         self.report.compared("Start-up, ms", "from", {"start of the process to the first reply": medians}, ".0f")
 
     def instructions(self):
-        """Counts the instructions per command with callgrind. Tests/bench/thresholds.json limits the same values."""
+        """Counts the instructions per command of Apus and Redis with callgrind."""
         if not instructions.is_possible():
             return print("\nCounting instructions needs valgrind, which is not installed.")
         found = {}
@@ -146,7 +146,7 @@ class CPU(Benchmark):
 
 
 class Floor:
-    """The compiled and started program `Floor.swift`."""
+    """Compiles and starts the minimal server in `Floor.swift`."""
 
     def __init__(self, folder):
         sources = pathlib.Path(__file__).resolve().parents[2]

@@ -1,4 +1,4 @@
-"""How long clients wait: at a fixed rate, while a table grows, beside long commands, and during a save."""
+"""Measures latency: at a fixed request rate, while the keyspace grows, during slow commands, and during a save."""
 
 import statistics
 
@@ -29,9 +29,7 @@ class Delays(Benchmark):
         self.report.compared(f"Latency of GET at {rate} per second, µs", "percentile", medians, ".0f")
 
     def pauses(self):
-        """Counts the commands that take longer than a millisecond while a table grows, according to the server's slow
-        log.
-        """
+        """Counts the commands that take longer than a millisecond while the keyspace grows, using the slow log."""
         keys = 1_000_000 if self.quick else 5_000_000
         slow, longest = {}, {}
         for server in self.single_worker():
@@ -51,7 +49,7 @@ class Delays(Benchmark):
         self.report.table(f"Pauses while {keys:,} keys come in", ["what"] + list(slow), rows)
 
     def long_commands(self):
-        """Measures how long GET takes while another client repeats a command that takes long. PING shows the client's own share."""
+        """Measures the latency of GET while another client repeats a slow command, or PING as a baseline."""
         size, seconds = (200_000, 3) if self.quick else (1_000_000, 10)
         commands = (["PING"], ["SORT", "list", "ALPHA", "DESC", "LIMIT", "0", "10"], ["ZUNIONSTORE", "union", "2", "zset", "set"], ["SMEMBERS", "set"])
         found, duration = {}, {}

@@ -1,4 +1,4 @@
-"""Saving, loading, and writes with the append-only file."""
+"""Benchmarks of saving, loading, and writes with the append-only file."""
 
 import contextlib
 import statistics

@@ -17,7 +17,7 @@ CONNECTIONS = 100
 
 class Encryption(Benchmark):
     def tls(self):
-        """Keys are filled through the plain port. Only the TLS port is measured."""
+        """Measures CPU per command over TLS. The keys are stored beforehand over an unencrypted connection."""
         authority = Authority(self.new_folder())
         options, nodes, cpu = authority.tool_options(), {}, {}
         try:

@@ -1,7 +1,7 @@
 """Measures the hit ratio under eviction, and the share of expired keys that are still stored.
 
-Requests choose keys by Zipf's law, and store the missing ones. Each server gets the memory that it needs for the same
-number of keys, so that only the choice of evicted keys is compared, and not their size.
+For the hit ratio, a client reads keys with a Zipf distribution, and stores the missing ones. Each server gets the
+memory that it needs for the same number of keys, so that eviction is compared, and not the memory per key.
 """
 
 import bisect
@@ -13,7 +13,7 @@ import time
 
 from load import encode
 
-#: The number of different keys for each key that fits into memory.
+#: Requests choose from this many times as many keys as fit into memory.
 UNIVERSE = 10
 VALUE = b"x" * 64
 BATCH = 200
@@ -51,7 +51,7 @@ class Connection:
 
 
 def zipf(universe, skew, seed):
-    """Returns random numbers below `universe`. Small numbers are the most frequent."""
+    """Yields random numbers below `universe`. Small numbers are the most frequent."""
     generator = random.Random(seed)
     cumulated = list(itertools.accumulate((rank + 1) ** -skew for rank in range(universe)))
     while True:
@@ -70,9 +70,9 @@ def room_for(node, keys):
 
 
 def hit_ratio(node, policy, keys, seconds, skew=0.9):
-    """Returns the share of requests that find their key, in the second half of a run.
+    """Returns the hit ratio in the second half of a run, the final number of keys, and the seconds of the run.
 
-    Idle times are measured in seconds, so the rate of requests is such that a key is stored for several seconds.
+    Servers measure idle times in seconds. So requests are throttled, to keep a typical key for several seconds.
     """
     node.call("CONFIG", "SET", "maxmemory", "0", "maxmemory-policy", policy)
     node.call("FLUSHALL", "SYNC")
@@ -95,14 +95,14 @@ def hit_ratio(node, policy, keys, seconds, skew=0.9):
 
 
 def stale_share(node, keys, seconds):
-    """Returns the greatest and the mean share of expired keys among all stored ones, and the longest time of a PING in
-    seconds.
+    """Returns the greatest and the mean share of expired keys among all stored ones, and the 99.9th percentile of
+    the latency of PING in seconds.
 
-    The keys live for up to `seconds`.
+    The keys expire at random times within a period of `seconds`.
     """
     generator = random.Random(4711)
     connection = Connection(node.port)
-    # The lifetimes of all keys start at the same time, regardless of when they are stored.
+    # The period of expiries starts after the estimated time for storing the keys.
     start = time.time() + keys / 50_000 + 1
     deaths = sorted(start + generator.random() * seconds for _ in range(keys))
     for first in range(0, keys, BATCH):
@@ -124,7 +124,7 @@ def stale_share(node, keys, seconds):
 
 
 class Pings(threading.Thread):
-    """Repeatedly sends PING, and records the times of the replies."""
+    """Repeatedly sends PING, and records the latencies in seconds."""
 
     def __init__(self, port):
         super().__init__(daemon=True)

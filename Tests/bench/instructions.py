@@ -1,7 +1,7 @@
 """Counts instructions, allocations and reference counting per command with callgrind.
 
-The counts do not depend on other processes. The cost of a command is the difference between two runs with different
-numbers of commands. Commands are sent in batches of 32 over one connection. Keys have 16 bytes, and values 3.
+The counts hardly depend on other processes. The cost of a command is the difference between two runs with different
+numbers of commands. Commands are sent in batches of 32 over one connection.
 
     instructions.py [--collections] [--profile] [SERVER ...]
 
@@ -38,11 +38,11 @@ REFERENCES = re.compile(r"^swift_(bridgeObject)?(retain|release)(_n)?$|^swift_(b
 @dataclasses.dataclass(frozen=True)
 class Command:
     name: str
-    """Returns the words of the request with this number."""
+    #: A function that returns the arguments of the n-th request.
     words: "collections.abc.Callable[[int], list[str]]"
-    """The number of lines in the reply; a mean if requests alternate."""
+    #: The number of lines in the reply; a mean if requests alternate.
     lines: float
-    """Requests that create the keys of the command. Each has a reply of one line."""
+    #: Requests that prepare the keys of the command. Each has a reply of one line.
     setup: tuple = ()
 
 
@@ -75,7 +75,7 @@ def valued(number):
     return [member(number), "abc"]
 
 
-#: Commands for a collection of ten elements and for one of ten thousand. Each pair leaves the collection unchanged.
+#: Commands on small and large collections. Pairs such as RPUSH/LPOP alternate, so that the collection does not grow.
 COLLECTIONS = [
     Command("LINDEX of 10", lambda n: ["LINDEX", "list:10", str(n % 10)], 2, (filled("RPUSH", "list:10", 10),)),
     Command("LINDEX of 10,000", lambda n: ["LINDEX", "list", str(n * 7919 % 10_000)], 2, (filled("RPUSH", "list", 10_000),)),
@@ -111,7 +111,7 @@ class Counts:
     instructions: float
     allocations: float
     references: float
-    """Instructions by function, without those of called functions."""
+    #: Instructions by function, without those of called functions.
     functions: dict
 
 
@@ -120,7 +120,10 @@ def is_possible():
 
 
 def measure(command_line, commands=COMMANDS, must_repeat=lambda name, counts: False):
-    """Returns the counts per command of a server, by the command's name. A command is measured up to three times."""
+    """Returns the counts per command of a server, by the command's name.
+
+    A command is measured again, up to three times in total, while `must_repeat(name, counts)` is true.
+    """
     with tempfile.TemporaryDirectory() as folder:
         folder = pathlib.Path(folder)
         # Valgrind cannot read all debug information of Swift.
@@ -147,20 +150,20 @@ def per_command(counts, base):
 
 
 def run(line, folder, commands, command):
-    """Starts a server and ends it: runs all commands several times to warm it up, and then `command` many times."""
+    """Returns the counts of one server process, which warms up with `commands`, and then repeats `command` if given."""
     out = folder / "callgrind.out"
     port = free_port()
     options = ["--port", str(port), "--save", "", "--appendonly", "no", "--dir", str(folder)]
     options += ["--slowlog-log-slower-than", "10000000"]  # On a busy machine, commands would be logged as slow.
     valgrind = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}"]
     valgrind += ["--dump-instr=yes", "--dump-line=no", "--compress-pos=no"]
-    # Apus's periodic work is not counted. It grows with the duration of the run, and so with the load of the machine.
+    # The periodic work in Apus's `Worker.tick` is not counted, because it grows with the duration of the run.
     valgrind += ["--toggle-collect=*6WorkerC4tick*", "--collect-atstart=yes"]
     log = folder / "server.log"
     with log.open("w") as output:
         process = subprocess.Popen(valgrind + line + options, stdout=output, stderr=subprocess.DEVNULL)
     try:
-        # A command that comes earlier is tried again and again, which would be counted.
+        # Waits for the end of loading, because retries of an earlier command would distort the counts.
         wait_for(lambda: "Ready to accept" in log.read_text(), seconds=DEADLINE, what="the server has loaded its data")
         with connect(port, process) as connection:
             for each in commands:
@@ -196,7 +199,7 @@ def send(connection, command, batches):
 
 
 def exchange(connection, requests, lines):
-    """Sends requests, and waits for a number of lines. None of them may be an error."""
+    """Sends requests, and reads `lines` lines of replies. Raises an exception if it sees an error reply."""
     connection.sendall("".join(map(encoded, requests)).encode())
     while lines:
         received = connection.recv(1 << 16)

@@ -90,10 +90,10 @@ def repeating(port, arguments):
 def fixed_rate(port, rate, seconds, clients, keyspace, words=(b"GET",)):
     """Sends GETs at a fixed rate without waiting for replies, and returns the sorted latencies in seconds.
 
-    - words: the command around the key, if it is another one: its name and the arguments after the key. All replies
-      must have the same size.
+    - words: a command to send instead of GET: its name and the arguments after the key. All replies must have the
+      same size.
 
-    A latency starts when the request was due, so a delay counts for all requests that were due during it.
+    Latency is measured from the scheduled time of a request, which avoids coordinated omission.
     """
     selector = selectors.DefaultSelector()
     waiting = []
@@ -108,7 +108,7 @@ def fixed_rate(port, rate, seconds, clients, keyspace, words=(b"GET",)):
     requests = [encode(words[0], key(number * 7919 % keyspace), *words[1:]) for number in range(1000)]
     with socket.create_connection(("127.0.0.1", port)) as connection:
         connection.sendall(requests[0])
-        reply_length = len(connection.recv(1 << 16))  # All values have the same size.
+        reply_length = len(connection.recv(1 << 16))  # All replies have this size.
     partial = [0] * clients
     latencies = []
     total, sent = int(rate * seconds), 0

@@ -13,7 +13,7 @@ MESSAGE = "x" * 32
 
 class Messages(Benchmark):
     def pubsub(self):
-        """One client publishes, either as fast as it gets replies or at a fixed rate."""
+        """Measures CPU per message while one client publishes, either as fast as it gets replies or with pauses."""
         subscribers, count, rounds = (1000, 100, 3) if self.quick else (1000, 300, 5)
         loads = {"as fast as possible": None, "20 messages per second": 20}
         found = {title: {server.name: [] for server in self.servers} for title in loads}
@@ -30,7 +30,7 @@ class Messages(Benchmark):
 
 
 def cpu_per_message(node, subscribers, count, rate):
-    """Returns the microseconds of the server for each message that a subscriber gets."""
+    """Returns the server's CPU time per delivered message, in microseconds."""
     ready, done = os.pipe(), os.pipe()
     if os.fork() == 0:
         receive(node, subscribers, count, ready[1], done[1])
@@ -50,7 +50,7 @@ def cpu_per_message(node, subscribers, count, rate):
 
 
 def receive(node, subscribers, count, ready, done):
-    """Reads the messages of all subscribers in a process of its own, and ends it."""
+    """Runs in a forked process: connects the subscribers, reads their messages, and exits."""
     wires = [node.wire() for _ in range(subscribers)]
     poller = select.epoll()
     for wire in wires:

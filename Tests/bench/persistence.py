@@ -1,4 +1,4 @@
-"""Measures saving and loading: the latency of writes during a save, memory, speed, and the cost of the append-only file."""
+"""Helpers that measure the latency of writes, the extra memory of a save, and the time to save and to load."""
 
 import contextlib
 import pathlib
@@ -37,7 +37,7 @@ def latencies(node, rate, seconds, keys, words):
 
 
 def extra_memory(node, keys, value):
-    """Returns the bytes that a save needs while random keys are overwritten as fast as possible."""
+    """Returns the peak extra memory of a save in bytes, while random keys are overwritten as fast as possible."""
     command = ["redis-benchmark", "-p", str(node.port), "-n", "100000000", "-c", "10", "-P", "16", "-r", str(keys)]
     writer = subprocess.Popen([*command, "SET", "key:__rand_int__", "x" * value], stdout=subprocess.DEVNULL)
     try:
@@ -54,7 +54,7 @@ def extra_memory(node, keys, value):
 
 
 def proportional_memory(node):
-    """Returns the bytes of the server and its child processes. Shared pages count once."""
+    """Returns the proportional set size (PSS) of the server and its child processes, in bytes."""
     process = node.process.pid
     total = 0
     for task in [process, *map(int, pathlib.Path(f"/proc/{process}/task/{process}/children").read_text().split())]:
@@ -74,6 +74,6 @@ def time_to_save(node):
 
 
 def time_to_load(node):
-    """Returns the seconds that the server needs for its file, according to its log."""
+    """Restarts the server, and returns the seconds that it took to load its RDB file, according to its log."""
     node.restart(signal.SIGKILL)
     return float(re.findall(r"DB loaded from disk: ([0-9.]+) seconds", node.log())[-1])

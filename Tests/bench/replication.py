@@ -1,4 +1,4 @@
-"""Failover, replication and moving slots."""
+"""Benchmarks of failover, replication and slot migration."""
 
 import signal
 import statistics
@@ -11,7 +11,7 @@ from comparison import Benchmark, cpu_nanoseconds, end
 from nodes import ClusterNode, join, wait_for_cluster
 from wire import wait_for
 
-#: Writes must not fail because a replica falls behind.
+#: A full synchronization starts at once, and no output limit disconnects a replica that falls behind.
 OPTIONS = ("--repl-diskless-sync-delay", "0", "--client-output-buffer-limit", "replica 0 0 0")
 
 
@@ -30,7 +30,7 @@ def synchronizing(replica, primary):
     """Sends the replica a snapshot again and again until the context ends."""
     def synchronize():
         replica.call("REPLICAOF", "NO", "ONE")
-        # After a write of its own, the replica cannot continue where it was.
+        # The replica diverges from its primary, so it needs a full resynchronization.
         replica.call("SET", "own", "write")
         follow(replica, primary)
 
@@ -95,7 +95,7 @@ class Replication(Benchmark):
             end(nodes)
 
     def stream(self):
-        """Measures how many writes per second reach a replica, and what they cost it."""
+        """Measures how many writes per second reach a replica, and the CPU per write of the primary and the replica."""
         requests = 500_000 if self.quick else 3_000_000
         rate, cpu = {}, {}
         for server in self.single_worker():
@@ -117,7 +117,7 @@ class Replication(Benchmark):
         self.report.compared("CPU per write with one replica, µs", "node", cpu, ".2f")
 
     def full_synchronization(self):
-        """Measures how long writes take on a primary while a replica gets a snapshot."""
+        """Measures the duration of a full synchronization, and the latency of writes on the primary during one."""
         keys, seconds = (500_000, 5) if self.quick else (3_000_000, 15)
         found, duration = {}, {}
         for server in self.single_worker():
@@ -141,7 +141,7 @@ class Replication(Benchmark):
         self.report.compared(f"Time of a full synchronization, s ({title})", "what", duration, ".1f")
 
     def moving_slots(self):
-        """Measures both ways to move slots. Redis 7.0 has no atomic migration, so it uses redis-cli in both tables."""
+        """Measures resharding with redis-cli, and atomic migration. Redis 7.0 uses redis-cli in both tables."""
         keys, slots = (200_000, 2000) if self.quick else (1_000_000, 4000)
         for title, move in (("redis-cli --cluster reshard", reshard), ("CLUSTER MIGRATESLOTS", migrate_atomically)):
             found = {}

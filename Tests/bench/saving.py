@@ -1,7 +1,7 @@
 """Measures how long writes to huge values take while BGSAVE runs.
 
-The time that the server's thread and this process wait for a processor is subtracted. So other processes on the machine
-hardly change the result.
+The time that the server's worker thread and the client wait for a CPU is subtracted, to reduce the effect of other
+processes.
 """
 
 import gc
@@ -22,7 +22,7 @@ WRITES = {
 
 
 class Waits:
-    """The time that the thread that runs the server's commands and this thread have waited for a processor."""
+    """Reads how long the server's command thread and the calling thread have waited in the kernel's run queue."""
 
     def __init__(self, process):
         tasks = pathlib.Path(f"/proc/{process.pid}/task")

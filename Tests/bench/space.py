@@ -1,4 +1,4 @@
-"""Memory per key, and how well servers use a limited memory: hits under eviction, and expired keys."""
+"""Measures memory per key, the hit ratio under eviction, and how soon expired keys are removed."""
 
 import eviction
 import load

@@ -1,7 +1,4 @@
-"""The benchmarks for values with elements: a row for each load, and one for each value whose memory is measured.
-
-A new type of value only adds rows to LOADS and SIZES.
-"""
+"""Benchmark cases for collections: `LOADS` for CPU per command, and `SIZES` for memory per element."""
 
 import dataclasses
 import random
@@ -17,7 +14,7 @@ class Load:
     """One command that runs many times with a pipeline of 32."""
 
     title: str
-    #: The commands before each round, for an empty server.
+    #: The commands that fill the empty server before each round.
     preparation: list
     #: The arguments for redis-benchmark. `__rand_int__` is a random number below `keyspace`.
     arguments: list
@@ -27,7 +24,7 @@ class Load:
 
 @dataclasses.dataclass(frozen=True)
 class Size:
-    """Similar values, and the total number of their elements."""
+    """A memory measurement: `commands` create collections with a total of `elements` elements."""
 
     title: str
     elements: int
@@ -62,12 +59,12 @@ def pairs(key, count, size=100):
 
 
 def entries(key, count):
-    """Returns XADD commands for a stream with `count` entries. Each has two fields, with a number and with 8 bytes."""
+    """Returns XADD commands for a stream with `count` entries. Each holds a number and an 8-byte string."""
     return [["XADD", key, f"{number}-1", "sensor", number % 100, "reading", f"v{number:07}"] for number in range(1, count + 1)]
 
 
 def pending_entries(key, count, size=1000):
-    """Returns commands for the same stream whose entries are all pending, spread over ten consumers of a group."""
+    """Returns commands for a stream like that of `entries`, whose entries are pending for ten consumers of a group."""
     reading = [
         ["XREADGROUP", "GROUP", "g", f"c{number % 10}", "COUNT", size, "STREAMS", key, ">"] for number in range(count // size)
     ]

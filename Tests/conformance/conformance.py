@@ -1,8 +1,8 @@
-"""Runs the Tcl test suite of Redis 7.0.15 with another server instead of redis-server, and compares with a record.
+"""Runs the Tcl test suite of Redis 7.0.15 against Apus, and compares the results with record.txt.
 
-Every test in the record must pass. Tests that pass but are not in the record are counted, and added with --update.
-Tests for missing parts of Apus are left out. later.txt lists them with these parts. The suite is not a part of this
-project. The first run downloads it from Debian's source package of redis.
+In the files that are run, each test in record.txt must pass. --update adds newly passing tests to record.txt.
+The tests in later.txt are left out unless --all is given. The suite is not a part of this project. The first run
+downloads it from Debian's source package of redis.
 """
 
 import argparse
@@ -145,13 +145,13 @@ FILES = {
     "cluster/29-slot-migration-response": 120,
 }
 DEFAULT_LIMIT = 240
-# This file has tests only if the suite uses TLS.
+# The file that always runs with TLS, because it has tests only if the suite uses TLS.
 TLS_FILE = "unit/tls"
-# With TLS, the first file expects that a full server sends no error, and the second that a node announces the port 0.
-# The suite would skip the third.
+# Files that run without TLS even with --tls. With TLS, the first expects no error reply when `maxclients` is reached,
+# the second expects that a node announces the port 0, and the suite would skip the third.
 PLAIN_FILES = ["unit/limits", "unit/cluster/announced-endpoints", "unit/cluster"]
 
-# The files that ./test runs without arguments, because they check the most per second.
+# The files for --quick, which ./test uses when it has no arguments.
 QUICK = [
     "unit/acl", "unit/acl-v2", "unit/multi", "unit/expire", "unit/keyspace", "unit/scan", "unit/sort", "unit/bitops", "unit/bitfield",
     "unit/type/string", "unit/type/incr", "unit/type/list", "unit/type/set", "unit/type/hash", "unit/type/stream",
@@ -160,12 +160,12 @@ QUICK = [
     "unit/info-command", "unit/other",
 ]
 
-# The number of ports for one run. A test with a dozen nodes needs as many pairs.
+# The number of ports reserved for each parallel job.
 PORT_COUNT = 400
 
 # A line of the suite's output with the result of a test.
 OUTCOME = re.compile(r"^\[(ok|err|exception|skip|ignore)\]: (.*)$")
-# The same for runtest-cluster, which writes in colours.
+# A result line of runtest-cluster, which may contain colour codes.
 CLUSTER_OUTCOME = re.compile(r"^\d\d:\d\d:\d\d> (.*): (?:\x1b\[[0-9;]*m)?(OK|FAILED)")
 
 
@@ -199,7 +199,7 @@ def fetch_suite():
 
 
 def source_indexes():
-    """Returns the Debian archives of this machine as source archives, in files for apt."""
+    """Returns this machine's apt source lists with `deb` changed to `deb-src`, as texts by file name."""
     found = {}
     modern = pathlib.Path("/etc/apt/sources.list.d/debian.sources")
     if modern.exists():
@@ -217,11 +217,10 @@ def install_server(suite, command, options):
     source = suite / "src"
     source.mkdir()
     server = source / "redis-server"
-    # `exec` replaces the shell, so that the suite sees the id and the name of the server.
     if command[1:] == ["server"]:
         command = command[:1]
-    # Our options follow all others. They are left out without a configuration file, because such a test checks the
-    # command line.
+    # The script appends `options` only if its first argument is a configuration file, because tests without one check
+    # the command line. `exec` replaces the shell, so that the suite gets the process id of the server.
     server.write_text(
         f'#!/bin/bash\n[ -f "$1" ] && set -- "$@" {shlex.join(options)}\nexec -a "$0" {shlex.join(command)} "$@"\n'
     )
@@ -233,26 +232,26 @@ def install_server(suite, command, options):
 
 
 def tolerate_missing_debugger():
-    """unit/scripting starts the Lua debugger outside of any test. Apus refuses that, which would end the whole file."""
+    """Patches unit/scripting to ignore that Apus refuses SCRIPT DEBUG SYNC. The error would abort the whole file."""
     file = SUITE / "tests/unit/scripting.tcl"
     file.write_text(file.read_text().replace("\n    r script debug sync\n", "\n    catch {r script debug sync}\n"))
 
 
 def make_certificates():
-    """Runs the suite's script for certificates, unless they are valid for another day."""
+    """Generates the suite's TLS certificates, unless the existing ones are valid for another day."""
     folder = SUITE / "tests/tls"
     check = ["openssl", "x509", "-checkend", "86400", "-in", folder / "redis.crt"]
     if subprocess.run(check, capture_output=True).returncode == 0:
         return
     folder.mkdir(exist_ok=True)
-    # A standard group saves the long search for a prime.
+    # A standard Diffie-Hellman group avoids the long search for a prime.
     group = ["openssl", "genpkey", "-genparam", "-algorithm", "DH", "-pkeyopt", "group:ffdhe2048", "-out", folder / "redis.dh"]
     for command in (group, ["bash", "utils/gen-test-certs.sh"]):
         subprocess.run(command, cwd=SUITE, check=True, capture_output=True)
 
 
 def read_later():
-    """Returns the tests that are left out, by file: names or tags, each with the missing part."""
+    """Returns the tests that later.txt leaves out, as {file: {test name or tag: first column}}."""
     later = {}
     for line in LATER.read_text().splitlines():
         if line and not line.startswith("#"):
@@ -358,8 +357,7 @@ def parse(text, file):
 
 
 def parse_cluster(text, left_out):
-    """Returns the same for the runner of the cluster tests. It stops at the first failure, so left-out tests have only
-    a name.
+    """Like `parse`, for the output of runtest-cluster. Tests in `left_out` still run, but a failure counts as "skip".
     """
     outcomes = {}
     for line in text.splitlines():
@@ -371,7 +369,7 @@ def parse_cluster(text, left_out):
 
 
 def stable(name):
-    """Returns the name without numbers that vary between runs, such as sizes, ports and times."""
+    """Returns a test's name with `#` in place of numbers that may vary between runs, such as ports and times."""
     if name.startswith("PSYNC2:"):
         name = re.sub(r"#\d|(?<=CYCLE )\d+", "#", name)  # The layout and the number of cycles are random.
     return re.sub(r"\d{4,}|\d+\.\d+", "#", name.strip())
@@ -395,7 +393,7 @@ def server_command(workers):
     if not found:
         sys.exit(f"conformance: there is no server {command[0]}")
     command[0] = os.path.abspath(found)
-    # Redis 7.0 has neither listpacks for sets nor these directives.
+    # These options make Apus behave like Redis 7.0. Other servers do not get them, because Redis 7.0 rejects them.
     like_redis = ["--set-max-listpack-entries", "0", "--compatible-version", "7.0", "--hide-user-data-from-log", "no"]
     options = like_redis if "apus" in os.path.basename(command[0]) else []
     return command, options + ([f"--{WORKERS_DIRECTIVE}", str(workers)] if workers else [])

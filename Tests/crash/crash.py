@@ -1,9 +1,9 @@
 """Kills a server at random moments while clients write, and checks after each restart that nothing was lost that the
 server has promised to keep.
 
-Half of the kills are losses of power: `disk.c` then drops everything that was not synced. A run consists of episodes of
-ten kills. Each has its own server, and its random choices depend on one number, the seed. Threads and the disk are not
-repeatable, so a seed repeats the choices, but not the exact moment of a kill.
+About half of the kills simulate a loss of power: `disk.py` then drops some or all of the data that were not synced.
+A run consists of episodes of up to ten checked restarts. Each episode has its own server and its own random seed.
+Timing is not repeatable, so the same seed does not repeat an episode exactly.
 """
 
 import argparse
@@ -35,11 +35,11 @@ LONGEST_LOSS = 1.0
 
 
 class Failure(Exception):
-    """The server has lost or invented data, or did not start."""
+    """The server has lost or invented data, has refused a write, or did not start."""
 
 
 class Client(threading.Thread):
-    """Sends units (commands or transactions) until the connection ends."""
+    """Sends units (commands or transactions) until the connection ends or a reply is an error."""
 
     def __init__(self, node, past):
         super().__init__()
@@ -85,7 +85,7 @@ class Episode:
         self.histories = [history.History(f"client{index}", random.Random(seed + index)) for index in range(CLIENTS)]
         self.clients = []
         #: For each client, the number of units acknowledged before the AOF was switched off (with `dump`: before the
-        #: last save).
+        #: last save). None while the AOF protects new writes.
         self.saved = [0] * CLIENTS if self.promise == "dump" else None
         self.title = f"{self.promise}, {workers} worker{'s' if workers > 1 else ''}"
 

@@ -6,7 +6,7 @@
 //
 // Environment: DISK_FOLDER is the folder that is watched. DISK_STATE is a folder with these files:
 //   control  struct Control, shared with the test
-//   synced   the notes, one per line: "file INODE SIZE", "lost INODE", "folder INODE" and the folder's "entry INODE NAME"
+//   synced   the notes, one per line: "file INODE SIZE", "lost INODE 0", "folder INODE" and its "entry INODE NAME"
 //   held/    links to removed files. A removal may not be on the disk yet, and an inode must not be used again
 
 #define _GNU_SOURCE

@@ -72,7 +72,7 @@ class Disk:
     # Loss of power
 
     def lose_power(self, random=None):
-        """Leaves only what was synced. The server must have been killed.
+        """Restores the synced state of the files. The server must have been killed.
 
         With `random`, names that were not synced may be left, too. Files may have some of the bytes that were not synced, or
         zeros in their place.

@@ -1,15 +1,14 @@
 """The writes of one client, and the data after each of them.
 
-A *unit* is a command or a transaction. After a crash, the keys of a client must be as they were after one of its units: the
-last acknowledged one, or a later one. So no acknowledged unit is missing, no transaction is applied in part, and no key
-exists that nobody wrote.
+A *unit* is a command or a transaction. After a crash, the keys of a client must be the result of its first n units, so
+that no transaction is applied in part. The lowest allowed n depends on the server's persistence settings.
 """
 
 import time
 
 #: The expiry of keys that outlive the test, in Unix milliseconds.
 FAR = 4_000_000_000_000
-#: The keys of a client, and the types of their values. They are compared in this order, and the first ones differ most often.
+#: The keys of a client, and the types of their values. They are compared in this order.
 KEYS = {
     "count": "string", "text": "string", "brief": "string", "lasting": "string", "list": "list", "set": "set", "zset": "zset",
     "hash": "hash", "stream": "stream", "large": "hash",

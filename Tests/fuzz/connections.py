@@ -130,14 +130,14 @@ class Connection:
             raise Malformed(f"{error}, in {bytes(self.received[self.position :][:300])!r}") from error
 
     def close(self):
-        """Closes the connection. The server may also close it, after QUIT, CLIENT KILL and protocol errors."""
+        """Closes the connection. The server may have closed it already, for example after QUIT or CLIENT KILL."""
         if self.socket:
             self.socket.close()
         self.socket, self.is_done = None, True
 
 
 def finish(connections):
-    """Sends the pipelines of all connections, and reads until all replies have arrived."""
+    """Sends the pipelines of all connections, and reads until each has received its replies or is closed."""
     progress = time.monotonic()
     waiting = [connection for connection in connections if not connection.is_done]
     while waiting:
@@ -194,7 +194,7 @@ class UncheckedConnection:
                 return self._nonsense(b"".join(command(*words) for words in some))
 
     def _nonsense(self, data):
-        """Returns a request that was made invalid."""
+        """Returns the requests in `data` with random changes, which usually make them invalid."""
         random = self.random
         data = bytearray(data)
         for _ in range(random.choice((1, 1, 2, 5))):

@@ -6,7 +6,7 @@ import re
 
 import values
 
-#: Directives that would make the process, its port or its files unreachable for the fuzzer.
+#: Directives that are left out. Most could make the process, its port or its files unreachable for the fuzzer.
 EXCLUDED = {b"daemonize", b"supervised", b"syslog-enabled", b"port", b"bind", b"dir", b"pidfile", b"logfile", b"unixsocket", b"include", b"save"}
 #: Directives whose values can need all memory.
 TOO_LARGE = {b"databases"}
@@ -21,7 +21,7 @@ vars currentEpoch 6 lastVoteEpoch 0
 
 
 def _change(random, text):
-    """Replaces numbers, words and bytes of a text."""
+    """Returns the text with random changes: replaced numbers or bytes, deleted bytes, or repeated lines."""
     text = bytearray(text)
     for _ in range(random.choice((1, 1, 2, 3, 10))):
         numbers = list(re.finditer(rb"(?<![0-9a-z])\d+(?![0-9a-z])", text))
@@ -49,7 +49,7 @@ def nodes_file(random):
 
 
 def configuration_file(random, settings):
-    """Returns some of a server's `settings` with other values.
+    """Returns a configuration file with some of the `settings`. Numbers, and rarely other values, are changed.
 
     - settings: names and values, as CONFIG GET returns them
     """

@@ -1,7 +1,7 @@
 """Sends random calls, payloads, requests and files to a server. Fails if the server crashes, hangs or sends an invalid
 reply.
 
-A run consists of episodes. Each has its own server, and all its random choices depend on one number, the seed. A
+A run consists of episodes. Each starts its own servers, and has its own seed for its random choices. A
 failure prints the seed, and the shortest list of calls that was found to cause it. `--seed N --episodes 1` repeats an
 episode.
 """
@@ -32,10 +32,10 @@ import payloads  # noqa: E402
 import values  # noqa: E402
 import wire  # noqa: E402
 
-#: Strings are limited to a megabyte, so that no single call takes long.
+#: Strings are limited to a megabyte, to keep single calls short.
 LIMITS = ["--bind", "127.0.0.1", "--proto-max-bulk-len", "1mb", "--maxmemory", "300mb", "--enable-debug-command", "yes"]
 LIMITS += ["--script-memory-limit", "8mb"]
-#: The kinds of episodes. Seeds are consecutive numbers, so every kind is used.
+#: The kinds of episodes. Consecutive seeds cycle through this list.
 KINDS = ("standalone", "configuration", "standalone", "cluster", "standalone", "nodes", "data", "standalone", "scripts")
 #: The number of starts with a changed file in an episode.
 STARTS = 20
@@ -74,7 +74,7 @@ class Fuzzer:
         return time.monotonic() > self.deadline or (calls is not None and self.counts["calls"] >= calls)
 
     def episode(self, seed):
-        """Runs the episode of a seed. Raises a Failure."""
+        """Runs the episode of a seed. Raises `Failure` if the server fails."""
         source = random.Random(seed)
         kind = self.options.kind or KINDS[seed % len(KINDS)]
         if kind in ("standalone", "cluster"):

@@ -7,8 +7,8 @@ import lua
 import payloads
 import values
 
-#: Commands that end or block the server on purpose, or that close its connections. SYNC and PSYNC return a file instead
-#: of a reply.
+#: Commands that `read_commands` omits, because they can end or block the server, or change its role. SYNC and PSYNC
+#: return a file instead of a reply.
 EXCLUDED = {"shutdown", "debug", "sync", "psync", "replicaof", "slaveof", "failover"}
 #: Directives that would lock the fuzzer out, or let single calls use all memory or time.
 EXCLUDED_DIRECTIVES = {
@@ -21,20 +21,20 @@ DEBUG_CALLS = [
     ["DEBUG", "OBJECT", "key"], ["DEBUG", "DIGEST"], ["DEBUG", "DIGEST-VALUE", "key"], ["DEBUG", "SET-ACTIVE-EXPIRE", "0"],
     ["DEBUG", "SET-ACTIVE-EXPIRE", "1"], ["DEBUG", "QUICKLIST-PACKED-THRESHOLD", "100b"],
 ]
-#: ACL SETUSER changes only these users. No connection logs in with these names, so none can lose its rights.
+#: ACL SETUSER changes only these users. So the default user, which the connections use, keeps its rights.
 USERS = ["fuzzed-1", "fuzzed-2"]
 RULES = """
     on off nopass resetpass reset clearselectors >a <a #a !a allkeys resetkeys ~* ~s* ~[ %R~* %W~l* %RW~ % %R allchannels
     resetchannels &* &c* +@all +@all +@all -@all +@read -@write +@ +get -set +config|get -client +select|0 +| + - alldbs resetdbs
     db=0 db=1,15 db= db=9223372036854775807 ( ) () (+@all ~h*)
 """.split()
-#: Commands that delete many keys, or whose replies are long. They are chosen rarely, as are commands that wait.
+#: Commands that disturb later calls, or that take long. They are chosen rarely, as are commands that wait.
 RARE = {
     "flushall", "flushdb", "swapdb", "quit", "reset", "select", "client|kill", "cluster|reset", "cluster|flushslots",
     "command|docs", "command|info", "command|list", "pfselftest",
 }
 RARITY = 0.02
-#: Timeouts in milliseconds or seconds for commands that wait. Only unchecked connections use longer ones.
+#: Short or invalid timeouts for commands that wait, in seconds and in milliseconds.
 SHORT_WAITS = ["0.001", "0.001", "0.001", "0.002", "0.01", "-1", "nan", "1e400", "x", ""]
 SHORT_MILLISECONDS = ["1", "1", "1", "2", "10", "-1", "9223372036854775808", "x"]
 
@@ -66,7 +66,7 @@ class Command:
 
 
 def read_commands(wire):
-    """Returns all commands of a server."""
+    """Returns the commands and subcommands in the server's COMMAND DOCS, except those in `EXCLUDED`."""
     flags = {}
 
     def note(info):
@@ -82,7 +82,7 @@ def read_commands(wire):
     documented = _dictionary(wire.call("COMMAND", "DOCS"))
     for name, docs in documented.items():
         docs = _dictionary(docs)
-        # A command with subcommands does nothing without one.
+        # A command that has subcommands is replaced by them.
         entries = _dictionary(docs["subcommands"]) if "subcommands" in docs else {name: docs}
         for full_name, entry in entries.items():
             entry = entry if isinstance(entry, dict) else _dictionary(entry)

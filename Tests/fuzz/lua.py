@@ -1,4 +1,4 @@
-"""Creates random Lua scripts that call every function of the sandbox with extreme values."""
+"""Creates random Lua scripts that call functions of the sandbox with extreme values."""
 
 FUNCTIONS = {
     "": "assert error getmetatable ipairs loadstring next pairs pcall rawequal rawget rawset select setmetatable tonumber tostring "
@@ -36,7 +36,7 @@ def literal(word):
 
 
 class Scripts:
-    """All scripts end soon, because they have no loops. `command()` returns the words of a random command."""
+    """Creates scripts and function libraries without loops. `command()` returns the words of a random command."""
 
     def __init__(self, random, command):
         self.random, self.command = random, command

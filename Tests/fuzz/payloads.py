@@ -34,7 +34,7 @@ def sealed(content, version):
 
 
 def historical():
-    """Returns the contents of all payloads in PersistenceTests, which include every encoding that has ever existed."""
+    """Returns the contents of the hex payloads in PersistenceTests with a valid checksum. Some use old encodings."""
     contents = set()
     for path in sorted((TESTS / "PersistenceTests").glob("*.swift")):
         for digits in re.findall(r'"((?:[0-9a-f]{2}){12,})"', path.read_text()):

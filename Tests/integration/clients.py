@@ -20,7 +20,7 @@ def valkey(lasting):
 
 @pytest.fixture(params=["apus", "valkey"])
 def node(request, lasting_server, valkey, workers):
-    """A server without keys. Each test runs once with the server under test, and once with Valkey."""
+    """A server without keys. A test with this fixture runs with the server under test, and with Valkey."""
     if request.param == "valkey" and workers != 1:
         pytest.skip("Valkey is the same for any number of workers")
     chosen = lasting_server if request.param == "apus" else valkey

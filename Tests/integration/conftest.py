@@ -1,8 +1,8 @@
 """Starts the server under test with one and two workers, and Redis and Valkey for comparison.
 
-APUS_SERVER names another server to test: APUS_SERVER=redis-server shows that the tests also pass with Redis. Tests of
-features that only Apus has are then left out. APUS_TEST_PORTS=21000-21999 limits the ports. APUS_TEST_WORKERS=4 runs
-all tests with that number of workers; several numbers are separated by commas.
+APUS_SERVER names another server to test: APUS_SERVER=redis-server runs the tests against Redis. Tests marked
+`apus_only` are then skipped. APUS_TEST_PORTS=21000-21999 limits the ports. APUS_TEST_WORKERS=4 runs
+the tests that use the fixture `workers` with 4 workers; several numbers are separated by commas.
 """
 
 import os
@@ -13,7 +13,7 @@ import pytest
 from differential import Pair
 from nodes import IS_APUS, ClusterNode, Node, commands_of
 
-#: The tests run once with each of these numbers of workers. A module with quick tests may define its own WORKERS.
+#: Tests that use the fixture `workers` run once with each of these numbers. A module may define its own WORKERS.
 WORKERS = [1, 2]
 
 

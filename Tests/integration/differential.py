@@ -1,6 +1,6 @@
-"""Sends the same random commands to two servers. Their replies must be identical.
+"""Sends the same random or fixed commands to two servers, and compares their replies.
 
-A failure prints the seed of the run, and the shortest sequence of commands that was found to cause it.
+A failure of `compare` prints the seed, and the shortest sequence of commands that was found to cause it.
 DIFFERENTIAL_SEED=… repeats a run, and DIFFERENTIAL_ROUNDS=… makes it longer.
 """
 
@@ -41,8 +41,8 @@ class Stream:
             self.exchange([["HELLO", "3"]])
 
     def exchange(self, commands):
-        """Pipelines the commands, and returns the replies. After a blocking command, waits for its reply before sending
-        more.
+        """Pipelines the commands, and returns the replies. After a command in `WAITING`, waits for its reply before
+        sending more.
 
         This avoids a bug: Valkey 9.1.0 never runs a command that has only partly arrived when its client is unblocked.
         """
@@ -104,7 +104,7 @@ class Generator:
         return self.random.choice(FLOATS) if self.random.random() < 0.6 else repr(self.random.uniform(-1000, 1000))
 
     def command(self):
-        """Returns a command whose effect does not depend on the speed of the test."""
+        """Returns a random command for which neither `depends_on_time` nor `avoid` is true."""
         while True:
             words = self.mutated_command()
             if not depends_on_time(words) and not (self.avoid and self.avoid(words)):
@@ -125,11 +125,11 @@ class Generator:
 
 
 def as_bytes(word):
-    """Returns a text as bytes. Characters up to U+00FF become one byte, so that this file can contain any bytes."""
+    """Encodes a text as Latin-1 if possible, or else as UTF-8. Returns an ASCII text unchanged."""
     return word if word.isascii() else word.encode("latin-1" if max(word) < "\u0100" else "utf-8")
 
 
-#: Blocking commands. The timeout is their first or last argument.
+#: The blocking commands for lists and sorted sets. The timeout is their first or last argument.
 WAITING = ("BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "BZMPOP")
 
 
@@ -170,7 +170,7 @@ class Contest:
         self.same = same
 
     def mismatch(self, commands):
-        """Returns the index of the first command with different replies, and both replies; None if there is none."""
+        """Returns the index of the first command whose replies differ unacceptably, and both replies; or None."""
         ours, theirs = (stream.exchange(commands) for stream in self.streams)
         for place, (words, our, their) in enumerate(zip(commands, ours, theirs)):
             if our != their and not (self.same and self.same(words, our, their)):
@@ -193,7 +193,7 @@ def compare(server, peer, makers, keys, *, seed=SEED, version=2, same=None, avoi
 
     `same(words, ours, theirs)` returns whether two different replies are acceptable.
 
-    `avoid(words)` returns whether a command must not be sent, because its effect is random.
+    `avoid(words)` returns whether a command must not be sent, for example because its effect is random.
 
     `epilogue(key)` returns the commands that compare the value of each key at the end.
     """

@@ -63,7 +63,7 @@ def target(request):
 
 
 def silent(target, connection):
-    """Reads everything, and does not answer."""
+    """Reads the request, and does not answer its RESTORE."""
     target.receive(connection)
 
 

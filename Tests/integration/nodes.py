@@ -193,7 +193,7 @@ class Node:
         return Wire(self.address, **arguments)
 
     def client(self, **arguments):
-        """Returns a client of redis-py that raises errors at once instead of trying again."""
+        """Returns a client of redis-py that decodes replies as text."""
         return redis.Redis(host=self.host, port=self.port, decode_responses=True, retry=None, socket_timeout=30, **arguments)
 
     def call(self, *arguments):

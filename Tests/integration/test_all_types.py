@@ -1,7 +1,6 @@
-"""Random commands for all types with the same keys: every reply must be that of Valkey, including errors.
+"""Random commands for all types with the same keys: the replies are those of Valkey, except for known differences.
 
-DIFFERENTIAL_EPISODES=… sets how often each test starts again. An episode sends 4000 commands, which depend only on the
-seed.
+DIFFERENTIAL_EPISODES=… sets how often each test starts again. By default, an episode sends 4000 random commands.
 """
 
 import os
@@ -39,10 +38,10 @@ AVOIDED = [
 
 
 def intended(words, ours, theirs):
-    """Whether a difference is intended. docs/compatibility.md gives the reasons."""
+    """Whether a difference is intended. See also docs/compatibility.md."""
     name = words[0].upper()
     if b"\r\nHYLL" in ours and b"\r\nHYLL" in theirs:
-        return True  # An earlier APPEND or SETBIT has damaged the value.
+        return True  # HyperLogLogs may differ after APPEND or SETBIT has damaged them.
     if name == "SCAN" and not words[1].isdigit():
         return True  # Valkey accepts a space before the cursor.
     if name == "OBJECT" and (ours, theirs) == (b"$8\r\nlistpack\r\n", b"$8\r\nskiplist\r\n"):

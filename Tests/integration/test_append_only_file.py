@@ -1,4 +1,4 @@
-"""The append-only file: acknowledged writes survive the end of the process, and Redis and Valkey can read the file."""
+"""The append-only file: recovery after a kill, rewrites, full disks, and compatibility with Redis and Valkey."""
 
 import random
 import re

@@ -25,7 +25,7 @@ def fill(server):
 
 
 def contents(server):
-    """Returns all data: for each database, the keys with their values and expiries."""
+    """Returns the keys of databases 0 and 5 with their values and expiries."""
     found = {}
     for database in (0, 5):
         client = server.client(db=database)

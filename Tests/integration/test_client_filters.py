@@ -6,7 +6,7 @@ import pytest
 
 from wire import Error, wait_for
 
-#: Every filter of Valkey 9.1. Words with `$` are placeholders, which `ThreeClients.ask` replaces.
+#: Valid and invalid filters for LIST. Words with `$` are placeholders, which `ThreeClients.ask` replaces.
 FILTERS = [
     "", "FOO", "ID", "ID 0", "ID -1", "ID $alpha", "ID $alpha $beta", "ID $alpha 99999 $beta", "ID $beta $alpha", "ID $alpha $alpha",
     "ID $alpha ID $beta", "ID $alpha NAME alpha", "ID $alpha NAME", "ID $alpha x", "ID $alpha 0", "ID $alpha NAME beta",
@@ -62,7 +62,7 @@ class ThreeClients:
         return reply if isinstance(reply, Error) else self.named(reply)
 
     def killed(self, line):
-        """Returns the reply and the names of the remaining clients."""
+        """Returns the reply and the names of the remaining clients other than the sender."""
         reply = self.ask("KILL", line)
         return reply, [name for name in self.named(self.node.call("CLIENT", "LIST")) if name != "asker"]
 

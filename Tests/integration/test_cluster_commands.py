@@ -42,7 +42,7 @@ def test_cluster_commands_work_before_in_and_after_a_transaction(node, queued, r
 
 
 class RepeatingClients:
-    """Threads that each repeat one sequence of commands until the time is over, and record wrong replies."""
+    """Threads that each repeat one sequence of commands until the time is over or one of them records a failure."""
 
     def __init__(self, node):
         self.node = node

@@ -71,7 +71,7 @@ class TestAThousandNodes:
 
     @pytest.mark.apus_only
     def test_topology_replies_show_a_change_at_once(self, known):
-        """The cached replies are updated at once after a change, for both versions of the protocol."""
+        """The cached replies are updated after a change, for both versions of the protocol."""
         node = known("apus")
         identifier = node.id
         with node.wire() as two, node.wire() as three:
@@ -106,9 +106,7 @@ class TestAThousandNodes:
 
 @pytest.mark.apus_only
 class TestSlots:
-    """Commands for a slot with ten keys take the same time with few and with many other keys, for any number of
-    workers.
-    """
+    """Commands for a slot with ten keys take about the same time with and without many keys in other slots."""
 
     FEW, MANY, REST = 10, 20_000, 100_000
 

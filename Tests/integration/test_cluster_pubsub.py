@@ -94,7 +94,7 @@ def test_shard_messages_reach_only_the_shard(mixed):
     ("SUNSUBSCRIBE", "a", "b"), ("SUNSUBSCRIBE",),
 ], ids=" ".join)
 def test_errors_are_those_of_the_other_servers(mixed, words):
-    """All nodes that do not own the slot give the same reply."""
+    """Two primaries of different kinds and the replica of Apus give the same replies."""
     def replies(node):
         with node.wire() as wire:
             first = wire.call(*words)

@@ -1,7 +1,8 @@
 """Migration of slots, compared with Redis and Valkey: SETSLOT, ASK, FLUSHSLOT and SLOT-STATS.
 
-A pair consists of two nodes of the same kind. The first owns the lower half of the slots. The same script runs with a
-pair of the server under test and with a pair of Redis or Valkey. Node ids and ports in the replies are replaced by A and B.
+A pair consists of two nodes of the same kind. The first owns the lower half of the slots. Many tests run a script with
+a pair of the server under test and with a pair of Redis or Valkey. In the replies, node ids are replaced by A and B,
+and ports by PA and PB.
 """
 
 import pytest

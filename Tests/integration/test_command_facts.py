@@ -1,4 +1,4 @@
-"""The metadata ("facts") of every command in COMMAND INFO, DOCS and GETKEYS, compared with Redis and Valkey; and HELP.
+"""The metadata ("facts") of commands in COMMAND INFO, DOCS and GETKEYS, compared with Redis and Valkey; and HELP.
 """
 
 import re
@@ -25,7 +25,7 @@ OWN = {"cluster|subscribe-topology", "cluster|unsubscribe-topology"}
 NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himport", *(f"himport|{name}" for name in ("prepare", "set", "discard", "discardall", "help"))}
 #: Commands that Valkey has from 9.2 on.
 NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}
-#: Facts that differ from those of Valkey 9.1.0.
+#: Facts that may differ from those of the server that the command is compared with.
 DIFFERENT = {
     "cluster|forget": {"arity"},  # Apus accepts more arguments.
     "hgetex": {"key specifications"},  # Valkey 9.1.2 has one more flag, and so has Apus.
@@ -67,7 +67,7 @@ def documented(docs):
 
 
 def all_facts(wire, name):
-    """Returns all facts of a command, or None if the server does not have it."""
+    """Returns the compared facts of a command, or None if the server does not have it."""
     info = wire.call("COMMAND", "INFO", name)[0]
     if isinstance(info, Null):
         return None
@@ -135,7 +135,7 @@ def test_keys_are_the_same_as_in_valkey(server, valkey, line):
     assert picked(server, line) == picked(valkey, line)
 
 
-#: The fields of COMMAND DOCS that contain free text.
+#: Fields with free text, which `comparable` omits.
 PROSE = {b"summary", b"complexity", b"notes"}
 #: Arguments that Valkey does not have: those of Apus, and those of Redis 8.
 OWN_ARGUMENTS = {

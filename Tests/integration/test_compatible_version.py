@@ -1,4 +1,4 @@
-"""Where versions differ, Apus replies as Valkey 9.1 does, and with `compatible-version 7.0` as Redis 7.0 does."""
+"""Replies that depend on `compatible-version`: by default those of Valkey 9.1, and with 7.0 those of Redis 7.0."""
 
 import pytest
 

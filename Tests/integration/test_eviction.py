@@ -13,7 +13,7 @@ VOLATILE_POLICIES = [
 POLICIES = ["allkeys-lru", "allkeys-lfu", pytest.param("allkeys-lrm", marks=pytest.mark.apus_only), "allkeys-random", *VOLATILE_POLICIES]
 
 
-#: The hash tags of an even and an odd slot, which are in different partitions, and the number of keys for each.
+#: Hash tags with their numbers of keys. With several workers, the two tags are in different partitions.
 TAGS = {"{a}": 36_000, "{b}": 9_000}
 
 
@@ -76,8 +76,7 @@ def pipeline(node, commands):
 
 
 def wait_for_the_limit(node, maximum):
-    """Waits until the used memory is within the limit. The buffers of a closed connection may still count for a moment.
-    """
+    """Waits until the used memory is at most 4 KiB above the limit. A closed connection may count for a moment."""
     wait_for(lambda: info(node, "used_memory") <= maximum + 4096, what="the limit is kept")
 
 

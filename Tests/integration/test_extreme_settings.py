@@ -29,7 +29,7 @@ def numeric_directives(node):
 
 
 def serves(node, *first):
-    """Sends some commands of every kind after the given ones. Returns the first problem, or None."""
+    """Sends `first` and a mix of commands. Returns None if the server still answers, or else the problem."""
     lines = TRAFFIC + (CLUSTER_TRAFFIC if node.is_cluster else [])
     try:
         with node.wire(timeout=5) as wire:

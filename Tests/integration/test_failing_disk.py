@@ -1,7 +1,7 @@
-"""A disk that fails. Each test repeats an action: first the first call to the disk fails, then the second, and so on.
+"""A disk that fails. Most tests repeat an action: first the first call to the disk fails, then the second, and so on.
 
-The server must not crash, must report the error, and must recover when the disk works again. After each fault the
-server loses its power, so that only synced data are left: everything that was acknowledged must be there.
+The server must not crash, must report the error, and must recover when the disk works again. These tests also
+simulate a loss of power, which leaves only synced data, and check that the server has kept what it promised.
 """
 
 import errno
@@ -91,7 +91,7 @@ def write_again(node):
 
 
 def count(node, times):
-    """Increments the key `count`. Returns the last value that was acknowledged."""
+    """Increments the key `count`. Returns the last value that was acknowledged, or 0."""
     values = [call(node, "INCR", "count") for _ in range(times)]
     assert all(value is None or isinstance(value, int) or value.startswith("MISCONF") for value in values), values
     return max((value for value in values if isinstance(value, int)), default=0)
@@ -201,7 +201,7 @@ def test_the_log_can_be_switched_on_again_after_a_failure(disk, tmp_path):
         machine.repair()
         write_again(node)
         ends(node, "aof_rewrite")
-        # After a failure, the next automatic attempt comes after a minute.
+        # After a failure, the next automatic attempt may be a minute or more away.
         if b"aof_rewrites:0" in node.call("INFO", "persistence"):
             node.call("BGREWRITEAOF")
             ends(node, "aof_rewrite")

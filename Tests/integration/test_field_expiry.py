@@ -20,7 +20,7 @@ def both(both, limited, valkey):
         node.call("DEBUG", "SET-ACTIVE-EXPIRE", "1")
 
 
-# The times of random commands are far in the future or in the past, so that the speed of the test does not matter.
+# Random commands prefer times far in the future or in the past, so that the speed of the test does not matter.
 
 
 def counted(fields, step=1):

@@ -124,7 +124,7 @@ def polygon(g):
 
 
 def is_far_north(words):
-    """Whether a BYPOLYGON search has a coordinate at the edge of the geohash range."""
+    """Whether a BYPOLYGON search has an argument at the northern, eastern or western edge of the geohash range."""
     words = [word.upper() for word in words]
     return "BYPOLYGON" in words and any(word in ("180", "-180", "85.05112878") for word in words)
 

@@ -89,7 +89,7 @@ def same_pairs(ours, theirs):
 
 
 def draws_too_much(words, name="HRANDFIELD"):
-    """Whether the command draws so many fields with repetition that Apus refuses it, see compatibility.md."""
+    """Whether the command has a negative count of six or more digits, for which the reply would be huge or refused."""
     return words[0].upper() == name and words[2:3] and words[2].startswith("-") and len(words[2]) > 6
 
 

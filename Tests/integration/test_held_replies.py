@@ -1,4 +1,4 @@
-"""Replies that wait for the disk or for replicas: each of them arrives, whatever the other clients do."""
+"""Replies that wait for the disk or for replicas: they arrive while other clients write and replicas reconnect."""
 
 import threading
 import time

@@ -44,7 +44,7 @@ def test_a_command_needs_no_more_instructions_than_before(measured, command):
 
 @pytest.mark.parametrize("command", THRESHOLDS)
 def test_a_command_over_existing_keys_allocates_nothing(measured, command):
-    # The limit is not 0, because periodic work allocates too, but far less than once per hundred commands.
+    # The limit is not 0, because work outside of commands may allocate, but far less than once per hundred commands.
     assert measured[command].allocations < 0.01
 
 

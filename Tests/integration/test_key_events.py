@@ -46,7 +46,7 @@ STREAMS = """
     XREADGROUP GROUP g d STREAMS s > | XACK s g 3 | XGROUP SETID s g 0 | XGROUP DELCONSUMER s g c | XGROUP DELCONSUMER s g x | XGROUP DESTROY s g
     XGROUP DESTROY s g | XSETID s 9 | XLEN none | XRANGE none - + | XREAD STREAMS none 0 | XINFO STREAM none
 """
-#: Redis 7.0 does not have these commands, or creates no consumer with XCLAIM and XREADGROUP.
+#: Commands that are compared with Valkey, because Redis 7.0 lacks some of them, and differs in creating consumers.
 NEWER = """
     HSET h a 1 b 2 c 3 d 4 | HEXPIRE h 100 FIELDS 2 a b | HEXPIRE h 100 NX FIELDS 1 a | HPERSIST h FIELDS 1 a | HPERSIST h FIELDS 1 a | HGETEX h EX 50 FIELDS 1 a
     HGETEX h PERSIST FIELDS 1 a | HGETEX h FIELDS 1 a | HGETDEL h FIELDS 1 a | HSETEX h EX 100 FIELDS 1 x 1 | HSETEX h FIELDS 1 x 2 | HEXPIRE h 0 FIELDS 1 x

@@ -201,7 +201,7 @@ def test_random_keys_come_from_all_partitions(server):
         for name in names:
             wire.call("SET", name, "x")
 
-        # The probability that one of 20 keys is missing in 600 draws is 10^-12.
+        # The probability that one of 20 keys is missing in 600 draws is about 10^-12 if the draws are uniform.
         assert {wire.call("RANDOMKEY") for _ in range(600)} == names
 
 

@@ -14,7 +14,7 @@ def node(lasting, workers):
 
 @pytest.fixture(scope="module", params=["apus", "valkey"])
 def lasting_either(request, lasting, workers):
-    """Each test runs once with the server under test, and once with Valkey."""
+    """A test with this fixture runs with the server under test, and with Valkey."""
     return lasting(request.param, workers=workers)
 
 
@@ -36,7 +36,7 @@ def lazyfree(server):
 
 
 def freed(server, count):
-    """Waits until everything is freed, and checks the number of freed objects."""
+    """Waits until everything is freed, and checks the number of freed objects unless `count` is None."""
     wait_for(lambda: lazyfree(server)[0] == 0, what="nothing is left to be freed")
     if count is not None:
         assert lazyfree(server)[1] == count

@@ -6,7 +6,7 @@ from differential import Stream, compare
 
 KEYS = [f"list:{number}" for number in range(6)] + ["{l}1", "{l}2", "", "string"]
 
-#: Every command for lists with invalid, unusual and extreme arguments. `prepare` creates the keys.
+#: Commands for lists with invalid, unusual and extreme arguments. `prepare` creates the keys.
 CALLS = [
     "LPUSH", "LPUSH l", "RPUSH l", "LPUSHX l", "RPUSHX no x", "LPUSHX no x y", "LPUSH s x", "RPUSHX s x", "RPUSHX l d e", "LPUSHX l 0",
     "LPUSH new c b a", "LRANGE new 0 -1",

@@ -1,4 +1,4 @@
-"""Loading while clients are connected: commands that need the data are refused, and all others run."""
+"""Loading of data files: which commands are refused meanwhile, reloading, and damaged or newer files."""
 
 import re
 import signal

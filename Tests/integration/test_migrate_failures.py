@@ -1,4 +1,4 @@
-"""MIGRATE with a target or a source that fails: no key is lost."""
+"""MIGRATE with a target or a source that fails."""
 
 import threading
 import time
@@ -15,7 +15,7 @@ IOERR_WRITING = Error("IOERR error or timeout writing to target instance")
 
 
 class TestTargetsThatFail:
-    """A key is never lost. It exists on both servers only if the target's answer was lost."""
+    """The source removes a key only after the target has confirmed it. Without an answer, both may have the key."""
 
     @pytest.mark.parametrize(
         "step, expected", [

@@ -1,4 +1,4 @@
-"""Clients and transactions that use a key while MIGRATE sends it. All other clients are served."""
+"""Clients and transactions that use a key while MIGRATE sends it, and clients that use other keys meanwhile."""
 
 import re
 import threading
@@ -14,7 +14,7 @@ BUSY = Error("ERR Target instance replied with error: BUSYKEY Target key name al
 
 @pytest.mark.apus_only
 class TestWhileItWaits:
-    """Only clients that use the key wait. In Redis and Valkey, all clients wait."""
+    """Commands that use the key wait, as do FLUSHALL and SWAPDB. In Redis and Valkey, all clients wait."""
 
     @pytest.fixture
     def pending(self, server, target):

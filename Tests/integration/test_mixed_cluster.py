@@ -1,4 +1,4 @@
-"""Seven nodes of Apus, Redis and Valkey in one cluster: slots move between any two kinds under load, and nodes fail.
+"""Seven nodes of Apus, Redis and Valkey in one cluster: slots move between the kinds under load, and nodes fail.
 
 A slot cannot move from Valkey 9.1 to Redis 7.0, because RESTORE of Redis does not accept the payloads of Valkey
 (version 80). This does not involve Apus, so the pair is left out.

@@ -1,4 +1,4 @@
-"""nodes.conf and its draft, which holds the changes of the last tenth of a second."""
+"""nodes.conf and its draft, a second file that holds recent changes until nodes.conf is replaced."""
 
 import signal
 

@@ -1,4 +1,4 @@
-"""The server closes a client that reads too slowly, and stores no more output than client-output-buffer-limit allows."""
+"""The server closes a client whose pending output exceeds client-output-buffer-limit, which bounds its memory use."""
 
 import socket
 import time

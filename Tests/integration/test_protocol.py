@@ -128,7 +128,7 @@ def test_a_pipeline_can_arrive_byte_by_byte(server):
 
 
 def test_a_pipeline_over_all_slots_has_its_replies_in_order(server):
-    """The keys are in different partitions, but their replies must stay in order."""
+    """The keys may be in different partitions, but their replies must stay in order."""
     count = 2000
     with server.wire() as wire:
         for round in range(5):

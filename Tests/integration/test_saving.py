@@ -448,7 +448,7 @@ def test_valkey_loads_each_version_that_can_be_chosen(start, version, magic):
 
 @pytest.mark.apus_only
 def test_module_data_are_refused_or_skipped(start):
-    """The file has a key of type 7 with an expiry of 1 and a module's id, a string, and no checksum."""
+    """The file has an expired key `m` with a module's value (type 7), a string key `k`, and no checksum."""
     file = b"REDIS0010\xfe\x00\xfc\x01" + bytes(7) + b"\x07\x01m\x81" + bytes(8) + b"\x00\x00\x01k\x01v\xff" + bytes(8)
     strict, lenient = (start("apus", "--rdb-skip-module-data", choice, start=False) for choice in ("no", "yes"))
     for node in (strict, lenient):

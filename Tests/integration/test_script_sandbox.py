@@ -1,4 +1,4 @@
-"""A script cannot leave its sandbox, influence later scripts, or crash the server. The CVEs are those of Redis."""
+"""Scripts that try to leave the sandbox, influence later scripts, or crash the server. The CVEs are those of Redis."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""With several workers, a slow command does not delay clients that use other keys."""
+"""With several workers, a slow command does not delay the clients of other workers that use other partitions."""
 
 import threading
 import time
@@ -67,7 +67,7 @@ def test_other_clients_are_served_during_a_slow_command(start, count_of_workers,
 
 
 class Client:
-    """A thread that repeatedly reads one key, and records the time of each reply."""
+    """A thread that repeatedly reads one key, and records each latency in seconds."""
 
     def __init__(self, node, key):
         self.key = key

@@ -1,4 +1,4 @@
-"""Scripts that exceed busy-reply-threshold: they can be killed, and hinder only clients that need their partitions."""
+"""Scripts that exceed busy-reply-threshold: how they are killed, and what the server can do while they run."""
 
 import pytest
 

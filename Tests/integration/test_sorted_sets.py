@@ -109,7 +109,7 @@ def sorted_lines(reply):
 
 
 def same(words, ours, theirs):
-    """Whether two replies differ only in an order or a random choice that no server guarantees."""
+    """Whether two replies are equivalent: scans, random members and the encodings of strings may differ."""
     words = [word.upper() for word in words]
     if words[0] in (b"ZSCAN", "ZSCAN"):
         # Cursors other than 0 have a different meaning in each server.
@@ -225,9 +225,7 @@ def test_a_negative_offset_returns_nothing(compare):
 
 
 def is_to_be_avoided(words):
-    """Whether the command has a negative offset, which Valkey treats differently, or a count that would need all
-    memory.
-    """
+    """Whether the command has a negative offset, which Valkey treats differently, or a large negative count."""
     words = [word.upper() for word in words]
     if words[0] == "ZRANDMEMBER" and words[2:] and words[2].startswith("-") and len(words[2]) > 5:
         return True
@@ -321,7 +319,7 @@ def test_digests_do_not_depend_on_the_encoding(server):
 
 @pytest.mark.apus_only
 def test_memory_of_large_sets_is_counted_exactly(server):
-    """When all keys are deleted and freed, the used memory is the same as before."""
+    """When all keys are deleted and freed, the used memory is within 1 MB of its earlier value."""
     def dataset():
         return server.client().info("memory")["used_memory_dataset"]
 

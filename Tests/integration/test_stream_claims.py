@@ -12,7 +12,7 @@ pytestmark = pytest.mark.apus_only
 @pytest.fixture
 def node(lasting_server):
     lasting_server.call("FLUSHALL")
-    for key in "ab":  # The keys are in two partitions.
+    for key in "ab":  # With several workers, the keys are in two partitions.
         lasting_server.call("XGROUP", "CREATE", key, "g", "0", "MKSTREAM")
     return lasting_server
 

@@ -219,7 +219,7 @@ def test_digests_do_not_depend_on_the_blocks(server):
 
 @pytest.mark.apus_only
 def test_memory_of_streams_is_counted_exactly(server):
-    """When all keys are deleted, the used memory is the same as before."""
+    """When all keys are deleted and freed, the used memory is within 1 MB of its earlier value."""
     with server.wire() as wire:
         before = server.client().info("memory")["used_memory_dataset"]
         for number in range(20):

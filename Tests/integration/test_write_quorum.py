@@ -1,4 +1,4 @@
-"""With replica-write-quorum, no write that a client has seen or had acknowledged is lost, even if the primary dies."""
+"""With replica-write-quorum, writes that a client has seen or had acknowledged survive the failure of the primary."""
 
 import functools
 import itertools

@@ -93,7 +93,7 @@ class Wire:
         return [self.read() for _ in commands]
 
     def read(self):
-        """Reads one reply of any type."""
+        """Reads one RESP2 or RESP3 reply."""
         line = self._line()
         if line in NULL:
             return Null(NULL[line])
@@ -151,7 +151,7 @@ class Wire:
             return False
 
     def is_quiet(self, seconds=0.2):
-        """Whether no bytes arrive during this time."""
+        """Whether the connection stays open and no bytes arrive during this time. Ignores bytes in `buffer`."""
         self.socket.settimeout(seconds)
         try:
             self._receive()

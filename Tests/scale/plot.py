@@ -1,7 +1,7 @@
-"""Creates the tables and plots of docs/cluster-scale.md from the output of `apus-simulate scale`: one JSON object per
-line.
+"""Creates the main table and the plots of docs/cluster-scale.md from the output of `apus-simulate scale`, which has one
+JSON object per line.
 
-Usage: plot.py RESULTS.jsonl DIRECTORY. The SVG files are written directly, because three small plots need no library.
+Usage: plot.py RESULTS.jsonl DIRECTORY. Writes the plots to DIRECTORY as SVG files, and prints the table.
 """
 
 import json
@@ -20,7 +20,7 @@ WIDTH, HEIGHT, LEFT, BOTTOM, TOP = 420, 260, 52, 36, 34
 
 
 def plot(results, field, title, scale):
-    """Returns an SVG with a line for each set of rules. The x axis is the number of nodes."""
+    """Returns an SVG with a line for each kind of cluster in `NAMES`. The x axis is the number of nodes."""
     rows = [r for r in results if r.get(field) is not None]
     most_nodes = max(r["nodes"] for r in rows)
     most = max(r[field] * scale for r in rows) * 1.1
@@ -52,8 +52,8 @@ def plot(results, field, title, scale):
 
 
 def averages(results):
-    """Returns the averages over all seeds for each set of rules and number of nodes. Runs with mass failures are
-    separate.
+    """Yields the averages over the seeds for each kind of cluster and number of nodes. Ignores runs with a bandwidth
+    limit or with mass failures.
     """
     groups = {}
     for row in results:
@@ -72,7 +72,7 @@ def figure(value, digits=1, scale=1):
 
 
 def table(results):
-    """Returns the rows of the document's table in Markdown."""
+    """Yields the lines of the results table in Markdown."""
     columns = ["nodes", "rules", "seeds", "packets/s", "kB/s", "new node known, s", "silent node failed, s", "crashed node failed, s", "CPU, ms/s", "memory, MB"]
     yield "| " + " | ".join(columns) + " |"
     yield "|" + " ---: |" * len(columns)
