@@ -126,10 +126,10 @@ extension Executor {
     /// The command if it writes, or the writes of a transaction that it runs.
     private func writes(of command: Command, _ arguments: Arguments, _ session: Session?) -> [WriteCommand] {
         guard command.runsTransaction else {
-            return command.flags.contains(.write) ? [(command, arguments)] : []
+            return command.mayChangeKeys ? [(command, arguments)] : []
         }
         let queued = session?.transaction?.queued ?? []
-        return queued.filter { $0.command.flags.contains(.write) }.map { ($0.command, $0.arguments.arguments) }
+        return queued.filter(\.command.mayChangeKeys).map { ($0.command, $0.arguments.arguments) }
     }
 
     private typealias WriteCommand = (command: Command, arguments: Arguments)
@@ -166,4 +166,9 @@ extension Executor {
     public func preserve(_ key: Key, in database: Int) {
         if let snapshot { call.keyspace(of: key).preserve(key, in: database, for: snapshot) }
     }
+}
+
+extension Command {
+    /// True for writes, and for PFCOUNT, which stores its result in the value.
+    fileprivate var mayChangeKeys: Bool { flags.contains(.write) || flags.isSuperset(of: [.readonly, .mayReplicate]) }
 }

@@ -219,7 +219,7 @@ extension Node {
 
     /// Replaces the file at `path` by one with the current configuration.
     func rewriteConfiguration(at path: String, everything: Bool = false) throws(SystemError) {
-        let file = Files.read(path) ?? []
+        guard let file = Files.read(path) ?? (errno == ENOENT ? [] : nil) else { throw SystemError("read \(path)") }
         let text = configuration.withLock { $0.rewritten(file, users: userDeclarations($0), everything: everything) }
         try Files.replace(path, with: text)
     }

@@ -10,7 +10,7 @@ struct DataDigest {
 
     init() {}
 
-    /// Computes the digest of a key with its database, value and expiry. Expiries of hash fields are not included.
+    /// Computes the digest of a key with its database, value and expiry.
     init(of entry: Entry, in keyspace: Keyspace, database: Int) {
         absorb(entry.key)
         absorb(UInt64(database))
@@ -40,9 +40,11 @@ struct DataDigest {
                 add(element)
             }
         case .hash:
-            HashValue(entry: entry, keyspace: keyspace).forEach { field, value in
-                add(DataDigest(ofElement: field, value))
-                return true
+            HashValue(entry: entry, keyspace: keyspace).forEachWithExpiry { field, value, expiry in
+                guard expiry ?? .max >= keyspace.now else { return }
+                var element = DataDigest(ofElement: field, value)
+                if let expiry { element.absorb(UInt64(bitPattern: expiry)) }
+                add(element)
             }
         case .stream:
             // As in Redis, consumer groups do not change the digest.

@@ -119,7 +119,11 @@ extension Node {
         guard unsafe getrlimit(__rlimit_resource_t(7), &limit) == 0 else { return false }
         guard limit.rlim_cur < wanted else { return true }
         var raised = rlimit(rlim_cur: wanted, rlim_max: max(limit.rlim_max, wanted))
-        return unsafe setrlimit(__rlimit_resource_t(7), &raised) == 0
+        if unsafe setrlimit(__rlimit_resource_t(7), &raised) == 0 { return true }
+        // Without privileges, the process can still use its hard limit.
+        limit.rlim_cur = limit.rlim_max
+        unsafe setrlimit(__rlimit_resource_t(7), &limit)
+        return false
     }
 
     /// The number of clients that the current limit of open files allows.
