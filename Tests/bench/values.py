@@ -41,11 +41,11 @@ def members(key, count, size=100, form="member:{:09}"):
     return [["SADD", key, *map(form.format, range(start, min(count, start + size)))] for start in range(0, count, size)]
 
 
-def scores(key, count, size=100):
+def scores(key, count, size=100, form="member:{:09}"):
     """Returns ZADD commands for a sorted set with `count` members of 16 bytes and unordered scores."""
     order = random.Random(1).sample(range(count), count)
     return [
-        ["ZADD", key, *(word for number in order[start:start + size] for word in (number, f"member:{number:09}"))]
+        ["ZADD", key, *(word for number in order[start:start + size] for word in (number, form.format(number)))]
         for start in range(0, count, size)
     ]
 
@@ -72,6 +72,8 @@ def pending_entries(key, count, size=1000):
 
 
 MILLION = 1_000_000
+#: Names that redis-benchmark can ask for: it replaces __rand_int__ by twelve digits.
+RANDOM_FORM = "mem:{:012}"
 
 LOADS = [
     Load("LPUSH, 10,000 lists", [], ["LPUSH", "list:__rand_int__", "xxxxxxxx"]),
@@ -83,14 +85,14 @@ LOADS = [
     Load("LINDEX in the middle, list of 100,000", pushes("list", 100_000), ["LINDEX", "list", "50000"]),
     Load("SADD, set of 10, a member that is there", members("s", 10), ["SADD", "s", "member:000000005"]),
     Load("SADD, set of 1,000,000, new members", members("s", MILLION), ["SADD", "s", "new:__rand_int__"], keyspace=MILLION),
-    Load("SISMEMBER, set of 1,000,000", members("s", MILLION), ["SISMEMBER", "s", "member:__rand_int__"], keyspace=MILLION),
+    Load("SISMEMBER, set of 1,000,000", members("s", MILLION, form=RANDOM_FORM), ["SISMEMBER", "s", "mem:__rand_int__"], keyspace=MILLION),
     Load("SPOP, set of 1,000,000", members("s", MILLION), ["SPOP", "s"]),
     Load("SINTER of two sets of 100", [*members("s", 100), *members("t", 100)], ["SINTER", "s", "t"], requests=30_000),
     Load("SORT, list of 100 numbers", [["RPUSH", "list", *(number * 37 % 100 for number in range(100))]], ["SORT", "list"], requests=30_000),
     Load("SORT ALPHA LIMIT 0 10, set of 1000", members("s", 1000), ["SORT", "s", "ALPHA", "LIMIT", "0", "10"], requests=10_000),
     Load("ZADD, set of 10, another score", scores("z", 10), ["ZADD", "z", "__rand_int__", "member:000000005"]),
     Load("ZSCORE, set of 10", scores("z", 10), ["ZSCORE", "z", "member:000000005"]),
-    Load("ZSCORE, set of 1,000,000", scores("z", MILLION), ["ZSCORE", "z", "member:__rand_int__"], keyspace=MILLION),
+    Load("ZSCORE, set of 1,000,000", scores("z", MILLION, form=RANDOM_FORM), ["ZSCORE", "z", "mem:__rand_int__"], keyspace=MILLION),
     Load("ZRANK, set of 10", scores("z", 10), ["ZRANK", "z", "member:000000005"]),
     Load("ZRANGE 0 -1, set of 10", scores("z", 10), ["ZRANGE", "z", "0", "-1"]),
     Load("ZRANGEBYSCORE of 6, set of 10", scores("z", 10), ["ZRANGEBYSCORE", "z", "2", "7"]),
@@ -151,8 +153,8 @@ def skip_reply(replies, words):
     line = replies.readline()
     if not line or line.startswith(b"-"):
         raise RuntimeError(f"{words[:3]} was not taken: {line!r}")
-    if line.startswith(b"$"):
-        replies.read(max(0, int(line[1:]) + 2))
+    if line.startswith(b"$") and line != b"$-1\r\n":
+        replies.read(int(line[1:]) + 2)
     elif line.startswith(b"*"):
         for _ in range(int(line[1:])):
             skip_reply(replies, words)

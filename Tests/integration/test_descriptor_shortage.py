@@ -1,6 +1,7 @@
 """A server without free file descriptors accepts waiting connections later."""
 
 import contextlib
+import os
 import resource
 import socket
 import time
@@ -34,7 +35,9 @@ def test_waiting_connections_are_accepted_when_descriptors_are_free_again(start,
 def test_the_cluster_bus_accepts_a_waiting_connection_later(start):
     node = start("apus", cluster=True)
     idle = node.descriptor_count()
-    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (idle + 1, idle + 1))
+    # The limit applies to the numbers of descriptors, and those in use can have gaps.
+    first_free = min(set(range(idle + 1)) - set(map(int, os.listdir(f"/proc/{node.process.pid}/fd"))))
+    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (first_free + 1, first_free + 1))
     with node.wire() as client:
         assert client.call("PING") == "PONG"
         bus = socket.create_connection((node.host, node.port + 10000))

@@ -292,8 +292,8 @@ def test_a_replica_keeps_its_data_until_it_can_store_those_of_its_primary(disk, 
         assert replica.call("REPLICAOF", "127.0.0.1", primary.port) == "OK"
         wait_for(lambda: info(replica)["master_link_status"] == "up" or machine.disk.calls >= number, what="the disk is used")
         time.sleep(0.1)
-        if info(replica)["master_link_status"] == "down":
-            assert replica.call("GET", "old") == str(number).encode()
+        # The replica has either its old data or the new ones. It may be loading them for a moment.
+        wait_for(lambda: str(number).encode() in list(replica.call("MGET", "old", "new")), what="the replica has data")
         machine.repair()
 
         wait_for_replica(replica, primary)

@@ -118,7 +118,7 @@ def test_changes_reach_replicas_and_the_file(start, workers, kind):
     wait_for_replica(replica, primary)
     script = """
         redis.call('SADD', 's', 1, 2, 3, 4, 5, 6) redis.call('SPOP', 's') redis.call('SET', 'random', math.random())
-        redis.call('SELECT', 1) redis.call('SET', 'time', redis.call('TIME')[2]) error('after the changes')"""
+        redis.call('SELECT', 3) redis.call('SET', 'time', redis.call('TIME')[2]) error('after the changes')"""
     assert isinstance(primary.call("EVAL", script, 0), Error)
     wait_for_replica(replica, primary)
     assert contents(replica) == contents(primary)

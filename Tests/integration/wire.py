@@ -44,6 +44,9 @@ class Null:
     def __eq__(self, other):
         return isinstance(other, Null) and other.spelling == self.spelling
 
+    def __bool__(self):
+        return False
+
     def __repr__(self):
         return f"<{self.spelling}>"
 
@@ -151,7 +154,9 @@ class Wire:
             return False
 
     def is_quiet(self, seconds=0.2):
-        """Whether the connection stays open and no bytes arrive during this time. Ignores bytes in `buffer`."""
+        """Whether the connection stays open and has no unread bytes during this time."""
+        if self.buffer:
+            return False
         self.socket.settimeout(seconds)
         try:
             self._receive()
