@@ -27,6 +27,7 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
     private var nextBlock = 0
     private var removedBlocks: [StreamBlock] = []
     private var walks: [PendingWalk] = []
+    private var walkIndices: [StreamGroup: Int] = [:]
     /// The index of the current walk. Those before it are complete.
     private var currentWalk = 0
     private var removedGroups: [StreamGroup] = []
@@ -50,6 +51,7 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
             (place, number) = (log.blocks.next(after: here), number + 1)
         }
         log.forEachGroup { walks.append(PendingWalk(group: $0)) }
+        for (index, walk) in walks.enumerated() { walkIndices[walk.group] = index }
     }
 
     override func copyParts(budget: inout Int) -> Bool {
@@ -122,7 +124,7 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
 
     /// The index of the walk through `group`. Nil if the walk is complete or the group is newer than the snapshot.
     private func index(of group: StreamGroup) -> Int? {
-        walks[currentWalk...].firstIndex { $0.group == group }
+        walkIndices[group].flatMap { $0 >= currentWalk && $0 < walks.count ? $0 : nil }
     }
 
     /// Takes ownership of a removed group if its pending entries are not copied yet. Returns false if the stream must

@@ -146,7 +146,7 @@ public struct StreamConsumer: NamedRecord, Equatable {
 ///
 /// Memory: one block, with its trees and consumers. Owned by the stream.
 @safe
-public struct StreamGroup: NamedRecord, Equatable {
+public struct StreamGroup: NamedRecord, Hashable {
     private struct Parts {
         var name: StringBlock
         /// The id of the last delivered entry, unless a command has set another one.
@@ -172,6 +172,7 @@ public struct StreamGroup: NamedRecord, Equatable {
     }
 
     public static func == (one: StreamGroup, other: StreamGroup) -> Bool { unsafe one.base == other.base }
+    public func hash(into hasher: inout Hasher) { hasher.combine(unsafe UInt(bitPattern: base)) }
 
     public var name: Bytes { unsafe base.pointee.name.bytes }
     public var pendingCount: Int { pending.count }
@@ -210,17 +211,20 @@ public struct StreamGroup: NamedRecord, Equatable {
         return sum
     }
 
-    /// Frees the pending entries of the group and its consumers, until `budget` is spent. After the first call, the
-    /// group must only be freed.
+    /// Frees the pending entries and the consumers, until `budget` is spent. After the first call, the group must only be
+    /// freed.
     ///
-    /// - Returns: whether all pending entries are freed.
-    func freePending(budget: inout Int, memory: Memory) -> Bool {
+    /// - Returns: whether all of them are freed.
+    func freeContents(budget: inout Int, memory: Memory) -> Bool {
         guard pending.freeSlice(budget: &budget, memory: memory),
             deliveries?.freeSlice(budget: &budget, memory: memory) ?? true
         else { return false }
-        for rank in 0..<consumers.count {
+        while let rank = (0..<consumers.count).last {
             let consumer = consumers[rank]
-            guard consumer.pending.freeSlice(budget: &budget, memory: memory) else { return false }
+            guard budget > 0, consumer.pending.freeSlice(budget: &budget, memory: memory) else { return false }
+            consumers.remove(rank..<rank + 1, memory: memory) { _ in }
+            consumer.free(to: memory)
+            budget -= 1
         }
         return true
     }

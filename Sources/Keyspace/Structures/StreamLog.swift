@@ -166,14 +166,14 @@ struct StreamLog {
         guard parts.blocks.freeSlice(budget: &budget, memory: memory, { $0.pack.free(to: memory) }) else {
             return false
         }
-        // There may be many pending entries, so they are freed in slices. The rest of a group is freed in one step, and
-        // so is a producer with its idempotent ids.
-        for rank in 0..<groupCount {
-            guard parts.groups[rank].freePending(budget: &budget, memory: memory) else { return false }
+        while let rank = (0..<groupCount).last {
+            let group = parts.groups[rank]
+            guard budget > 0, group.freeContents(budget: &budget, memory: memory) else { return false }
+            parts.groups.remove(rank..<rank + 1, memory: memory) { _ in }
+            group.free(to: memory)
+            budget -= 1
         }
-        // All groups go at once, because the loop above cannot read a tree that is partly freed.
-        var unlimited = Int.max
-        _ = parts.groups.freeSlice(budget: &unlimited, memory: memory) { $0.free(to: memory) }
+        parts.groups.free(to: memory)
         guard producers?.freeSlice(budget: &budget, memory: memory) ?? true else { return false }
         unsafe memory.free(base, byteCount: MemoryLayout<Parts>.size)
         return true
