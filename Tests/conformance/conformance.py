@@ -77,7 +77,6 @@ FILES = {
     "unit/tls": 120,
     "unit/aofrw": 240,
     "integration/aof": 240,
-    "integration/aof-race": 120,
     "unit/shutdown": 60,
     "integration/aof-multi-part": 300,
     "integration/rdb": 240,

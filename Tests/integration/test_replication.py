@@ -311,3 +311,14 @@ def test_a_replica_gives_up_a_silent_primary(start, workers):
     primary.pause()
 
     wait_for(lambda: info(replica)["master_link_status"] == "down")
+
+
+@pytest.mark.apus_only
+def test_a_paused_replica_does_not_blame_its_primary_for_the_silence(start):
+    primary, replica = connected_nodes(start, 1, "--repl-timeout", 3, "--repl-ping-replica-period", 1)
+
+    replica.call("CLIENT", "PAUSE", 6000, "WRITE")
+    primary.call("SET", "key", 1)
+    wait_for_replica(replica, primary)
+
+    assert "MASTER timeout" not in replica.log()

@@ -32,8 +32,8 @@ public enum LogLevel: Sendable {
 
 /// Something that the caller must do, in the order in which `settle` returns it.
 public enum ClusterEffect: Equatable, Sendable {
-    /// Write `nodesConfiguration` to nodes.conf before any later effect. With `durably`, also call fsync, so that the
-    /// file survives a power failure.
+    /// Store `nodesConfiguration` before any later effect, so that it survives a crash of the process. With `durably`,
+    /// it must also survive a power failure.
     case saveNodesConfiguration(durably: Bool)
     /// Sync nodes.conf after a save that was not durable. This runs on another thread, and no later effect waits for
     /// it.

@@ -98,7 +98,12 @@ extension Executor {
         // All partitions are locked, because blocked commands in any of them may have been deferred until these keys
         // are free.
         withPartitions(core.partitions.all) {
-            isHeld = isHeldBack(rest.transaction.flags)
+            // A long command may have borrowed values during the pause, which a command such as SWAPDB needs.
+            let lacksValues =
+                core.workspaces.areInUse
+                && rest.transaction.queued[rest.next...].contains { mayTouchAnyKey($0.command, $0.arguments.arguments) }
+            if lacksValues { core.workspaces.pause(at: now) }
+            isHeld = lacksValues || isHeldBack(rest.transaction.flags)
             guard !isHeld else { return heldTransactions.append(late) }
             for key in rest.keys { key.withBytes { endTransit(of: [core.partitions.key($0)]) } }
             self.session = session

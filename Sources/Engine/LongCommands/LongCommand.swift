@@ -139,6 +139,8 @@ final class Workspaces: Sendable {
     /// repeat this at each attempt. The pause ends by itself a second after the last call.
     func pause(at now: Int64) { pauseEnd.store(now + 1000, ordering: .relaxed) }
 
+    var areInUse: Bool { busyCount.load(ordering: .acquiring) > 0 }
+
     func endPause() { pauseEnd.store(0, ordering: .relaxed) }
 
     func arePaused(at now: Int64) -> Bool { now < pauseEnd.load(ordering: .relaxed) }

@@ -97,7 +97,8 @@ extension Executor {
         _ = tryWithPartitions(.only(partition)) {
             let keyspace = call.keyspace(ofSlot: partition)
             // The value may have moved before this lock, or a long command may have borrowed it.
-            guard self.snapshot === snapshot, let current = snapshot.currentCopy, current.partition == partition,
+            guard self.snapshot === snapshot, snapshot.isOpen, let current = snapshot.currentCopy,
+                current.partition == partition,
                 current.copy.keyspace === keyspace
             else { return }
             hasMore = true

@@ -355,7 +355,7 @@ extension Executor {
         return areThere
     }
 
-    private func mayTouchAnyKey(_ command: Command, _ arguments: Arguments) -> Bool {
+    func mayTouchAnyKey(_ command: Command, _ arguments: Arguments) -> Bool {
         switch command.scope {
         case .allValues, .allKeys, .script: true
         case .keysAndBeyond(let reachesBeyond): reachesBeyond(arguments)

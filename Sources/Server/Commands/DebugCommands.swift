@@ -41,9 +41,17 @@ enum DebugCommands {
         syntax: "<seconds:double>"
     ) { call throws(CommandError) in
         guard let seconds = Double(call.arguments[2].text), seconds >= 0, seconds < 1e6 else { throw .notAFloat }
-        var time = timespec(tv_sec: Int(seconds), tv_nsec: Int((seconds - seconds.rounded(.down)) * 1e9))
-        var left = time
-        while unsafe nanosleep(&time, &left) != 0, errno == EINTR { time = left }
+        let end = Clock.monotonicNanoseconds() + Int64(seconds * 1e9)
+        let sleep: @Sendable (Executor) -> Void = { _ in
+            while case let left = end - Clock.monotonicNanoseconds(), left > 0 {
+                usleep(UInt32(min(left / 1000, 100_000)))
+            }
+        }
+        // Tests for Redis 7.0 expect that no connection is served meanwhile.
+        for other in 0..<call.node.core.workerCount where call.followsRedis70 && other != call.worker.index {
+            call.node.core.post(.performWithoutKeys(sleep), to: other)
+        }
+        sleep(call.executor)
         call.reply.ok()
     }
 

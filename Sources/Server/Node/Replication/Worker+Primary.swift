@@ -133,7 +133,9 @@ extension Worker {
     func confirmToPrimary() {
         guard let primary, !primary.isClosed, let link = primary.primaryLink else { return }
         let (now, contact) = (executor.now, primary.lastInteraction)
-        if (now - contact) / 1000 > Int64(configuration.replicationTimeoutSeconds) {
+        // While this node does not read, as during CLIENT PAUSE, the silence is not the primary's fault.
+        let isListening = !primary.isPostponed && primary.suspension == nil && !primary.isReadable
+        if isListening, (now - contact) / 1000 > Int64(configuration.replicationTimeoutSeconds) {
             node.log.warning("MASTER timeout: no data nor PING received...")
             return close(primary)
         }
