@@ -123,8 +123,8 @@ extension Executor {
         if session.suspension == nil { resume(session) }
     }
 
-    /// Continues paused transactions that had to wait until writes are allowed (`isHeldBack`). Called when conditions
-    /// have changed.
+    /// Continues paused transactions that had to wait until writes are allowed (`isHeldBack`), or for long
+    /// commands. Called when conditions have changed.
     public func resumeHeldTransactions() {
         guard !heldTransactions.isEmpty else { return }
         let held = heldTransactions

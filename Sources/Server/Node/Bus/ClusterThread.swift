@@ -8,6 +8,7 @@ internal import Configuration
 internal import Engine
 internal import Glibc
 internal import Protocol
+internal import Synchronization
 
 /// Runs the cluster's state machine. Thread: its own, from `run` on.
 final class ClusterThread: ClusterContext, @unchecked Sendable {
@@ -91,7 +92,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             let sleep = port.mailbox.prepareToSleep() ? Int32(clamping: max(0, nextTick - monotonic)) : 0
             let count = poller.wait(milliseconds: sleep)
             port.mailbox.didWake()
-            state.handle(.replicationOffset(UInt64(clamping: node.changeLog.endOffset)), at: now)
+            state.handle(.replicationOffset(announcedOffset), at: now)
             for index in 0..<count {
                 guard let (token, readiness) = poller.event(at: index) else { continue }
                 if token < Self.firstLinkToken {
@@ -126,6 +127,13 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         port.unsentByteCount = sockets.values.reduce(0) { $0 + $1.allocatedByteCount }
         state.handle(.tick, at: now)
         node.writeQuorum.isYielding = state.isYielding
+    }
+
+    /// 0 while the node has no usable data, so that CLUSTER SLOTS sends no clients here. With `replica-write-quorum`, the
+    /// other replicas need the true offset to tell whether they may be elected.
+    private var announcedOffset: UInt64 {
+        let isEmpty = node.isLoading && !node.loading.withLock { $0.keepsOldData }
+        return isEmpty && configuration.replicaWriteQuorum == 0 ? 0 : UInt64(clamping: node.changeLog.endOffset)
     }
 
     private func reportAgeOfData() {
