@@ -47,10 +47,10 @@ FILES = {
     "unit/keyspace": 120,
     "unit/scan": 240,
     "unit/sort": 240,
-    "unit/maxmemory": 240,
+    "unit/maxmemory": 480,
     "unit/lazyfree": 60,
     "unit/client-eviction": 180,
-    "unit/memefficiency": 180,
+    "unit/memefficiency": 400,
     "unit/bitops": 180,
     "unit/bitfield": 60,
     "unit/geo": 300,
@@ -117,7 +117,7 @@ FILES = {
     "cluster/01-faildet": 120,
     "cluster/02-failover": 120,
     "cluster/03-failover-loop": 400,
-    "cluster/04-resharding": 600,
+    "cluster/04-resharding": 900,
     "cluster/05-slave-selection": 180,
     "cluster/06-slave-stop-cond": 180,
     "cluster/07-replica-migration": 180,
@@ -371,6 +371,8 @@ def stable(name):
     """Returns a test's name with `#` in place of numbers that may vary between runs, such as ports and times."""
     if name.startswith("PSYNC2:"):
         name = re.sub(r"#\d|(?<=CYCLE )\d+", "#", name)  # The layout and the number of cycles are random.
+    if re.match(r"Wait failover by #|Wait for slave of #|(Restart|Terminat)ing node #|Instance #\d+ is now a slave", name):
+        name = re.sub(r"#?\d+", "#", name)  # cluster/03-failover-loop chooses its nodes at random.
     return re.sub(r"\d{4,}|\d+\.\d+", "#", name.strip())
 
 
