@@ -52,7 +52,7 @@ struct IncomingSnapshot {
         return file
     }
 
-    /// Loads the result of `store`, and keeps it as the RDB file unless `rdb-del-sync-files` applies.
+    /// Loads the result of `store`.
     func load(_ file: ReplacementFile) throws(PrimaryLinkError) {
         let keys = KeyLoader(link.node, keepsExpired: true)
         do throws(LoadingFailure) {
@@ -60,6 +60,10 @@ struct IncomingSnapshot {
         } catch {
             throw .loading(error)
         }
+    }
+
+    /// Keeps the result of `store` as the RDB file, unless `rdb-del-sync-files` applies.
+    func keep(_ file: ReplacementFile) {
         let isPersistent = configuration.isAppendOnly || !configuration.savePoints.isEmpty
         guard isPersistent || !configuration.deletesSyncFiles else { return file.discard() }
         do throws(SystemError) { try file.complete() } catch {

@@ -22,6 +22,7 @@ extension PrimaryLink {
             try loadBesideOldData(snapshot, servesOldData: continuesHistory)
         } else {
             try loadAfterRemoval(snapshot, storedIn: file)
+            if let file { snapshot.keep(file) }  // Clients need not wait for the sync.
         }
     }
 
