@@ -35,9 +35,9 @@ import Testing
         #expect(contents(of: keyspace) == before)
         #expect(keyspace.usedBytes == bytes)
         check(keyspace)
-        // These blocks cannot move: the array of databases (1), one array in each of two live and two staged databases
-        // (4), three consumers in each of six streams, and one consumer in each of a hundred groups.
-        #expect(staying == 1 + 4 + 6 * 3 + 100)
+        // These blocks cannot move: the array of databases (1), one array in each of two live, two staged and two
+        // retired databases (6), three consumers in each of six streams, and one consumer in each of a hundred groups.
+        #expect(staying == 1 + 6 + 6 * 3 + 100)
         #expect(keyspace.defragmentationTally.hits > 20_000)
     }
 
