@@ -9,7 +9,6 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <syslog.h>
 #include <unistd.h>
 
@@ -22,18 +21,6 @@ bool apus_bind_thread(const int *processors, size_t count) {
     CPU_ZERO(&set);
     for (size_t index = 0; index < count; index++) CPU_SET(processors[index], &set);
     return sched_setaffinity(0, sizeof set, &set) == 0;
-}
-
-void apus_lower_priority(void) {
-    // The argument of sched_setattr, which glibc 2.36 does not declare.
-    struct {
-        uint32_t size, policy;
-        uint64_t flags;
-        int32_t nice;
-        uint32_t priority;
-        uint64_t slice_nanoseconds, deadline, period;
-    } attributes = {.size = sizeof attributes, .policy = SCHED_BATCH, .nice = 10, .slice_nanoseconds = 10000000};
-    syscall(SYS_sched_setattr, 0, &attributes, 0);
 }
 
 void apus_open_syslog(const char *name, int facility) { openlog(strdup(name), LOG_PID | LOG_NDELAY, facility << 3); }

@@ -52,10 +52,6 @@ int apus_accept(int listener);
 /// Names the calling thread. The name may have at most 15 bytes.
 void apus_name_thread(const char *name);
 
-/// Gives the calling thread a small share of the CPU and a long time slice. Since Linux 6.12, a waking thread with a
-/// shorter slice can preempt it.
-void apus_lower_priority(void);
-
 /// Lets the calling thread run only on these processors. Returns false if the system refuses.
 bool apus_bind_thread(const int *processors, size_t count);
 

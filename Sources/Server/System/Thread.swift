@@ -48,5 +48,5 @@ enum Thread {
     }
 
     /// Lowers the priority of the calling thread to nice 10, so that the scheduler prefers the workers.
-    static func yieldToWorkers() { apus_lower_priority() }
+    static func yieldToWorkers() { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10) }
 }
