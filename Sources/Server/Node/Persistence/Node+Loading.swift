@@ -109,6 +109,10 @@ extension Node {
         // On a replica, the primary decides when expired keys are removed.
         let keys = KeyLoader(self, keepsExpired: isReplica)
         try DumpLoader(configuration.dumpPath, into: keys, self, configuration).loadFile()
+        // The last process may have died between the rename and the sync. A loss of power must not bring back an older
+        // file after clients have seen these data.
+        guard Files.size(configuration.dumpPath) > 0 else { return }
+        do throws(SystemError) { try Files.syncFolder(of: configuration.dumpPath) } catch { log.warning("\(error)") }
     }
 
     /// Restores the replication ID and offset from the loaded files, so that replicas can resynchronize partially. Logs
