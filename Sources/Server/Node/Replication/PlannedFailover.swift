@@ -39,7 +39,9 @@ extension Replication {
             node.log.warning("Replica never caught up before timeout. FAILOVER is aborted.")
             return endFailover(node, returnsToPrimary: false)
         }
-        let reason = ready == nil ? "FAILOVER to \(target) time out exceeded" : "Failover target \(target) is synced"
+        let reason =
+            ready == nil
+            ? "FAILOVER to \(target.description) time out exceeded" : "Failover target \(target.description) is synced"
         node.log.notice("\(reason), failing over.")
         setFailoverStep(.asksReplica)
         node.follow(target, asksForPromotion: true)
