@@ -12,6 +12,10 @@
 #include <syslog.h>
 #include <unistd.h>
 
+/// jemalloc reads its options here. Blocks in its caches count as allocated, and so towards `maxmemory`. By default it
+/// caches blocks up to 32 KiB, which can add a megabyte for each thread.
+const char *malloc_conf = "tcache_max:1024";
+
 int apus_accept(int listener) { return accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC); }
 
 void apus_name_thread(const char *name) { pthread_setname_np(pthread_self(), name); }

@@ -77,7 +77,7 @@ public final class Executor {
     @safe public private(set) unowned(unsafe) var host: any ExecutorHost
     /// The client whose blocked command is being run again; nil while other commands run.
     var retriedSessionID: Int64?
-    public let reply = ReplyBuffer(capacity: 128 * 1024)
+    public let reply = ReplyBuffer()
     /// Keeps the content of `reply` while a reply to another session is written there.
     let otherReply = ReplyBuffer()
     public let call: Call

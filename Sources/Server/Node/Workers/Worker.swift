@@ -139,6 +139,8 @@ final class Worker: @unchecked Sendable {
     func afterNextTick(_ body: @escaping @Sendable (Executor) -> Void) { afterTick.append(body) }
 
     func runWorkOfTick() {
+        // A buffer that large replies have grown would count towards `maxmemory`.
+        executor.reply.clear(keeping: 256 << 10)
         let work = afterTick
         afterTick = []
         work.forEach { $0(executor) }
