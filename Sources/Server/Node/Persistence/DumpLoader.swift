@@ -20,15 +20,21 @@ struct DumpLoader {
     }
 
     /// Loads the whole file at the path `name`, if it exists.
-    ///
-    /// - Parameter progress: called after each part of the file.
-    func loadFile(_ progress: () -> Void = {}) throws(LoadingFailure) {
+    func loadFile() throws(LoadingFailure) {
         let file = unsafe open(name, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else {
             if errno == ENOENT { return }
             throw .system(SystemError("open \(name)"))
         }
         defer { close(file) }
+        try load(file)
+    }
+
+    /// Loads an open file from its beginning.
+    ///
+    /// - Parameter progress: called after each part of the file.
+    func load(_ file: Int32, _ progress: () -> Void = {}) throws(LoadingFailure) {
+        lseek(file, 0, SEEK_SET)
         defer { keys.waitForWorkers() }
         node.loading.withLock { $0.totalBytes = Files.size(name) }
         while true {

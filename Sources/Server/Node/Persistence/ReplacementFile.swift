@@ -8,7 +8,7 @@ internal import Synchronization
 final class ReplacementFile: SnapshotDestination {
     let path: String
     let temporaryPath: String
-    private var file: Int32
+    private(set) var file: Int32
     private(set) var byteCount = 0
     /// The size up to which the file was synced.
     private var syncedByteCount = 0
@@ -35,7 +35,7 @@ final class ReplacementFile: SnapshotDestination {
         let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
         temporaryPath = folder + temporaryName
         Self.incomplete.withLock { _ = $0.insert(folder + temporaryName) }
-        file = unsafe open(temporaryPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
+        file = unsafe open(temporaryPath, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         if file < 0 { failure = SystemError("open \(temporaryPath)") }
     }
 

@@ -56,7 +56,10 @@ struct IncomingSnapshot {
     func load(_ file: ReplacementFile) throws(PrimaryLinkError) {
         let keys = KeyLoader(link.node, keepsExpired: true)
         do throws(LoadingFailure) {
-            try DumpLoader(file.temporaryPath, into: keys, link.node, configuration).loadFile(connection.keepAlive)
+            try DumpLoader(file.temporaryPath, into: keys, link.node, configuration).load(
+                file.file,
+                connection.keepAlive
+            )
         } catch {
             throw .loading(error)
         }
