@@ -261,6 +261,7 @@ class TestRunning:
     def test_migration_leaves_all_keys_if_a_node_is_killed(self, slow, number):
         source, target, _ = slow
 
+        assert source.call("WAITAOF", 1, 0, 0)[0] == 1  # With everysec, a kill may lose the last second.
         slow[number].kill()
         survivor = slow[1 - number]
         wait_for(lambda: state(survivor) == "failed", what="the other node has noticed it")
