@@ -126,7 +126,8 @@ final class Saver: Sendable {
             node.log.warning("Background saving error")
         }
         state.withLock { state in
-            node.releaseSnapshot()  // Under the lock, so that the next save cannot set its start time before this one ends.
+            // Under the lock, so that the next save cannot set its start time before this one ends.
+            node.releaseSnapshot()
             state.lastDuration = now - (state.startTime ?? now)
             state.startTime = nil
             state.wasGivenUp = false
