@@ -7,7 +7,7 @@
 /// The kind of a tree's elements: their layout in leaves, and how inner nodes compare them.
 protocol TreeContent {
     associatedtype Element: BitwiseCopyable
-    /// What an inner node stores about the first element of a child, so that a comparison need not read the leaf.
+    /// An inner node stores this for the first element of each child, so that a comparison need not read the leaf.
     associatedtype Separator: BitwiseCopyable
 
     static func separator(of element: Element) -> Separator
