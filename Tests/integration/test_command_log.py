@@ -36,6 +36,16 @@ def test_the_reply_of_a_long_command_is_logged(start):
     assert [entry[2] for entry in node.call("COMMANDLOG", "GET", -1, "large-reply")] == [len("*20000\r\n") + 20_000 * len("$1\r\nx\r\n")]
 
 
+def test_only_the_newest_large_replies_are_kept(start, workers):
+    node = start("apus", "--commandlog-reply-larger-than", 50, "--commandlog-large-reply-max-len", 2, workers=workers)
+    calls = [[b"ECHO", letter * 100] for letter in (b"a", b"b", b"c")]
+
+    for call in calls:
+        node.call(*call)
+
+    assert [entry[3] for entry in node.call("COMMANDLOG", "GET", -1, "large-reply")] == [calls[2], calls[1]]
+
+
 def test_the_hottest_key_is_found_among_many(start, workers):
     node = start("apus", workers=workers)
     assert node.call("HOTKEYS", "GET") == []
@@ -47,3 +57,11 @@ def test_the_hottest_key_is_found_among_many(start, workers):
         found = wait_for(lambda: wire.pipeline([*load, ["HOTKEYS", "GET"]])[-1])
         assert found[0][:5] == [b"key", b"hot", b"db", 3, b"qps"] and found[0][5] > found[1][5] and len(found) <= 4
         assert wire.pipeline([["FLUSHDB"] if workers == 1 else ["HOTKEYS", "RESET"], ["HOTKEYS", "GET"]]) == ["OK", []]
+
+
+def test_the_rate_of_a_hot_key_is_the_average_of_its_window(start):
+    node = start("apus", "--hotkeys-top-k", 4, "--hotkeys-sampling-percentage", 100, "--hotkeys-window-seconds", 2)
+    with node.wire() as wire:
+        wire.pipeline([["HOTKEYS", "RESET"], ["MGET", *["hot"] * 100]])
+
+        assert wait_for(lambda: wire.call("HOTKEYS", "GET")) == [[b"key", b"hot", b"db", 0, b"qps", 50]]

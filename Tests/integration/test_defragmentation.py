@@ -253,3 +253,15 @@ def test_debug_mallctl_reads_values_of_the_allocator(node):
     assert node.call("DEBUG", "MALLCTL", "arenas.page") == 4096
     assert node.call("DEBUG", "MALLCTL-STR", "thread.tcache.flush", "VOID") == "OK"
     assert node.call("DEBUG", "MALLCTL", "no.such") == "ERR No such file or directory"
+
+
+@pytest.mark.parametrize("size", [4000, 100_000], ids=["chunks", "jemalloc"])
+def test_memory_purge_returns_free_pages_at_once(start, size):
+    node, keys = start("apus", "--hz", 1, "--lazyfree-lazy-user-del", "no"), range((40 << 20) // size)
+    with node.wire() as wire:
+        wire.pipeline([["SET", key, "x" * size] for key in keys])
+        before = memory(node)["used_memory_rss"]
+
+        assert wire.pipeline([["DEL", *keys], ["MEMORY", "PURGE"]]) == [len(keys), "OK"]
+
+        assert memory(node)["used_memory_rss"] < before - (30 << 20)

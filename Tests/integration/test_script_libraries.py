@@ -103,3 +103,13 @@ def test_settings_of_cjson(both):
         "json.decode_max_depth(1) return {pcall(json.decode, '[[]]')}",
     ]:
         both("EVAL", f"local json = cjson.new() {script}", 0)
+
+
+@pytest.mark.apus_only
+def test_os_clock_returns_the_cpu_seconds_of_the_process(server):
+    script = "local start = os.clock() for _ = 1, 1e6 do if os.clock() > start + 0.1 then return tostring(os.clock()) end end"
+    before = server.cpu_seconds()
+
+    seconds = float(server.call("EVAL", script, 0))
+
+    assert before + 0.1 <= seconds <= server.cpu_seconds() + 0.05  # The kernel reports whole ticks.

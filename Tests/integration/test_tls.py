@@ -174,6 +174,22 @@ class TestNegotiation:
                 assert second.call("PING") == "PONG"
                 assert second.socket.session_reused == (caching == "yes")
 
+    @pytest.mark.parametrize("size, is_resumed", [(2, False), (100, True)])
+    def test_a_full_cache_drops_the_oldest_session(self, node, authority, size, is_resumed):
+        node.call("CONFIG", "SET", "tls-session-cache-size", size)
+        context = authority.context(version=TLS12)
+        context.options |= ssl.OP_NO_TICKET  # A session with a ticket needs no cache.
+        wires = [node.wire(context) for _ in range(5)]
+
+        assert node.wire(context, session=wires[0].socket.session).socket.session_reused == is_resumed
+
+    def test_sessions_get_the_configured_lifetime(self, node):
+        node.call("CONFIG", "SET", "tls-session-cache-timeout", 77)
+        with node.wire() as wire:
+            wire.call("PING")
+
+            assert wire.socket.session.ticket_lifetime_hint == 77
+
 
 class TestCertificates:
     @versions
@@ -198,6 +214,16 @@ class TestCertificates:
 
         assert "Unable to update TLS" in node.call("CONFIG", "SET", "tls-key-file", key)
         assert node.call("CONFIG", "SET", "tls-key-file", key, "tls-key-file-pass", "secret") == "OK"
+
+    def test_the_key_for_outgoing_connections_has_its_own_password(self, node, secure, authority, tmp_path):
+        (certificate, plain), key = authority.files("client"), tmp_path / "encrypted.key"
+        openssl("pkey", "-in", plain, "-aes256", "-passout", "pass:secret", "-out", key)
+        change = ["CONFIG", "SET", "tls-client-cert-file", certificate, "tls-client-key-file", key]
+        node.call("SET", "moved", "value")
+
+        assert "Unable to update TLS" in node.call(*change, "tls-key-file-pass", "secret")
+        assert node.call(*change, "tls-client-key-file-pass", "secret") == "OK"
+        assert node.call("MIGRATE", *secure.address, "moved", 0, 5000, "REPLACE") == "OK"
 
     @pytest.mark.apus_only
     def test_info_shows_certificates_as_in_valkey(self, start, node, authority):
@@ -237,6 +263,26 @@ class TestConfiguration:
         assert node.call("CONFIG", "SET", "tls-port", port) == "OK"
 
         assert secure_wire((node.host, port), authority.context()).call("PING") == node.call("PING") == "PONG"
+
+    @pytest.mark.apus_only
+    @pytest.mark.parametrize("limit", [1, 20])
+    def test_a_turn_accepts_a_limited_number_of_connections(self, start, authority, limit):
+        def descriptor(wire):
+            return int(wire.call("CLIENT", "INFO").split(b" fd=")[1].split()[0])
+
+        port, context = free_port(), authority.context()
+        node = start("apus", *authority.directives(), "--tls-port", port, "--max-new-tls-connections-per-cycle", limit)
+        first = node.wire()
+        before = descriptor(first)
+        node.pause()
+        waiting = [Wire((node.host, port)) for _ in range(40)]
+        plain = node.wire()
+        node.resume()
+
+        # Descriptors show the order of acceptance. The server may also have a file open for a moment.
+        assert descriptor(plain) - before - 1 == pytest.approx(limit, abs=3)
+        waiting[-1].socket = context.wrap_socket(waiting[-1].socket)
+        assert waiting[-1].call("PING") == "PONG"
 
     def test_wrong_settings_are_refused_as_in_redis(self, start, node, authority):
         redis = authority.start(start, "redis")

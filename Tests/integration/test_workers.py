@@ -182,3 +182,13 @@ def test_clients_are_served_in_the_order_in_which_info_has_shown_them_as_blocked
                 assert first.read() == b"a"
                 admin.call("LPUSH", "source", "b")
                 assert second.read() == b"b"
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("name, warns", [("shards", True), ("io-threads", False)])
+def test_the_old_directive_sets_the_number_of_workers_with_a_warning(start, name, warns):
+    node = start("apus", f"--{name}", 3)
+
+    assert node.call("CONFIG", "GET", "io-threads") == [b"io-threads", b"3"]
+    assert "workers=3" in node.log()
+    assert ("'shards' is now called 'io-threads'" in node.log()) == warns
