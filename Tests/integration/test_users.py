@@ -161,6 +161,16 @@ def test_the_users_file_is_saved_for_redis_and_loaded_as_a_whole(start, tmp_path
         assert wire.is_closed()
 
 
+def test_a_users_file_may_name_the_commands_that_load_modules(start, tmp_path):
+    file = tmp_path / "users.acl"
+    file.write_text("user u on +@all -module|load -module|unload -module|list +module|loadex\n")
+
+    ours, theirs = (start(kind, "--aclfile", file) for kind in ("apus", "valkey"))
+
+    assert ours.call("ACL", "GETUSER", "u")[5] == theirs.call("ACL", "GETUSER", "u")[5]
+    assert b"no permissions" in ours.call("ACL", "DRYRUN", "u", "MODULE", "LIST")
+
+
 def test_users_survive_config_rewrite(start, tmp_path):
     (tmp_path / "redis.conf").write_text("user old on\nuser u on >p (+get ~a)\n")
     node = start("apus", start=False)

@@ -13,6 +13,8 @@ struct CommandRights {
     private(set) var rules: [Rule]
 
     private static let bar = UInt8(ascii: "|")
+    /// Commands of Redis that Apus does not have. Their rules have no effect, but existing ACL files contain them.
+    private static let absentCommands: Set<String> = ["module|load", "module|loadex", "module|unload"]
 
     init(allowingAll: Bool, _ table: CommandTable) {
         isAllowed = [Bool](repeating: allowingAll, count: table.all.count)
@@ -39,7 +41,7 @@ struct CommandRights {
             set([command] + command.subcommands, allowed: allows)
             // Redis 7.0 does not show a rule that changes nothing.
             if context.followsRedis70, isAllowed == former.isAllowed, firstArguments == former.firstArguments { return }
-        } else {
+        } else if !Self.absentCommands.contains(name.shown) {
             guard allows else { throw .unknownName }
             try allowFirstArgument(name, context.table)
         }
