@@ -137,8 +137,14 @@ def test_unusual_options_do_not_hide_a_key(node):
 def test_copies_transactions_and_scripts_respect_the_rights_of_each_database(node):
     with logged_in(node, "+@all", "~*", "db=0", "(+select db=1)") as wire:
         assert wire.call("COPY", "a", "b", "DB", 0, "DB", 1).startswith("NOPERM")
-        assert wire.pipeline([["MULTI"], ["SELECT", 1], ["GET", "k"], ["SELECT", 0], ["EXEC"]])[-1][1].startswith("NOPERM")
+        assert wire.pipeline([["MULTI"], ["SELECT", 1], ["GET", "k"], ["SELECT", 0], ["EXEC"]])[2].startswith("NOPERM")
         assert "ACL failure" in wire.call("EVAL", "redis.call('select', 1) return redis.call('get', 'k')", 0)
+
+
+def test_a_queued_select_decides_the_rights_of_later_commands(node):
+    with logged_in(node, "+@all", "~*", "db=1") as wire:
+        assert wire.pipeline([["MULTI"], ["SELECT", 1], ["DISCARD"], ["GET", "k"]])[-1].startswith("NOPERM")
+        assert wire.pipeline([["MULTI"], ["SELECT", 1], ["SET", "k", "v"], ["EXEC"]])[-1] == ["OK", "OK"]
 
 
 def test_the_users_file_is_saved_for_redis_and_loaded_as_a_whole(start, tmp_path):

@@ -10,14 +10,22 @@ internal import Synchronization
 extension Executor {
     /// Returns the error, with its code, if the session must not make this call, and adds the denial to the ACL log.
     ///
-    /// The number of arguments must be valid for the command. The selected database is that of `call`.
+    /// The number of arguments must be valid for the command. The selected database is that of a queued SELECT, or else
+    /// that of `call`.
     public func accessRefusal(
         of command: Command,
         _ arguments: Arguments,
         _ session: Session,
         in context: Denial.Context
     ) -> String? {
-        accessRefusal(of: command, arguments, session, in: context, database: call.database)
+        let database = session.transaction?.selectedDatabase ?? call.database
+        return accessRefusal(of: command, arguments, session, in: context, database: database)
+    }
+
+    /// Records the database if the queued command is SELECT, so that the next commands are checked for this database.
+    func noteQueuedSelect(_ command: Command, _ arguments: Arguments, _ session: Session) {
+        guard command.name == "select", let number = parseInteger(arguments[1]) else { return }
+        if number >= 0, number < call.databaseCount { session.transaction?.selectedDatabase = Int(number) }
     }
 
     /// Makes the same check as `accessRefusal`, but adds nothing to the ACL log.

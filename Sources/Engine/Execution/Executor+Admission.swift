@@ -89,6 +89,7 @@ extension Executor {
                 if session.transaction?.isAborted == false {
                     let (flags, needed) = (session.flags(of: command), partitions(of: command, arguments, session))
                     session.transaction?.append(command, arguments, flags, needed)
+                    if obstacles.contains(.restricted) { noteQueuedSelect(command, arguments, session) }
                 }
                 reply.append("+QUEUED\r\n")
                 return nil

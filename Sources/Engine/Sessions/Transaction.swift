@@ -22,6 +22,8 @@ public final class Transaction {
     private static let ownByteCount = 96
     /// Whether a command was refused while queueing, which makes EXEC fail.
     var isAborted = false
+    /// The database of the last valid SELECT in the queue. It is only recorded for users with limited rights.
+    var selectedDatabase: Int?
 
     func append(_ command: Command, _ arguments: Arguments, _ flags: CommandFlags, _ partitions: PartitionSet) {
         let owned = OwnedArguments(copying: arguments)
