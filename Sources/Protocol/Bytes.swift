@@ -96,6 +96,16 @@ extension Bytes {
         let difference = unsafe memcmp(base, other.base, min(count, other.count))
         return difference == 0 ? count - other.count : Int(difference)
     }
+
+    /// Like `order(other) < 0`, but faster if both have eight or more bytes and differ in the first eight.
+    @inlinable @inline(__always)
+    public func precedes(_ other: Bytes) -> Bool {
+        if count >= 8, other.count >= 8 {
+            let (mine, theirs) = (word64(at: 0).byteSwapped, other.word64(at: 0).byteSwapped)
+            if mine != theirs { return mine < theirs }
+        }
+        return order(other) < 0
+    }
 }
 
 extension Array<UInt8> {

@@ -324,15 +324,3 @@ struct MemberBound: TreeBound {
         return isAfterEqual ? !member.precedes(element.member) : element.member.precedes(member)
     }
 }
-
-extension Bytes {
-    /// Whether these bytes come before `other` in lexicographic order. A prefix comes before the longer bytes.
-    @inline(__always)
-    func precedes(_ other: Bytes) -> Bool {
-        if count >= 8, other.count >= 8 {
-            let (mine, theirs) = (word64(at: 0).byteSwapped, other.word64(at: 0).byteSwapped)
-            if mine != theirs { return mine < theirs }
-        }
-        return order(other) < 0
-    }
-}

@@ -35,12 +35,3 @@ extension ReplyBuffer {
         }
     }
 }
-
-extension Bytes {
-    /// Like `order(other) < 0`, but faster if both have four or more bytes and differ in the first four.
-    @inline(__always)
-    fileprivate func precedes(_ other: Bytes) -> Bool {
-        guard count >= 4, other.count >= 4, word32(at: 0) != other.word32(at: 0) else { return order(other) < 0 }
-        return word32(at: 0).byteSwapped < other.word32(at: 0).byteSwapped
-    }
-}
