@@ -9,6 +9,8 @@ final class CompiledPrograms {
     private let registry: ScriptRegistry
     /// The code of each entry of a program.
     private var compiled: [ObjectIdentifier: (program: Program, code: [LuaReference])] = [:]
+    /// The last result of `code(of:)`. Repeated calls of one script need no hashing.
+    private var last: (program: ObjectIdentifier, index: Int, code: LuaReference)?
     private var sweptVersion = 0
     /// At this number of compiled programs, `keep` frees the removed ones without waiting for the periodic sweep.
     private var sweepThreshold = 0
@@ -20,7 +22,13 @@ final class CompiledPrograms {
     var isEmpty: Bool { compiled.isEmpty }
 
     /// Returns nil if this worker has not compiled the script yet.
-    func code(of script: Script) -> LuaReference? { compiled[ObjectIdentifier(script.program)]?.code[script.index] }
+    func code(of script: Script) -> LuaReference? {
+        let program = ObjectIdentifier(script.program)
+        if last?.program != program || last?.index != script.index {
+            last = compiled[program].map { (program, script.index, $0.code[script.index]) }
+        }
+        return last?.code
+    }
 
     /// Compiles and caches a program. Returns the code of each of its `entries`.
     func compile(_ program: Program) throws(ScriptError) -> [LuaReference] {
@@ -53,7 +61,7 @@ final class CompiledPrograms {
     func sweepIfOutdated() { if registry.version != sweptVersion { sweep() } }
 
     private func sweep() {
-        sweptVersion = registry.version
+        (sweptVersion, last) = (registry.version, nil)
         for (identifier, item) in compiled where !registry.contains(item.program) {
             item.code.forEach(environment.release)
             compiled[identifier] = nil

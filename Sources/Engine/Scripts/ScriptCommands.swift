@@ -46,13 +46,15 @@ public enum ScriptCommands {
         // Monitors see the script before its commands.
         if executor.obstacles.contains(.monitored) { executor.showMonitors(call.command, call.arguments, session) }
         // For EVAL, and for EVALSHA with a digest of the right length, Redis checks the number of keys first.
-        if naming == .source || naming == .digest && call.arguments[1].count == 40 { _ = try keyCount(call, naming) }
+        let checksKeysFirst = naming == .source || naming == .digest && call.arguments[1].count == 40
+        let earlyCount = checksKeysFirst ? try keyCount(call, naming) : nil
         // Earlier commands of a transaction may have replaced the script with which it was admitted.
         let script =
             if let admitted = session.script.take(), !executor.isInTransaction { admitted } else {
                 try executor.core.scripts.script(call.arguments[1], as: naming)
             }
-        try executor.scriptRunner.run(script, keyCount: keyCount(call, naming))
+        let count = if let earlyCount { earlyCount } else { try keyCount(call, naming) }
+        try executor.scriptRunner.run(script, keyCount: count, call, session)
     }
 
     private static func keyCount(_ call: Call, _ naming: Command.ScriptNaming) throws(ScriptError) -> Int {

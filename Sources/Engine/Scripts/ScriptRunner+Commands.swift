@@ -42,7 +42,8 @@ extension ScriptRunner: ScriptHost {
     private var session: Session { executor.call.session }
 
     private func command(for arguments: Arguments) -> Command? {
-        executor.core.table.command(for: arguments).flatMap { $0.lacksSubcommand(for: arguments) ? nil : $0 }
+        guard let command = table.command(for: arguments), !command.lacksSubcommand(for: arguments) else { return nil }
+        return command
     }
 
     private func refuse(_ text: String) -> Bytes {

@@ -28,6 +28,7 @@ final class ScriptRunner {
     }
 
     @safe unowned(unsafe) let executor: Executor
+    let table: CommandTable
     var run: Run?
     private(set) var script: Script?
     /// The running script, once it has exceeded `busy-reply-threshold`.
@@ -46,7 +47,7 @@ final class ScriptRunner {
     /// The worker serves other clients this often while a script is slow.
     private static let turnMilliseconds: Int64 = 1
 
-    init(_ executor: Executor) { self.executor = executor }
+    init(_ executor: Executor) { (self.executor, table) = (executor, executor.core.table) }
 
     // MARK: Compiling
 
@@ -93,10 +94,9 @@ final class ScriptRunner {
     // MARK: Running
 
     /// Runs a script for the executor's command, whose keys begin at `arguments[3]`.
-    func run(_ script: Script, keyCount: Int) throws(ScriptError) {
+    func run(_ script: Script, keyCount: Int, _ call: Call, _ session: Session) throws(ScriptError) {
         let executor = executor
-        let call = executor.call
-        let (command, arguments, session) = (call.command, call.arguments, call.session)
+        let (command, arguments) = (call.command, call.arguments)
         let (environment, code) = try compile(script)
         if script.isNew { executor.core.scripts.add(script.program, isEvictable: true) }
         try admit(script, for: command)
@@ -110,7 +110,7 @@ final class ScriptRunner {
             slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
         )
         deadline = executor.lastEnd &+ executor.settings.busyTicks
-        let isCounted = withCommandSetAside(call, session) {
+        let isCounted = executor.setAside(command, of: session, keepingRepliesIn: clientReply) {
             environment.run(code, name: script.name, arguments.from(3), keyCount: keyCount, to: clientReply)
         }
         if let slow { end(slow) }
@@ -133,31 +133,6 @@ final class ScriptRunner {
         if script.flags?.contains(.noWrites) == false, command.flags.contains(.readonly) {
             throw ScriptError("Can not execute a script with write flag using *_ro command.")
         }
-    }
-
-    /// Runs `body` with a separate reply buffer. Afterwards, restores the running command and undoes the script's
-    /// SELECT, READONLY and ASKING.
-    private func withCommandSetAside(_ call: Call, _ session: Session, _ body: () -> Bool) -> Bool {
-        let executor = executor
-        let (command, arguments, database) = (call.command, call.arguments, call.database)
-        let (isReadOnly, isAsking) = (session.isReadOnly, session.obstacles.contains(.asking))
-        let former = (executor.isInTransaction, executor.lateReply, executor.replyStart)
-        (executor.isInTransaction, executor.lateReply, executor.replyStart) = (true, nil, 0)
-        executor.reply.exchange(with: clientReply)
-        (executor.reply.limit, clientReply.hasNewError) = (executor.settings.scriptByteLimit, false)
-        executor.isInScript = true
-        defer {
-            executor.isInScript = false
-            executor.reply.clear()
-            executor.reply.exchange(with: clientReply)
-            (executor.isInTransaction, executor.lateReply, executor.replyStart) = former
-            (call.database, session.database, session.lastCommand) = (database, database, command)
-            session.isReadOnly = isReadOnly
-            if !isAsking { session.obstacles.remove(.asking) }
-            call.effects?.readers = .all
-            call.restore(command, arguments)
-        }
-        return body()
     }
 
     // MARK: Slow scripts
@@ -206,6 +181,33 @@ final class ScriptRunner {
 }
 
 extension Executor {
+    /// Runs `body` with a separate reply buffer. Afterwards, restores the running command and undoes the script's
+    /// SELECT, READONLY and ASKING.
+    fileprivate func setAside(
+        _ command: Command,
+        of session: Session,
+        keepingRepliesIn clientReply: ReplyBuffer,
+        _ body: () -> Bool
+    ) -> Bool {
+        let (arguments, database) = (call.arguments, call.database)
+        let (isReadOnly, isAsking) = (session.isReadOnly, session.obstacles.contains(.asking))
+        let former = (isInTransaction, lateReply.take(), replyStart)
+        (isInTransaction, isInScript, replyStart) = (true, true, 0)
+        reply.exchange(with: clientReply)
+        (reply.limit, clientReply.hasNewError) = (settings.scriptByteLimit, false)
+        let result = body()
+        isInScript = false
+        reply.clear()
+        reply.exchange(with: clientReply)
+        (isInTransaction, lateReply, replyStart) = former
+        (call.database, session.database, session.lastCommand) = (database, database, command)
+        session.isReadOnly = isReadOnly
+        if !isAsking { session.obstacles.remove(.asking) }
+        call.effects?.readers = .all
+        call.restore(command, arguments)
+        return result
+    }
+
     /// The memory of this worker's two Lua environments, in bytes.
     public var luaBytes: (scripts: Int, functions: Int) { scriptRunner.usedBytes }
 

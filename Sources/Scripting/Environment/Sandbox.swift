@@ -156,6 +156,7 @@ enum Sandbox {
         local loader = view(strict(swift.loader))
         return {
             view = globals, metatable = globals_metatable, running = base, loading = strict{redis = loader, server = loader},
+            keys_name = 'KEYS', arguments_name = 'ARGV',
         }
         """
 }

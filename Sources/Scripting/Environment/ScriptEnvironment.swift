@@ -21,6 +21,9 @@ public final class ScriptEnvironment {
         let metatable: LuaReference
         let whileRunning: LuaReference
         let whileLoading: LuaReference
+        /// The strings "KEYS" and "ARGV". Lua would otherwise hash them for each run.
+        let keysName: LuaReference
+        let argumentsName: LuaReference
     }
 
     private let kind: Kind
@@ -73,7 +76,13 @@ public final class ScriptEnvironment {
         }
         stack.pushField("view", of: result)
         machine.setGlobals()
-        return Globals(metatable: retain("metatable"), whileRunning: retain("running"), whileLoading: retain("loading"))
+        return Globals(
+            metatable: retain("metatable"),
+            whileRunning: retain("running"),
+            whileLoading: retain("loading"),
+            keysName: retain("keys_name"),
+            argumentsName: retain("arguments_name")
+        )
     }
 
     private static func loadString(_ machine: LuaMachine, _ stack: LuaStack) throws(LuaError) -> Int {
@@ -109,6 +118,8 @@ public final class ScriptEnvironment {
 
     /// Frees the garbage of a large script at once. Lua would wait until later scripts have allocated as much again.
     private func endRun() {
+        // Each collection visits the whole sandbox, which does not pay for a little garbage.
+        if usedBytes < min(256 << 10, byteLimit / 8) { return machine.postponeCollection() }
         guard usedBytes > min(3 * liveBytes + (4 << 20), byteLimit / 2) else { return }
         machine.collectGarbage()
         liveBytes = usedBytes
@@ -197,15 +208,19 @@ public final class ScriptEnvironment {
     /// Calls `function`, and pushes its result or its error.
     private func call(_ function: LuaReference, _ arguments: Arguments, keyCount: Int) -> Bool {
         stack.push(function)
-        push(arguments, 0..<keyCount)
-        push(arguments, keyCount..<arguments.count)
-        guard kind == .scripts else { return machine.run(argumentCount: 2) }
+        guard kind == .scripts else {
+            push(arguments, 0..<keyCount)
+            push(arguments, keyCount..<arguments.count)
+            return machine.run(argumentCount: 2)
+        }
         stack.push(globals.whileRunning)
-        stack.pushCopy(of: -3)
-        stack.setField("KEYS")
-        stack.pushCopy(of: -2)
-        stack.setField("ARGV")
-        stack.pop(3)
+        stack.push(globals.keysName)
+        push(arguments, 0..<keyCount)
+        stack.setPairWithValidKey()
+        stack.push(globals.argumentsName)
+        push(arguments, keyCount..<arguments.count)
+        stack.setPairWithValidKey()
+        stack.pop()
         return machine.run(argumentCount: 0)
     }
 

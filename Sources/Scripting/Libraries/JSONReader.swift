@@ -49,17 +49,22 @@ struct JSONReader {
     // MARK: Values
 
     /// Reads the rest of the value that begins with `token`.
+    @inline(__always)
     private mutating func completeValue(_ token: Token, depth: Int) throws(LuaError) {
         try machine.step()
         switch token {
         case .string, .number, .boolean, .null: break
-        case .objectStart, .arrayStart:
-            guard depth <= settings.decodingDepth, stack.hasRoom else {
-                throw .text("Found too many nested data structures (\(depth)) at character \(offset)")
-            }
-            if case .objectStart = token { try readObject(depth: depth) } else { try readArray(depth: depth) }
+        case .objectStart, .arrayStart: try readContainer(token, depth: depth)
         default: throw mismatch(token, "value")
         }
+    }
+
+    @inline(never)
+    private mutating func readContainer(_ start: Token, depth: Int) throws(LuaError) {
+        guard depth <= settings.decodingDepth, stack.hasRoom else {
+            throw .text("Found too many nested data structures (\(depth)) at character \(offset)")
+        }
+        if case .objectStart = start { try readObject(depth: depth) } else { try readArray(depth: depth) }
     }
 
     private mutating func readArray(depth: Int) throws(LuaError) {
@@ -112,8 +117,12 @@ struct JSONReader {
     private mutating func next() throws(LuaError) -> Token {
         while self[0] == " " || self[0] == "\t" || self[0].isLineEnd { offset += 1 }
         tokenOffset = offset
+        return self[0] == "\"" ? try readString() : readOtherToken()
+    }
+
+    @inline(never)
+    private mutating func readOtherToken() -> Token {
         switch self[0] {
-        case "\"": return try readString()
         case "{": return skip(1, .objectStart)
         case "}": return skip(1, .objectEnd)
         case "[": return skip(1, .arrayStart)
@@ -167,13 +176,17 @@ struct JSONReader {
 
     // MARK: Strings
 
+    @inline(__always)
     private mutating func readString() throws(LuaError) -> Token {
         offset += 1
         let beginning = readPlainBytes()
-        if self[0] == "\"" {
-            stack.push(beginning)
-            return skip(1, .string)
-        }
+        guard self[0] == "\"" else { return try readEscapedString(after: beginning) }
+        stack.push(beginning)
+        return skip(1, .string)
+    }
+
+    @inline(never)
+    private mutating func readEscapedString(after beginning: Bytes) throws(LuaError) -> Token {
         try machine.pushString(on: stack) { output in
             output.append(beginning)
             while self[0] == "\\", let scalar = readEscape() {
@@ -186,6 +199,7 @@ struct JSONReader {
         return self[0] == 0 ? .unfinishedString : self[1] == "u" ? .invalidUnicode : .invalidEscape
     }
 
+    @inline(__always)
     private mutating func readPlainBytes() -> Bytes {
         let (text, start) = (text, offset)
         var end = start
