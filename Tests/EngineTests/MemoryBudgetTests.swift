@@ -25,6 +25,17 @@ import Testing
         #expect(budget.room == .max)
     }
 
+    @Test func `does not count clients that are about to be closed`() {
+        let budget = MemoryBudget()
+        budget.setLimit(1000)
+        budget.setClientLimit(300)
+        budget.clientsDidGrow(by: 1200)
+        #expect(budget.room == 700)
+
+        budget.setClientLimit(.max)
+        #expect(budget.room == -200)
+    }
+
     @Test func `follows a lasting change of the process's own memory, but not a short one`() {
         let budget = MemoryBudget()
         budget.noteBase(10 << 20, isFirst: true)

@@ -17,6 +17,8 @@ public final class MemoryBudget: Sendable {
     private let keys = Atomic<Int>(0)
     /// The memory of the clients, as their workers have reported it.
     private let clients = Atomic<Int>(0)
+    /// Clients count with at most this many bytes, because workers are about to close those that use more.
+    private let clientLimit = Atomic<Int>(.max)
     /// The partitions whose removed values still hold memory, a bit for each. Kept only while there is a limit.
     private let unfreed = Atomic<UInt64>(0)
     /// The time since which the process exceeds its limit, in monotonic nanoseconds; 0 if it does not.
@@ -31,11 +33,20 @@ public final class MemoryBudget: Sendable {
     /// The bytes that are left; negative if the limit is exceeded.
     public var room: Int {
         let limit = limit.load(ordering: .relaxed)
-        return limit == .max ? .max : limit - baseBytes - keys.load(ordering: .relaxed) - clientBytes
+        guard limit != .max else { return .max }
+        return limit - baseBytes - keys.load(ordering: .relaxed)
+            - min(clientBytes, clientLimit.load(ordering: .relaxed))
     }
 
     /// - Parameter limit: 0 for none.
     public func setLimit(_ limit: Int) { self.limit.store(limit <= 0 ? .max : limit, ordering: .relaxed) }
+
+    /// Keeps the memory of clients above `limit` from evicting keys.
+    ///
+    /// - Parameter limit: `maxmemory-clients`; `Int.max` if there is none, or if no more clients can be closed.
+    public func setClientLimit(_ limit: Int) {
+        if clientLimit.load(ordering: .relaxed) != limit { clientLimit.store(limit, ordering: .relaxed) }
+    }
 
     func keysDidGrow(by byteCount: Int) { keys.add(byteCount, ordering: .relaxed) }
     public func clientsDidGrow(by byteCount: Int) { clients.add(byteCount, ordering: .relaxed) }

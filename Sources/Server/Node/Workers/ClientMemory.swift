@@ -11,9 +11,10 @@ extension Client {
     /// The estimated memory of the client with its buffers and its state, such as subscriptions and queued commands.
     var memoryByteCount: Int {
         var sum = Self.ownByteCount + input.allocatedByteCount + fieldsets.byteCount
+        if isEncrypted { sum += TLSConnection.ownByteCount }
         if isSubscriber { sum += subscriptionByteCount }
         if let tracking { sum += tracking.byteCount }
-        if let pending { sum += pending.allocatedByteCount }
+        if let pending { sum += pending.allocatedByteCount + (transport.tls?.bufferByteCount ?? 0) }
         if let deferredPushes { sum += deferredPushes.allocatedByteCount }
         if let transaction { sum += transaction.byteCount }
         for watch in watches { sum += watch.byteCount }
@@ -53,15 +54,14 @@ extension Worker {
     /// The worker with the largest client begins.
     func checkClientMemory() {
         let limit = executor.settings.clientByteCount
-        guard limit != .max, core.memory.clientBytes >= limit else { return }
-        let candidates = clients.values.filter(\.isEvictable).sorted { $0.sizeClass > $1.sizeClass }
-        largestClientClass.store(candidates.first?.sizeClass ?? 0, ordering: .relaxed)
-        for client in candidates where core.memory.clientBytes >= limit {
-            let others = node.workers.filter { $0 !== self }
-            if let other = others.max(by: { $0.largestClass < $1.largestClass }), other.largestClass > client.sizeClass
-            {
+        guard core.memory.clientBytes >= limit else { return core.memory.setClientLimit(limit) }
+        var candidates = clients.values.filter(\.isEvictable).sorted { $0.sizeClass < $1.sizeClass }
+        while core.memory.clientBytes >= limit {
+            largestClientClass.store(candidates.last?.sizeClass ?? 0, ordering: .relaxed)
+            if let other = node.workers.first(where: { $0.largestClass > largestClass }) {
                 return core.post(.perform { $0.worker.checkClientMemory() }, to: other.index)
             }
+            guard let client = candidates.popLast() else { return core.memory.setClientLimit(.max) }
             node.log.notice("Evicting client: \(client.description(for: node.log))")
             counters.evicted += 1
             kill(client)

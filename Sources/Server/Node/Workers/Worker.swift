@@ -140,7 +140,7 @@ final class Worker: @unchecked Sendable {
 
     func runWorkOfTick() {
         // A buffer that large replies have grown would count towards `maxmemory`.
-        executor.reply.clear(keeping: 256 << 10)
+        executor.reply.clear(keeping: 64 << 10)
         let work = afterTick
         afterTick = []
         work.forEach { $0(executor) }

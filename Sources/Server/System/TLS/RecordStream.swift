@@ -28,6 +28,7 @@ final class RecordStream {
     private static let bytesPerOperation = 128 << 10
 
     var hasUnsentBytes: Bool { unsent != nil }
+    var bufferByteCount: Int { unsent?.allocatedByteCount ?? 0 }
 
     /// Prepares a read, a write, a step of the handshake, or the shutdown.
     func begin(on file: Int32, gathers: Bool = false) {

@@ -26,6 +26,9 @@ final class TLSConnection: @unchecked Sendable {
     /// again, because the edge-triggered poller will not report the remaining input. Thread: the one that reads.
     private(set) var hasMoreInput = false
 
+    /// The memory of an idle connection, measured with OpenSSL 3.0. Most of it is a buffer for each direction.
+    static let ownByteCount = 56 << 10
+
     private static let recordByteCount = 16 << 10
     /// The most bytes that are encrypted for one system call.
     private static let batchByteCount = 4 * recordByteCount
@@ -60,6 +63,9 @@ final class TLSConnection: @unchecked Sendable {
 
     /// Whether encrypted bytes are buffered until the socket becomes writable.
     var waitsForRoom: Bool { lock.withLock { _ in stream.hasUnsentBytes } }
+
+    /// The memory of the encrypted bytes that wait for the socket.
+    var bufferByteCount: Int { lock.withLock { _ in stream.bufferByteCount } }
 
     /// Continues the handshake, and returns whether it is complete. Reads and writes also continue it.
     func shakeHands(on file: Int32) throws(TLSError) -> Bool {
