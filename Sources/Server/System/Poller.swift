@@ -67,7 +67,9 @@ final class Poller: @unchecked Sendable {
     ///
     /// - Returns: the number of events, for `event(at:)`.
     func wait(milliseconds: Int32) -> Int {
-        unsafe max(0, Int(epoll_wait(descriptor, events, Int32(Self.batch), milliseconds)))
+        let count = unsafe epoll_wait(descriptor, events, Int32(Self.batch), milliseconds)
+        // After SIGSTOP and SIGCONT, the caller must see the data that arrived meanwhile before it checks its timeouts.
+        return unsafe Int(count >= 0 ? count : max(0, epoll_wait(descriptor, events, Int32(Self.batch), 0)))
     }
 
     /// Waits until `wake` is called, a signal arrives, or the time has passed. Nil means no limit. Use this only on a
