@@ -66,8 +66,8 @@ public struct Conditions: Sendable {
     public var isLoading = false
     /// Whether new data are being loaded beside the present ones, which clients can use meanwhile.
     public var isStaging = false
-    /// When the loading began, in Unix milliseconds.
-    public var loadingStart: Int64 = 0
+    /// Until this time, a loading delays commands instead of refusing them. In Unix milliseconds.
+    public var loadingDelayEnd: Int64 = 0
     var slowScripts: [SlowScript] = []
     /// The running snapshot, which must see each key before a command changes it.
     var snapshot: Snapshot?

@@ -73,7 +73,7 @@ extension Executor {
             return refuse(command, session, Self.refusalOfSubscriber(command))
         }
         if self.obstacles.contains(.loading), !runsWhileLoading(command, session) {
-            if now - loadingStart < Self.shortLoading { return .postponed(.busy) }
+            if now < loadingDelayEnd { return .postponed(.busy) }
             return refuse(command, session, Self.loadingText)
         }
         if self.obstacles.contains(.staging), needsLoadedData(command, session) {
@@ -107,7 +107,8 @@ extension Executor {
 
         let wasAsking = obstacles.contains(.asking)
         let interruption = countingForSlot(command, arguments, session) {
-            readCounter()
+            // Without obstacles, the checks above are too short to matter.
+            if !obstacles.isEmpty { readCounter() }
             let showsExpiredKeys = obstacles.contains(.importSource) && showExpiredKeys()
             defer { if showsExpiredKeys { restoreExpiryMode() } }
             return perform(command, arguments, firstKey, session)
@@ -185,10 +186,6 @@ extension Executor {
     private func endAsking(_ session: Session) {
         if session.transaction == nil { session.obstacles.remove(.asking) }
     }
-
-    /// For this number of milliseconds, loading only delays commands. Replicas with few data would otherwise reply with
-    /// errors for a moment.
-    private static let shortLoading: Int64 = 100
 
     static let staleText = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
     public static let loadingText = "LOADING Redis is loading the dataset in memory"

@@ -291,7 +291,7 @@ extension Executor {
         set(.redirects, redirectionToPrimary != nil && !isReplaying)
         set(.loading, conditions.isLoading)
         set(.staging, conditions.isStaging)
-        loadingStart = conditions.loadingStart
+        loadingDelayEnd = conditions.loadingDelayEnd
         set(.inSnapshot, snapshot != nil)
         set(.paused, !pauses.isEmpty || awaitsDecision)
         slowScripts = conditions.slowScripts

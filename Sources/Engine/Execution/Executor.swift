@@ -135,8 +135,8 @@ public final class Executor {
     public internal(set) var hasRecordedInRun = false
     /// Whether a command of the current run may have read or changed keys. Known only with `replica-write-quorum`.
     public internal(set) var hasUsedData = false
-    /// When the loading of data began, in Unix milliseconds.
-    var loadingStart: Int64 = 0
+    /// A copy of `Conditions.loadingDelayEnd`.
+    var loadingDelayEnd: Int64 = 0
     /// Whether the running commands come from clients of a writable replica.
     var isWritableReplica = false
     /// The error that sends clients to the primary; nil on a primary and in a cluster.

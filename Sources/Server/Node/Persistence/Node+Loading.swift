@@ -56,7 +56,8 @@ extension Node {
         loading.withLock { $0 = LoadingStatus(startTime: now) }
         core.conditions.change { conditions in
             (conditions.isLoading, conditions.isStaging) = (!servesPresentData, servesPresentData)
-            conditions.loadingStart = now
+            // Without this delay, replicas with few data would reply with errors for a moment.
+            conditions.loadingDelayEnd = now + 100
         }
         executor.learnConditions()
         applyExpiryMode(executor.call.keyspaces)

@@ -21,6 +21,8 @@ extension Node {
         let hasOldFile = try adoptOldFile(configuration)
         let isNew = log.manifest.withLock { $0 == AOFManifest() }
         if isNew {
+            // Clients of a new server do not expect LOADING, even if the disk is slow.
+            if Files.size(configuration.dumpPath) <= 0 { core.conditions.change { $0.loadingDelayEnd = .max } }
             try loadDump(configuration)
             try createBase(configuration)
         } else {
