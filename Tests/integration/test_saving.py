@@ -181,6 +181,18 @@ def test_writes_are_refused_after_a_failed_save(start):
     assert node.call("SET", "a", 2) == "OK"
 
 
+def test_writes_can_be_allowed_after_a_failed_save(start):
+    node = start("apus", "--save", "3600 1", "--stop-writes-on-bgsave-error", "no")
+    (node.folder / "dump.rdb").mkdir()
+    node.call("BGSAVE")
+    wait_for(lambda: node.client().info("persistence")["rdb_last_bgsave_status"] == "err", what="the save fails")
+
+    assert node.call("SET", "a", 1) == "OK"
+    for stops, reply in ("yes", "MISCONF"), ("no", "OK"):
+        node.call("CONFIG", "SET", "stop-writes-on-bgsave-error", stops)
+        assert node.call("SET", "a", 2).startswith(reply)
+
+
 def test_the_server_does_not_start_with_a_damaged_file(start):
     node = start("apus")
     fill(node)
