@@ -30,6 +30,16 @@ def test_a_failure_pauses_only_automatic_rewrites(failed):
     assert persistence(failed)["aof_rewrites_consecutive_failures"] == 0
 
 
+@pytest.mark.apus_only
+def test_a_successful_rewrite_ends_the_pause(failed):
+    failed.call("BGREWRITEAOF")
+    wait_for_rewrite(failed)
+    count = persistence(failed)["aof_rewrites"]
+
+    failed.call("SET", "a", "x" * 20_000)
+    wait_for(lambda: persistence(failed)["aof_rewrites"] > count, what="the growth causes a rewrite")
+
+
 def test_old_parts_stay_while_aof_disable_auto_gc_is_on(start):
     node = start("apus", *ALWAYS, "--aof-disable-auto-gc", "yes")
     folder = node.folder / "appendonlydir"

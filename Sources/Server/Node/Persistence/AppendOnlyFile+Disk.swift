@@ -241,7 +241,7 @@ extension AppendOnlyFile {
             status.rewriteStart = nil
             if case .success(let byteCount) = result {
                 (status.baseSize, status.size) = (byteCount + size, byteCount + size)
-                (status.hasRewriteFailed, status.failureCount) = (false, 0)
+                (status.hasRewriteFailed, status.failureCount, status.nextAutomaticRewrite) = (false, 0, 0)
                 status.rewriteCount += 1
             } else if case .failure(let error) = result, error.code != ECANCELED {
                 // The next attempts come after 1, 2, 4 … 60 minutes, but after a second if a sync has failed.
