@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from nodes import commands_of
+from nodes import commands_of, free_port
 from replicas import connected_nodes, contents, info, wait_for_replica, write
 from wire import Error, command, wait_for
 
@@ -125,6 +125,15 @@ def test_a_restarted_replica_still_has_expired_keys(start, workers):
     node = start("apus", "--replicaof", f"127.0.0.1 {primary.port}", "--dir", str(replica.folder), workers=workers)
 
     assert node.call("DBSIZE") == 1
+
+
+def test_a_writable_replica_removes_its_own_expired_keys_before_it_has_synchronized(start, workers):
+    replica = start("apus", "--replica-read-only", "no", workers=workers)
+    assert replica.call("REPLICAOF", "127.0.0.1", free_port()) == "OK"
+    assert replica.call("SET", "lasting", 1, "EX", 1000) == "OK"
+    assert replica.call("SET", "brief", 1, "PX", 50) == "OK"
+
+    wait_for(lambda: replica.call("DBSIZE") == 1, what="the expired key is removed")
 
 
 @pytest.mark.apus_only
