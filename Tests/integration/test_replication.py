@@ -225,6 +225,22 @@ def test_an_ack_right_after_the_snapshot_puts_the_replica_online(start, workers)
         wait_for(lambda: info(primary)["connected_slaves"] == "0", what="the replica is gone")
 
 
+@pytest.mark.parametrize("words, name", [
+    ("PING", "ping"), ("GET a", "get"), ("SLOWLOG GET", "slowlog|get"), ("SUBSCRIBE a", "subscribe"), ("NOSUCH", "<unknown>"),
+])
+def test_a_replica_is_disconnected_if_its_command_has_a_reply(start, workers, words, name):
+    primary = start("apus", "--repl-diskless-sync-delay", 100, workers=workers)
+    with primary.wire() as replica:
+        assert replica.call("REPLCONF", "capa", "eof") == "OK"  # Otherwise, the snapshot is not delayed.
+        replica.send(command("PSYNC", "?", -1))
+        wait_for(lambda: info(primary)["connected_slaves"] == "1", what="the replica waits for a snapshot")
+        replica.send(command("REPLCONF", "ACK", 0) + command(*words.split()))
+
+        wait_for(lambda: info(primary)["connected_slaves"] == "0", 5, what="the replica is gone")
+        assert replica.until_closed().strip(b"\n") == b""
+    primary.wait_for_log(f"Replica generated a reply to command '{name}', disconnecting it: ")
+
+
 @pytest.mark.apus_only
 def test_a_stopped_replica_is_disconnected_when_it_is_too_far_behind(start, workers):
     primary, replica = connected_nodes(start, workers, "--client-output-buffer-limit", "replica 2mb 0 0")

@@ -119,7 +119,7 @@ extension Executor {
         if obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
         // ASKING applies to the next command, which can be another ASKING.
         if wasAsking, command.name != "asking" { endAsking(session) }
-        mute(session, since: command.repliesWithPushes ? reply.mark : mark)
+        mute(session, since: command.repliesWithPushes && session.replyMode != .forbidden ? reply.mark : mark)
         if self.obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }
         return interruption
     }
@@ -233,7 +233,18 @@ extension Executor {
             reply.rewind(to: mark)
             session.replyMode = .on
             session.obstacles.remove(.repliesOff)
+        case .forbidden: if reply.mark > mark { disconnectReplica(session) }
         }
+    }
+
+    /// The reply stays in the buffer. When the worker finds it there, it discards it and closes the connection.
+    private func disconnectReplica(_ session: Session) {
+        let name = session.lastCommand?.name ?? "<unknown>"
+        host.log(
+            "Replica generated a reply to command '\(name)', disconnecting it: \(session.address)",
+            isWarning: true
+        )
+        session.obstacles.insert(.killed)
     }
 
     // MARK: Refusals
@@ -248,6 +259,10 @@ extension Executor {
     /// EXEC itself, the transaction ends.
     func refuse(_ command: Command, _ session: Session, _ text: String) -> Interruption? {
         statistics.countRefusal(command.index)
+        if session.replyMode == .forbidden {
+            session.lastCommand = command
+            host.log("== CRITICAL == This master is sending an error to its replica: '\(text)'", isWarning: true)
+        }
         guard command.runsTransaction else { return refuse(session, text) }
         endTransaction(session)
         return refuse(session, "EXECABORT Transaction discarded because of: " + text)
@@ -293,6 +308,7 @@ extension Executor {
             session.obstacles.insert(.killed)
             return .closes
         }
+        if session.replyMode == .forbidden { session.lastCommand = nil }
         // As in Redis, about 128 bytes of the arguments are shown.
         var shown = ""
         for index in 1..<max(1, arguments.count) where shown.utf8.count < 128 {

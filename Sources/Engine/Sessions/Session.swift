@@ -71,6 +71,8 @@ open class Session {
         case skipNext
         /// The reply of the running command is omitted.
         case skipping
+        /// The client is a replica. A reply would be mixed with the changes, so it ends the connection instead.
+        case forbidden
     }
 
     /// Why the reply to a command comes later.

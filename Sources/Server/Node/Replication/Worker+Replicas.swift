@@ -71,8 +71,7 @@ extension Worker {
     func register(_ client: Client) {
         guard let replica = client.replica else { return }
         if configuration.delaysReplicationPackets { Socket.joinSmallPackets(client.file) }
-        // Replies would be mixed with the changes.
-        client.replyMode = .off
+        client.replyMode = .forbidden
         client.obstacles.formUnion([.onlyListens, .repliesOff])
         if !replicas.contains(where: { $0 === client }) { replicas.append(client) }
         let host = replica.announcedHost.isEmpty ? client.peer.host : replica.announcedHost
