@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from nodes import commands_of
+from nodes import commands_of, free_port
 from replicas import connected_nodes, contents, info, wait_for_replica, write
 from wire import Error, command, wait_for
 
@@ -127,6 +127,15 @@ def test_a_restarted_replica_still_has_expired_keys(start, workers):
     assert node.call("DBSIZE") == 1
 
 
+def test_a_writable_replica_removes_its_own_expired_keys_before_it_has_synchronized(start, workers):
+    replica = start("apus", "--replica-read-only", "no", workers=workers)
+    assert replica.call("REPLICAOF", "127.0.0.1", free_port()) == "OK"
+    assert replica.call("SET", "lasting", 1, "EX", 1000) == "OK"
+    assert replica.call("SET", "brief", 1, "PX", 50) == "OK"
+
+    wait_for(lambda: replica.call("DBSIZE") == 1, what="the expired key is removed")
+
+
 @pytest.mark.apus_only
 def test_an_idle_replica_stays_connected(start, workers):
     primary, replica = connected_nodes(start, workers)
@@ -214,6 +223,22 @@ def test_an_ack_right_after_the_snapshot_puts_the_replica_online(start, workers)
             replica.send(command("REPLCONF", "ACK", "0"))
             wait_for(lambda: "state=online" in info(primary).get("slave0", ""), 1, what="the replica is online")
         wait_for(lambda: info(primary)["connected_slaves"] == "0", what="the replica is gone")
+
+
+@pytest.mark.parametrize("words, name", [
+    ("PING", "ping"), ("GET a", "get"), ("SLOWLOG GET", "slowlog|get"), ("SUBSCRIBE a", "subscribe"), ("NOSUCH", "<unknown>"),
+])
+def test_a_replica_is_disconnected_if_its_command_has_a_reply(start, workers, words, name):
+    primary = start("apus", "--repl-diskless-sync-delay", 100, workers=workers)
+    with primary.wire() as replica:
+        assert replica.call("REPLCONF", "capa", "eof") == "OK"  # Otherwise, the snapshot is not delayed.
+        replica.send(command("PSYNC", "?", -1))
+        wait_for(lambda: info(primary)["connected_slaves"] == "1", what="the replica waits for a snapshot")
+        replica.send(command("REPLCONF", "ACK", 0) + command(*words.split()))
+
+        wait_for(lambda: info(primary)["connected_slaves"] == "0", 5, what="the replica is gone")
+        assert replica.until_closed().strip(b"\n") == b""
+    primary.wait_for_log(f"Replica generated a reply to command '{name}', disconnecting it: ")
 
 
 @pytest.mark.apus_only
