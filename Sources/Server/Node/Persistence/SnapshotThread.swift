@@ -13,8 +13,14 @@ protocol SnapshotDestination: AnyObject {
     var byteCount: Int { get }
     /// The first error. Nothing is written after it.
     var failure: SystemError? { get }
+    /// Called once, after the moment of the snapshot and before the first `write`.
+    func begin()
     func write(_ bytes: Bytes)
     func complete() throws(SystemError)
+}
+
+extension SnapshotDestination {
+    func begin() {}
 }
 
 /// Takes one snapshot and writes it.
@@ -131,6 +137,7 @@ final class SnapshotThread: Sendable {
                 if snapshot.wasAbandoned, case .complete = part { return nil }
                 // The header was stored before the first part was sent.
                 if writer == nil, let header = header.withLock({ $0 }) {
+                    file.begin()
                     writer = SnapshotWriter(of: snapshot, makeWriter(header, file))
                 }
                 switch part {

@@ -135,7 +135,7 @@ final class SnapshotDelivery: Sendable {
 final class ReplicaOutput: SnapshotDestination {
     private var receivers: [SnapshotReceiver]
     private let replication: Replication
-    /// Returns the line that announces the snapshot. It is known when the first byte is written.
+    /// Returns the line that announces the snapshot. It is known from `begin` on.
     private let announcement: () -> String
     private let timeoutSeconds: Int
     /// 40 random characters, which stand after the RDB file if its size was not known at the beginning.
@@ -143,7 +143,6 @@ final class ReplicaOutput: SnapshotDestination {
     /// The file that contains the snapshot before it is sent, if `usesFile`. The file is unlinked at once.
     private var file: Int32 = -1
     private let usesFile: Bool
-    private var hasBegun = false
 
     private(set) var byteCount = 0
     private(set) var failure: SystemError?
@@ -167,15 +166,14 @@ final class ReplicaOutput: SnapshotDestination {
 
     func write(_ bytes: Bytes) {
         guard failure == nil else { return }
-        if !hasBegun { begin() }
         byteCount += bytes.count
         guard usesFile else { return send(bytes) }
         dropLostReceivers()
         do throws(SystemError) { try Files.write(bytes, to: file) } catch { failure = error }
     }
 
-    private func begin() {
-        hasBegun = true
+    func begin() {
+        guard failure == nil else { return }
         let announcement = Array(announcement().utf8)
         for receiver in receivers where receiver.wantsPosition {
             receiver.setTaken(true)
