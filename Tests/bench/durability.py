@@ -54,7 +54,7 @@ class Durability(Benchmark):
     def compare_latencies(self, server, node, keys, words, found):
         """Measures how long writes take while nothing else happens, and while the server saves."""
         for state, context in (("quiet", contextlib.nullcontext()), ("saving", persistence.saving(node))):
-            with context:
+            with persistence.separate_cores(node), context:
                 latencies = persistence.latencies(node, 2000, 5 if self.quick else 20, keys, words)
             for percentile, milliseconds in latencies.items():
                 found.setdefault(f"{state}: {percentile}", {})[server.name] = milliseconds

@@ -1,6 +1,7 @@
 """Helpers that measure the latency of writes, the extra memory of a save, and the time to save and to load."""
 
 import contextlib
+import os
 import pathlib
 import re
 import signal
@@ -27,6 +28,25 @@ def wait_until_saved(wire, every=0.002):
     wait_for(
         lambda: b"rdb_bgsave_in_progress:0" in wire.call("INFO", "persistence"), seconds=300, every=every, what="the save ends"
     )
+
+
+@contextlib.contextmanager
+def separate_cores(node):
+    """Gives the calling thread a core of its own, and the server all others. A client on another machine would not wait
+    for the threads of a save either.
+    """
+    def bind(client, server):
+        os.sched_setaffinity(0, client)
+        for task in os.listdir(f"/proc/{node.process.pid}/task"):
+            with contextlib.suppress(ProcessLookupError):
+                os.sched_setaffinity(int(task), server)
+
+    cores = sorted(os.sched_getaffinity(0))
+    bind(cores[:1], cores[1:] or cores)
+    try:
+        yield
+    finally:
+        bind(cores, cores)
 
 
 def latencies(node, rate, seconds, keys, words):

@@ -1,5 +1,7 @@
 """Benchmarks of failover, replication and slot migration."""
 
+import contextlib
+import os
 import signal
 import statistics
 import subprocess
@@ -125,11 +127,16 @@ class Replication(Benchmark):
             try:
                 load.fill(primary.port, keys, b"x" * 100)
                 words = (b"SET", b"y" * 100)
-                quiet = persistence.latencies(primary, 2000, seconds, keys, words)
+                with persistence.separate_cores(primary):
+                    quiet = persistence.latencies(primary, 2000, seconds, keys, words)
                 started = time.perf_counter()
                 follow(replica, primary)
                 duration.setdefault("seconds", {})[server.name] = time.perf_counter() - started
-                with synchronizing(replica, primary):
+                # The replica stands for another machine, so it gets only the CPU time that is left.
+                for task in os.listdir(f"/proc/{replica.process.pid}/task"):
+                    with contextlib.suppress(ProcessLookupError):
+                        os.sched_setscheduler(int(task), os.SCHED_IDLE, os.sched_param(0))
+                with persistence.separate_cores(primary), synchronizing(replica, primary):
                     busy = persistence.latencies(primary, 2000, seconds, keys, words)
             finally:
                 end([primary, replica])
