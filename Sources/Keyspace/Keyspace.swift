@@ -349,6 +349,11 @@ public final class Keyspace {
     /// The number of visible keys in a database that have an expiry.
     public func volatileCount(in database: Int) -> Int { self[database].volatileCount }
 
+    /// The number of keys that the tables of a database can hold without chained buckets.
+    public func capacity(of database: Int) -> Int {
+        self[database].slots.reduce(0) { $0 + self[database][$1].buckets.count * Bucket.width }
+    }
+
     /// The number of keys in a hash slot. Each slot must have its own table.
     public func count(inSlot slot: Int, of database: Int) -> Int {
         precondition(usesHashSlots, "the keyspace does not have one table per slot")

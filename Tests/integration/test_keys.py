@@ -306,3 +306,14 @@ def test_a_flush_or_swap_cancels_the_watches_of_existing_keys(server, peer):
                     watcher.call(*words)
                 outcomes.append(watcher.call("EXEC"))
         assert outcomes[0] == outcomes[1], (preparation, watched, change)
+
+
+def test_debug_shows_the_sizes_of_strings_and_tables(start, workers):
+    with start("apus", "--enable-debug-command", "yes", workers=workers).wire() as wire:
+        wire.pipeline([("SET", "key", "value", "EX", 100), ("LPUSH", "list", "a"), ("DEBUG", "POPULATE", 998)])
+
+        assert wire.call("DEBUG", "SDSLEN", "key").startswith("key_sds_len:3, val_sds_len:5,")
+        assert "Not an sds encoded string" in str(wire.call("DEBUG", "SDSLEN", "list"))
+        capacity, keys, volatile = (int(word) for word in wire.call("DEBUG", "HTSTATS", 0).split() if word.isdigit())
+        assert (keys, volatile) == (1000, 1) and capacity >= 500
+        assert "Out of range database" in str(wire.call("DEBUG", "HTSTATS", 16))

@@ -6,7 +6,6 @@ internal import Configuration
 internal import Engine
 internal import Glibc
 internal import Keyspace
-internal import Persistence
 internal import Protocol
 internal import Synchronization
 
@@ -25,7 +24,7 @@ enum DebugCommands {
         subcommands: [
             sleep, error, object, setActiveExpire, log, protocols, stringMatchLength, populate, changeReplicationID,
             digest, digestValue, segfault, reload, loadLog, skipChecksums, allowInScripts, flushSleep, rewriteAll,
-            losePackets,
+            losePackets, stringSizes, tableSizes,
             closeLinks, replicate, pauseTicks, packedThreshold, allocatorFigure, allocatorAction,
         ]
     )
@@ -81,34 +80,6 @@ enum DebugCommands {
         call.node.changeLog.append(words: call.arguments.from(2).arrays.map(\.text))
         call.node.core.wake(workers: call.node.changeLog.readingWorkers)
         call.reply.ok()
-    }
-
-    static let object = Command(
-        "debug object",
-        "Shows how the value of a key is stored.",
-        arity: .atLeast(3),
-        keys: .one(at: 2, [.readOnly]),
-        flags: flags,
-        group: .server,
-        since: "1.0.0",
-        syntax: "<key:key>"
-    ) { call throws(CommandError) in
-        let key = call.key(2)
-        let keyspace = call.keyspace(of: key)
-        // As in Redis, a key that has expired is shown, and not removed.
-        let mode = exchange(&keyspace.lazyExpiry, with: .ignore)
-        defer { keyspace.lazyExpiry = mode }
-        guard let entry = keyspace.lookUp(key, in: call.database, touching: false) else { throw .noSuchKey }
-        call.reply.simple(
-            "Value at:0x\(String(UInt(bitPattern: key.hash.hashValue), radix: 16)) refcount:1 "
-                + "encoding:\(entry.encodingName(followsRedis70: call.followsRedis70)) serializedlength:\(serializedByteCount(entry, in: keyspace)) "
-                + "lru:\(entry.accessField) lru_seconds_idle:\(keyspace.idleSeconds(entry))"
-        )
-    }
-
-    private static func serializedByteCount(_ entry: Entry, in keyspace: Keyspace) -> Int {
-        if entry.type == .string { return entry.string.byteCount }
-        return DumpPayload.encode(entry, in: keyspace).count - DumpPayload.frameByteCount
     }
 
     static let setActiveExpire = Command(
