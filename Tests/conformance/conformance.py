@@ -111,6 +111,7 @@ FILES = {
     "integration/replication-2": 120,
     "integration/replication-3": 180,
     "integration/replication-4": 180,
+    "integration/replication-buffer": 240,
     "integration/replication-psync": 400,
     # Files of runtest-cluster. Each starts twenty nodes.
     "cluster/00-base": 120,
@@ -249,13 +250,14 @@ def make_certificates():
         subprocess.run(command, cwd=SUITE, check=True, capture_output=True)
 
 
-def read_later():
+def read_later(workers):
     """Returns the tests that later.txt leaves out, as {file: {test name or tag: first column}}."""
     later = {}
     for line in LATER.read_text().splitlines():
         if line and not line.startswith("#"):
             part, file, name = line.split("\t", 2)
-            later.setdefault(file, {})[name] = part
+            if part != "one worker" or (workers or 1) > 1:
+                later.setdefault(file, {})[name] = part
     return later
 
 
@@ -418,7 +420,7 @@ def main():
     make_certificates()
 
     recorded = read_record(arguments.record)
-    later = {} if arguments.all else read_later()
+    later = {} if arguments.all else read_later(arguments.workers)
     passing, lost, total, waiting = set(), [], 0, 0
     files = arguments.files or (QUICK if arguments.quick else FILES)
     for file, outcomes, ending, seconds in run_files(files, later, arguments):
@@ -426,7 +428,7 @@ def main():
         ok = {name for name, outcome in outcomes.items() if outcome == "ok"}
         failed = [name for name, outcome in outcomes.items() if outcome in ("err", "exception")]
         passing |= {(file, name) for name in ok}
-        lost += sorted((f, name) for f, name in recorded if f == file and name not in ok)
+        lost += sorted((f, name) for f, name in recorded if f == file and name not in ok and name not in left_out)
         total += len(ok) + len(failed)
         skipped = {name for name, outcome in outcomes.items() if outcome == "skip"}
         waiting += len(skipped)
