@@ -143,7 +143,10 @@ enum ReplicationCommands {
         scope: .nothing,
         syntax: "<replicationid> <offset:integer>"
     ) { call throws(CommandError) in
-        let next = try call.integer(2)
+        guard let next = parseInteger(call.arguments[2]) else {
+            call.node.log.warning("Replica \(call.client.address) asks for synchronization but with a wrong offset")
+            throw .notAnInteger
+        }
         if call.arguments.count > 3, call.arguments[3].isWord("FAILOVER") { return try promote(call, next: next) }
         guard try becomeReplica(call) else { return }
         let (id, worker, log) = (call.client.id, call.worker.index, call.node.changeLog)

@@ -153,7 +153,10 @@ extension Worker {
                 guard silence > Int64(configuration.replicationTimeoutSeconds) else { continue }
                 node.log.warning("Disconnecting timedout replica (streaming sync): \(client.address)")
                 close(client)
-            case .introducing, .receivesSnapshot: break
+            case .receivesSnapshot:
+                // The rest of the snapshot is useless without the changes after it.
+                if !replica.wantsOnlySnapshot, !node.changeLog.hasReader(client.id) { giveUp(client) }
+            case .introducing: break
             }
         }
     }
