@@ -12,8 +12,7 @@
 #include <syslog.h>
 #include <unistd.h>
 
-/// jemalloc reads its options here. Blocks in its caches count as allocated, and so towards `maxmemory`. By default it
-/// caches blocks up to 32 KiB, which can add a megabyte for each thread.
+/// jemalloc reads its options here. By default it caches blocks up to 32 KiB, which can add a megabyte for each thread.
 const char *malloc_conf = "tcache_max:1024";
 
 int apus_accept(int listener) { return accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC); }
@@ -54,6 +53,13 @@ int apus_allocator_figure(const char *name, size_t *figure) {
 size_t apus_allocator_statistic(const char *name) {
     size_t value = 0;
     return apus_allocator_figure(name, &value) == 0 ? value : 0;
+}
+
+size_t apus_allocated_bytes(void) {
+    apus_refresh_allocator_statistics();
+    size_t allocated = apus_allocator_statistic("stats.allocated");
+    size_t cached = apus_allocator_statistic("stats.arenas.4096.tcache_bytes");
+    return allocated > cached ? allocated - cached : 0;
 }
 
 int apus_allocator_act(const char *name) { return mallctl(name, NULL, NULL, NULL, 0); }

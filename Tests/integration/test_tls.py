@@ -363,3 +363,16 @@ class TestHostilePeers:
             first.call("CONFIG", "SET", "maxclients", 1)
 
             assert node.wire().read() == "ERR max number of clients reached"
+
+
+def test_the_memory_of_openssl_counts_for_its_client(node):
+    def memory():
+        return int(node.call("INFO", "memory").split(b"mem_clients_normal:")[1].split()[0])
+
+    before = memory()
+    with contextlib.ExitStack() as stack:
+        for _ in range(20):
+            assert stack.enter_context(node.wire()).call("PING") == "PONG"
+
+        # OpenSSL has a buffer of 16 KiB for each direction.
+        assert memory() - before > 20 * 32 * 1024

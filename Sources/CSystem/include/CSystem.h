@@ -80,6 +80,9 @@ void apus_move_environment(void);
 void apus_refresh_allocator_statistics(void);
 size_t apus_allocator_statistic(const char *name);
 
+/// Returns the bytes that the program has allocated from jemalloc, without the free blocks in the caches of threads.
+size_t apus_allocated_bytes(void);
+
 /// Reads a value of jemalloc that has the type size_t. Returns 0, or an error number.
 int apus_allocator_figure(const char *name, size_t *figure);
 

@@ -1,7 +1,7 @@
 // The memory that the process may use (`maxmemory`), and how much of it is left.
 //
 // Partitions count the memory of keys, and workers count that of clients. The rest comes from the
-// allocator's figure. This varies by hundreds of kilobytes with the allocator's caches, but such variations must not
+// allocator's figure. This varies by hundreds of kilobytes with temporary buffers, but such variations must not
 // cause evictions. So the rest is only updated when it has changed by more than a megabyte.
 
 internal import Synchronization

@@ -30,8 +30,7 @@ extension Node {
         stallReporter.adopt(configuration, log)
         adjustFileLimit(&configuration)
         listenAtStart(configuration)
-        apus_refresh_allocator_statistics()
-        core.memory.noteBase(unsafe Int(apus_allocator_statistic("stats.allocated")), isFirst: true)
+        core.memory.noteBase(apus_allocated_bytes(), isFirst: true)
         workers[0].executor.withPartitions(core.partitions.all) { beginLoading(workers[0].executor) }
         for worker in workers { Thread.start("worker-\(worker.index)") { worker.run() } }
         Thread.start("migration") { [migrationThread] in migrationThread.run() }

@@ -173,8 +173,7 @@ extension Worker {
             guard isFree else { return }
         }
         node.keyByteCount.store(keys, ordering: .relaxed)
-        apus_refresh_allocator_statistics()
-        core.memory.noteBase(max(0, unsafe Int(apus_allocator_statistic("stats.allocated")) - counted))
+        core.memory.noteBase(max(0, apus_allocated_bytes() - counted))
         if core.memory.room >= 0 { core.memory.noteExceeded(false, at: Clock.monotonicNanoseconds()) }
     }
 

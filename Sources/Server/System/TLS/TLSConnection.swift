@@ -26,8 +26,8 @@ final class TLSConnection: @unchecked Sendable {
     /// again, because the edge-triggered poller will not report the remaining input. Thread: the one that reads.
     private(set) var hasMoreInput = false
 
-    /// The memory of an idle connection, measured with OpenSSL 3.0. Most of it is a buffer for each direction.
-    static let ownByteCount = 56 << 10
+    /// The memory of an idle connection, measured with OpenSSL 3.0. It includes a buffer for each direction.
+    static let ownByteCount = 64 << 10
 
     private static let recordByteCount = 16 << 10
     /// The most bytes that are encrypted for one system call.
