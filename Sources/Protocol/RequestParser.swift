@@ -131,7 +131,8 @@ enum RequestParser {
     // MARK: Arrays of bulk strings
 
     /// The fast path: parses requests from `start` on while they are complete arrays whose counts and lengths have at
-    /// most three digits. Stops at any other request, or when the batch or its argument vector is full.
+    /// most three digits. Stops at an empty array, at any other request, or when the batch or its argument vector is
+    /// full.
     ///
     /// This loop is separate from the general parser, which checks more cases. It keeps its state in registers, reads a
     /// line as one word and checks the bounds once. So an argument takes 20 instructions instead of 60.
@@ -143,7 +144,8 @@ enum RequestParser {
         let (views, places) = unsafe (batch.arguments.base, batch.places)
         var (position, count, argumentCount) = (start, batch.count, batch.arguments.count)
         requests: while count < limit {
-            guard let line = reader.shortLine(UInt8(ascii: "*"), at: position), line.value <= capacity &- argumentCount
+            guard let line = reader.shortLine(UInt8(ascii: "*"), at: position), line.value > 0,
+                line.value <= capacity &- argumentCount
             else { break }
             var next = line.end
             for index in 0..<line.value {
@@ -152,7 +154,6 @@ enum RequestParser {
                 next = end &+ 2
             }
             position = next
-            guard line.value > 0 else { continue }
             let place = RequestBatch.Extent(
                 firstArgument: argumentCount,
                 argumentCount: line.value,

@@ -56,8 +56,9 @@ extension Worker {
 
     /// Whether the replies of a waiting client may leave.
     var canReleaseReplies: Bool {
+        guard let first = heldClients.first else { return false }
         // The disk confirms the changes in their order. Replies that wait only for the disk may overtake others.
-        node.writeQuorum.isOn ? heldClients.contains(where: mayRelease) : heldClients.first.map(mayRelease) ?? false
+        return node.writeQuorum.isOn ? heldClients.contains(where: mayRelease) : mayRelease(first)
     }
 
     private func mayRelease(_ client: Client) -> Bool {
