@@ -62,3 +62,10 @@ def test_a_write_that_is_queued_during_a_pause_waits_too(server, paused):
         assert writer.is_quiet(0.2)
         server.call("CLIENT", "UNPAUSE")
         assert [writer.read(), writer.read()] == ["QUEUED", ["OK"]]
+
+
+def test_a_paused_client_is_not_closed_as_idle(start):
+    with start("apus", "--timeout", 1).wire() as wire:
+        wire.call("CLIENT", "PAUSE", 3500, "WRITE")
+
+        assert wire.call("SET", "k", "x") == "OK"

@@ -139,7 +139,7 @@ extension Worker {
         for client in Array(clients.values) {
             if client.pending != nil { checkOutputLimit(client) }
             guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
-                !client.isSubscriber, client.suspension == nil,
+                !client.isSubscriber, client.suspension == nil, !client.isPostponed,
                 (executor.now - client.lastInteraction) / 1000 > Int64(limit)
             else { continue }
             node.log.verbose("Closing idle client")
