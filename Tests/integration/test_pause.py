@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from wire import Null
+from wire import Null, wait_for
 
 WORKERS = [1, 2, 4]
 
@@ -69,3 +69,18 @@ def test_a_paused_client_is_not_closed_as_idle(start):
         wire.call("CLIENT", "PAUSE", 3500, "WRITE")
 
         assert wire.call("SET", "k", "x") == "OK"
+
+
+def test_a_replica_confirms_changes_during_a_pause_of_all_commands(start):
+    node = start("apus", "--repl-diskless-sync-delay", 0)
+    with node.wire() as replica, node.wire() as writer:
+        replica.call("PSYNC", "?", -1)
+        wait_for(lambda: b"state=online" in node.call("INFO", "replication"))
+        writer.call("SET", "k", "x")
+        writer.send(b"WAIT 1 2000\r\n")
+        wait_for(lambda: node.client().info("clients")["blocked_clients"])
+        node.call("CLIENT", "PAUSE", 3000, "ALL")
+
+        replica.send(b"REPLCONF ACK 9999\r\n")
+
+        assert writer.read() == 1

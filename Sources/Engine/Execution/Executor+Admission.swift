@@ -79,7 +79,8 @@ extension Executor {
         if self.obstacles.contains(.staging), needsLoadedData(command, session) {
             return refuse(command, session, Self.loadingText)
         }
-        if self.obstacles.contains(.paused), isHeldBack(session.flags(of: command)) {
+        // Replicas must confirm their offsets during a pause, too.
+        if self.obstacles.contains(.paused), session.replyMode != .forbidden, isHeldBack(session.flags(of: command)) {
             return .postponed(.conditions)
         }
         if isQueued {
