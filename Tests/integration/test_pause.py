@@ -84,3 +84,19 @@ def test_a_replica_confirms_changes_during_a_pause_of_all_commands(start):
         replica.send(b"REPLCONF ACK 9999\r\n")
 
         assert writer.read() == 1
+
+
+@pytest.mark.apus_only
+def test_a_blocked_client_claims_entries_only_after_the_pause(server, paused):
+    with server.wire() as wire:
+        wire.pipeline([
+            ("XADD", "s", "1-1", "f", "v"), ("XGROUP", "CREATE", "s", "g", 0), ("XREADGROUP", "GROUP", "g", "old", "STREAMS", "s", ">"),
+        ])
+        wire.send(b"XREADGROUP GROUP g new BLOCK 0 CLAIM 800 STREAMS s >\r\n")
+        wait_for(lambda: server.client().info("clients")["blocked_clients"])
+
+        paused()
+
+        assert wire.is_quiet(1)
+        server.call("CLIENT", "UNPAUSE")
+        assert wire.read()[0][0] == b"s"

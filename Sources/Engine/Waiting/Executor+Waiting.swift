@@ -218,10 +218,15 @@ extension Executor {
             }
             // The command does not run directly: if several clients wait for the same keys, the first one must be
             // served first.
+            var nextTime: Int64?
             let isDone = tryWithPartitions(wait.partitions) {
+                guard !isHeldBack(wait.command.flags) else {
+                    nextTime = now + 10  // The end of a pause does not retry blocked commands.
+                    return
+                }
                 for item in wait.items { core.observers[item.partition].waits.makeReady(item) }
             }
-            setRetryTime(isDone ? nil : now + 1, of: wait)
+            setRetryTime(isDone ? nextTime : now + 1, of: wait)
         }
     }
 
