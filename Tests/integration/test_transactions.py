@@ -70,3 +70,11 @@ def test_a_client_that_stops_watching_is_no_longer_counted(server, end):
         wire.call(end)
 
         wait_for_value((0, 0), counts)
+
+
+@pytest.mark.apus_only
+def test_a_key_is_watched_only_once(wire):
+    for _ in range(2):
+        wire.pipeline([("UNWATCH",), ("WATCH", "a", "a"), ("WATCH", "a", "b"), ("WATCH", "b")])
+
+        assert b" watch=2 " in wire.call("CLIENT", "INFO")

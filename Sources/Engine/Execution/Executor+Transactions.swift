@@ -162,6 +162,7 @@ extension Executor {
     public func unwatch(_ session: Session) {
         for watch in session.watches { unlist(.watch(watch)) }
         session.watches = []
+        session.watchedKeys = []
     }
 }
 

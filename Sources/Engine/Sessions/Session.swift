@@ -35,8 +35,10 @@ open class Session {
     public final var replyMode = ReplyMode.on
     /// The commands after MULTI.
     public final var transaction: Transaction?
-    /// The watched keys, with one `Watch` for each WATCH command.
+    /// The watched keys, with one `Watch` for each WATCH command that has added keys.
     public internal(set) final var watches: [Watch] = []
+    /// The keys of all `watches`. A key is watched only once.
+    final var watchedKeys: Set<Watch.WatchedKey> = []
     /// The subscriptions to channels and patterns; nil if there are none.
     final var subscriptions: Subscriptions? { didSet { subscriptionsDidChange() } }
     /// Whether the client is subscribed to a channel or a pattern.

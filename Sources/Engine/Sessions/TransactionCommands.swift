@@ -69,11 +69,12 @@ public enum TransactionCommands {
         for index in 1..<call.arguments.count {
             let key = call.key(index)
             let watched = Watch.WatchedKey(database: call.database, bytes: key.bytes.array)
+            guard session.watchedKeys.insert(watched).inserted else { continue }
             let wasThere = call.keyspace(of: key).contains(key, in: call.database)
             let partition = call.executor.core.partitions.partition(ofSlot: key.slot)
             items.append(Watch.Item(key: watched, partition: partition, wasThere: wasThere))
         }
-        call.executor.watch(items, session)
+        if !items.isEmpty { call.executor.watch(items, session) }
         call.reply.ok()
     }
 
