@@ -80,3 +80,16 @@ def test_wait_covers_the_change_of_a_blocked_command(start, primary):
         wire.read()
 
         assert wire.call("WAIT", 1, 100) == 0
+
+
+def test_a_replica_that_falls_behind_during_its_snapshot_is_closed(primary):
+    primary.call("CONFIG", "SET", "rdb-key-save-delay", 10_000, "repl-backlog-size", "16kb")
+    primary.call("CONFIG", "SET", "client-output-buffer-limit", "replica 100kb 0 0")
+    with primary.wire() as replica:
+        replica.call("REPLCONF", "capa", "eof")
+        assert replica.call("PSYNC", "?", -1).startswith("FULLRESYNC")
+
+        for _ in range(40):
+            primary.call("SET", "k", "x" * 100_000)
+
+        wait_for(lambda: info(primary)["connected_slaves"] == "0", seconds=4)
