@@ -95,7 +95,7 @@ def fixed_rate(port, rate, seconds, clients, keyspace, words=(b"GET",)):
 
     Latency is measured from the scheduled time of a request, which avoids coordinated omission.
     """
-    selector = selectors.DefaultSelector()
+    selector = selectors.SelectSelector()  # With epoll, each pause would be rounded up to a millisecond.
     waiting = []
     connections = []
     for _ in range(clients):
