@@ -56,16 +56,17 @@ extension Executor {
 
     /// Copies the next keys of these partitions, or the next parts of a large value. No command may be running.
     ///
+    /// - Parameter budget: about the number of buckets to copy.
     /// - Returns: whether more can be copied now.
-    public func continueSnapshot(of partitions: [Int]) -> Bool {
+    public func continueSnapshot(of partitions: [Int], budget: Int) -> Bool {
         guard let snapshot else { return false }
         var hasMore = false
         var isEnded = !snapshot.isOpen  // For example, the snapshot was cancelled or has exceeded its limit.
         if !isEnded, snapshot.mayContinue {
             if let partition = partitions.first(where: snapshot.needs) {
-                (hasMore, isEnded) = copyKeys(of: partition, for: snapshot)
+                (hasMore, isEnded) = copyKeys(of: partition, for: snapshot, budget: budget)
             } else if let partition = snapshot.currentCopy?.partition, partitions.contains(partition) {
-                (hasMore, isEnded) = copyLargeValue(of: partition, for: snapshot)
+                (hasMore, isEnded) = copyLargeValue(of: partition, for: snapshot, budget: budget)
             }
         }
         if isEnded { withPartitions(core.partitions.all) { if self.snapshot === snapshot { end(snapshot) } } }
@@ -73,14 +74,14 @@ extension Executor {
     }
 
     /// Copies the next small values of a partition.
-    private func copyKeys(of partition: Int, for snapshot: Snapshot) -> (hasMore: Bool, isComplete: Bool) {
+    private func copyKeys(of partition: Int, for snapshot: Snapshot, budget: Int) -> (hasMore: Bool, isComplete: Bool) {
         var progress = SnapshotProgress.waiting
         let isFree = tryWithPartitions(.only(partition)) {
             guard self.snapshot === snapshot else { return }  // The snapshot may have ended before this lock.
             let keyspace = call.keyspace(ofSlot: partition)
             var large: [(database: Int, key: [UInt8])] = []
             progress = snapshot.fillBatch { batch in
-                keyspace.continueSnapshot(budget: 256, into: batch) { large.append(($0, $1)) }
+                keyspace.continueSnapshot(budget: budget, into: batch) { large.append(($0, $1)) }
             }
             for (database, key) in large {
                 key.withBytes { keyspace.preserve(core.partitions.key($0), in: database, for: snapshot) }
@@ -92,7 +93,9 @@ extension Executor {
     }
 
     /// Copies the next parts of the current large value, which was in `partition`.
-    private func copyLargeValue(of partition: Int, for snapshot: Snapshot) -> (hasMore: Bool, isComplete: Bool) {
+    private func copyLargeValue(of partition: Int, for snapshot: Snapshot, budget: Int) -> (
+        hasMore: Bool, isComplete: Bool
+    ) {
         var (hasMore, isComplete) = (false, false)
         _ = tryWithPartitions(.only(partition)) {
             let keyspace = call.keyspace(ofSlot: partition)
@@ -102,7 +105,7 @@ extension Executor {
                 current.copy.keyspace === keyspace
             else { return }
             hasMore = true
-            if keyspace.advance(current.copy, budget: 128) { isComplete = snapshot.currentCopyDidEnd() }
+            if keyspace.advance(current.copy, budget: budget / 2) { isComplete = snapshot.currentCopyDidEnd() }
         }
         return (hasMore, isComplete)
     }

@@ -24,6 +24,8 @@ struct Housekeeping {
     var defragmenting = PartitionSet.none
     /// The second of the last check for idle clients.
     var lastSecond: Int64 = 0
+    /// The bytes that the worker had received at the last slice of a snapshot.
+    var receivedBytes: Int64 = 0
 
     init(worker: Int, of core: Core) {
         partitions = Array(stride(from: worker, to: core.partitions.count, by: core.workerCount))
@@ -121,6 +123,15 @@ extension Worker {
         let isShort = executor.reclaimInIdleTime()
         if housekeeping.areWorkspacesUnfinished { maintainWorkspaces() }
         return isShort || housekeeping.areWorkspacesUnfinished || isFree && !housekeeping.unfinished.isEmpty
+    }
+
+    /// Copies a slice of the running snapshot. Returns whether more can be copied at once.
+    ///
+    /// Short slices delay single requests less. A busy worker has fewer turns, so it needs longer slices.
+    func continueSnapshot() -> Bool {
+        let isBusy = counters.receivedBytes &- housekeeping.receivedBytes > 512
+        housekeeping.receivedBytes = counters.receivedBytes
+        return executor.continueSnapshot(of: housekeeping.partitions, budget: isBusy ? 256 : 32)
     }
 
     /// Frees memory of the partitions that long commands have used.

@@ -155,7 +155,7 @@ final class Worker: @unchecked Sendable {
 
     private func timeToSleep() -> Int32 {
         pulse.mark(Clock.coarseMonotonicMilliseconds())
-        let isCopying = executor.isInSnapshot && executor.continueSnapshot(of: housekeeping.partitions)
+        let isCopying = executor.isInSnapshot && continueSnapshot()
         guard ready.isEmpty, mail.isEmpty, !isCopying, !doIdleWork(), inbox.prepareToSleep(), !canReleaseReplies,
             !canFeedReplicas,
             core.conditions.version == resumedVersion  // A change wakes only workers that already sleep.
