@@ -242,3 +242,11 @@ def test_a_blocked_read_is_tracked_after_it_was_served(server):
 @pytest.mark.apus_only
 def test_many_prefixes_are_checked_quickly(server):
     tracker(server, "BCAST", *(word for number in range(100_000) for word in ("PREFIX", f"{number:06}"))).close()
+
+
+def test_a_refused_command_ends_client_caching(server):
+    with tracker(server, "OPTOUT") as wire:
+        wire.pipeline([("CLIENT", "CACHING", "NO"), ("GET",), ("GET", "k")])
+        server.call("SET", "k", 1)
+
+        assert wire.read() == [b"invalidate", [b"k"]]

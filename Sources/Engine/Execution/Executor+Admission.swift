@@ -46,6 +46,7 @@ extension Executor {
             case .busy: return .postponed(.busy)
             case .refused:
                 endAsking(session)
+                endCaching(session)
                 mute(session, since: mark)
                 return nil
             }
@@ -57,6 +58,7 @@ extension Executor {
             case .busy: return .postponed(.busy)
             case .refused:
                 endAsking(session)
+                endCaching(session)
                 mute(session, since: mark)
                 return nil
             }
@@ -65,6 +67,7 @@ extension Executor {
             // During FAILOVER, the other node may not be the primary yet.
             if isHeldBack(.write) { return .postponed(.conditions) }
             redirect(command, session, redirectionToPrimary)
+            endCaching(session)
             mute(session, since: mark)
             return nil
         }
@@ -272,6 +275,7 @@ extension Executor {
         settle()
         session.transaction?.isAborted = true
         endAsking(session)
+        endCaching(session)
         let mark = reply.mark
         useSkip(session)
         writeError(reply)

@@ -44,9 +44,12 @@ extension Executor {
             let (command, arguments) = (script?.command ?? command, script?.arguments ?? arguments)
             rememberKeys(of: command, arguments, for: session.sessionAddress)
         }
-        if session.transaction == nil, !isInTransaction, command.containerName != "client" {
-            session.tracking?.isCachingGiven = false
-        }
+        if command.containerName != "client" { endCaching(session) }
+    }
+
+    /// Ends the effect of CLIENT CACHING. It applies to one command or transaction, even if that is refused.
+    func endCaching(_ session: Session) {
+        if session.transaction == nil, !isInTransaction { session.tracking?.isCachingGiven = false }
     }
 
     func rememberKeys(of command: Command, _ arguments: Arguments, for client: SessionAddress) {
