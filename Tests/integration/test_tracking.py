@@ -2,6 +2,7 @@
 
 import random
 import threading
+import time
 
 import pytest
 
@@ -250,3 +251,16 @@ def test_a_refused_command_ends_client_caching(server):
         server.call("SET", "k", 1)
 
         assert wire.read() == [b"invalidate", [b"k"]]
+
+
+@pytest.mark.apus_only
+def test_a_full_tracking_table_does_not_become_slower(start):
+    seconds = []
+    with start("apus", "--tracking-table-max-keys", "190000", workers=1).wire() as wire:
+        wire.call("CLIENT", "TRACKING", "ON")
+        for batch in range(32):
+            begin = time.monotonic()
+            wire.call("EXISTS", *(f"{batch}:{number}" for number in range(10_000)))
+            seconds.append(time.monotonic() - begin)
+
+    assert min(seconds[-4:]) < 3 * max(seconds[19:21])

@@ -71,7 +71,11 @@ extension Executor {
 
     /// Forgets keys of a partition while more than `limit` are remembered in all partitions, and tells their clients.
     private func limitTracking(in observers: KeyObservers, to limit: Int, sparing spared: HashableBytes? = nil) {
-        while limit > 0, core.trackingTotals.keyCount > limit, let key = observers.tracked.any(but: spared) {
+        let excess = core.trackingTotals.keyCount - limit
+        guard limit > 0, excess > 0 else { return }
+        for key in observers.tracked.keysToForget(count: excess, sparing: spared) {
+            // Other workers may forget keys at the same time.
+            guard core.trackingTotals.keyCount > limit else { return }
             invalidate(key, observers, changer: nil)
         }
     }

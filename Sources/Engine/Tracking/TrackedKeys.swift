@@ -27,8 +27,20 @@ struct TrackedKeys {
         clients = [:]
     }
 
-    /// Any key but `spared`; nil if there is none.
-    func any(but spared: HashableBytes? = nil) -> HashableBytes? { clients.keys.first { $0 != spared } }
+    /// Returns up to `count` keys other than `spared`.
+    ///
+    /// The search begins after `spared`, which is a random place. Always removing the first key would crowd the others
+    /// at the end of the hash table.
+    func keysToForget(count: Int, sparing spared: HashableBytes?) -> [HashableBytes] {
+        guard let spared, var index = clients.index(forKey: spared) else { return Array(clients.keys.prefix(count)) }
+        var found: [HashableBytes] = []
+        while found.count < min(count, clients.count - 1) {
+            index = clients.index(after: index)
+            if index == clients.endIndex { index = clients.startIndex }
+            found.append(clients[index].key)
+        }
+        return found
+    }
 
     func keys(where isWanted: (HashableBytes) -> Bool) -> [HashableBytes] { clients.keys.filter(isWanted) }
 }
