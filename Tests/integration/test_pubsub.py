@@ -189,3 +189,12 @@ def test_a_message_does_not_overtake_a_transaction_that_waits_for_other_workers(
 
         assert wire.pipeline(commands)[-1][0] == [b"subscribe", b"c", 1]
         assert wire.read() == [b"message", b"c", b"m"]
+
+
+@pytest.mark.apus_only
+def test_many_patterns_with_one_beginning_are_removed_quickly(server):
+    with server.wire() as wire:
+        wire.send(command("PSUBSCRIBE", *(f"*{number}" for number in range(60_000))))
+        wire.until(b":60000\r\n")
+
+        assert wire.call("RESET") == "RESET"

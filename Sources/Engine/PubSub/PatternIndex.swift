@@ -6,13 +6,26 @@ internal import Protocol
 /// pattern if it begins with these bytes.
 struct PatternIndex {
     private var patterns = PrefixTable<[Channel]>()
+    /// The position of each pattern among those with the same beginning.
+    private var positions: [ObjectIdentifier: Int] = [:]
 
     mutating func insert(_ pattern: Channel) {
-        patterns.change(Self.beginning(of: pattern.name), from: []) { $0.append(pattern) }
+        var position = 0
+        patterns.change(Self.beginning(of: pattern.name), from: []) { group in
+            position = group.count
+            group.append(pattern)
+        }
+        positions[ObjectIdentifier(pattern)] = position
     }
 
     mutating func remove(_ pattern: Channel) {
-        patterns.change(Self.beginning(of: pattern.name), from: []) { $0.removeAll { $0 === pattern } }
+        guard let position = positions.removeValue(forKey: ObjectIdentifier(pattern)) else { return }
+        var last = pattern
+        patterns.change(Self.beginning(of: pattern.name), from: []) { group in
+            last = group.removeLast()
+            if last !== pattern { group[position] = last }
+        }
+        if last !== pattern { positions[ObjectIdentifier(last)] = position }
     }
 
     /// Calls `body` with each pattern that matches `channel`.
