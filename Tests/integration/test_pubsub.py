@@ -1,6 +1,7 @@
 """Publish/subscribe: the replies are those of Redis, and messages arrive in order, whatever workers the clients have."""
 
 import threading
+from pathlib import Path
 
 import pytest
 import redis
@@ -198,3 +199,18 @@ def test_many_patterns_with_one_beginning_are_removed_quickly(server):
         wire.until(b":60000\r\n")
 
         assert wire.call("RESET") == "RESET"
+
+
+@pytest.mark.apus_only
+def test_a_message_for_many_patterns_does_not_fill_the_memory(start, workers):
+    node = start("apus", "--client-output-buffer-limit", "pubsub 2mb 0 0", workers=workers)
+    with node.wire() as wire:
+        wire.pipeline([("PSUBSCRIBE", f"[c{number}]") for number in range(400)])
+        node.call("PUBLISH", "c", "small")
+        assert {tuple(wire.read()[2:]) for _ in range(400)} == {(b"c", b"small")}
+        node.call("PUBLISH", "c", "x" * (1 << 20))
+        wait_for(lambda: node.call("PUBSUB", "NUMPAT") == 0)
+
+    status = Path(f"/proc/{node.client().info()['process_id']}/status").read_text()
+    peak_kilobytes = int(status.split("VmHWM:")[1].split()[0])
+    assert peak_kilobytes < 250_000

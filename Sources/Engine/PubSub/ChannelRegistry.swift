@@ -35,9 +35,28 @@ public final class ChannelRegistry: Sendable {
     /// A message for the subscribers of one channel or pattern on one worker.
     public struct Delivery: Sendable {
         let list: SubscriberList
-        let frame: PushedFrame
+        let content: Content
         let number: Int
     }
+
+    enum Content: Sendable {
+        case encoded(PushedFrame)
+        /// The subscriber's worker encodes the message. Until then, all patterns share its bytes.
+        case parts(message: [UInt8], channel: [UInt8], receiver: Channel)
+
+        func frame() -> PushedFrame {
+            switch self {
+            case .encoded(let frame): return frame
+            case .parts(let message, let channel, let receiver):
+                return message.withBytes { message in
+                    channel.withBytes { ChannelRegistry.frame(message, of: $0, for: receiver) }
+                }
+            }
+        }
+    }
+
+    /// A publisher encodes a message for at most this many channels and patterns, because each needs its own copy.
+    private static let encodingLimit = 8
 
     private let state = Mutex(State())
     /// The number of channels and patterns. While it is 0, a publisher needs no lock.
@@ -109,11 +128,18 @@ public final class ChannelRegistry: Sendable {
             return (receivers, state.lastNumber)
         }
         var receiverCount = 0
+        let shared: (message: [UInt8], channel: [UInt8])? =
+            found.count > Self.encodingLimit ? (message.array, channel.array) : nil
         for (found, counts) in found {
-            let frame = Self.frame(message, of: channel, for: found)
+            let content: Content =
+                if let shared {
+                    .parts(message: shared.message, channel: shared.channel, receiver: found)
+                } else {
+                    .encoded(Self.frame(message, of: channel, for: found))
+                }
             for (list, count) in zip(found.lists, counts) where count > 0 {
                 receiverCount += count
-                post(Delivery(list: list, frame: frame, number: number), list.worker)
+                post(Delivery(list: list, content: content, number: number), list.worker)
             }
         }
         return receiverCount

@@ -39,8 +39,10 @@ extension Executor {
 
     /// Pushes a published message to its subscribers on this worker.
     func deliver(_ delivery: ChannelRegistry.Delivery) {
+        guard !delivery.list.subscriptions.isEmpty else { return }
+        let frame = delivery.content.frame()
         for subscription in delivery.list.subscriptions where subscription.start < delivery.number {
-            host.push(delivery.frame, to: subscription.session)
+            host.push(frame, to: subscription.session)
         }
     }
 

@@ -25,6 +25,18 @@ extension Worker {
             keepPushes(for: client)
             frame.bytes(version: client.version).withBytes { client.keep($0) }
         }
+        if client.pendingByteCount > Self.uncheckedByteCount { applyHardLimit(to: client) }
+    }
+
+    /// Up to this size, a client's output is compared with its limit only when the batch is sent.
+    private static let uncheckedByteCount = 1 << 20
+
+    /// Closes a client whose output exceeds the hard limit, because a single batch could fill the memory.
+    private func applyHardLimit(to client: Client) {
+        let limit = configuration.clientOutputBufferLimits[client.isSubscriber ? .pubsub : .normal].hardBytes
+        guard limit > 0, client.pendingByteCount > limit, client !== executor.stalledSession else { return }
+        flush(client)
+        if !client.isClosed { checkOutputLimit(client) }
     }
 
     private func addToBatch(_ client: Client) {
