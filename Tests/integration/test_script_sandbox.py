@@ -99,3 +99,16 @@ def test_line_breaks_cannot_forge_replies(node, script):
 def test_settings_end_with_the_script(node):
     node.call("EVAL", "cjson.encode_max_depth(1) redis.setresp(3) redis.call('SELECT', 1)", 0)
     assert node.call("EVAL", "return {cjson.encode({{1}}), redis.call('GET', 'none') == false}", 0) == [b"[[1]]", 1]
+
+
+def test_the_reply_for_a_weak_table_is_complete(node):
+    script = """
+        local weak, kept, large = setmetatable({}, {__mode = 'v'}), {}, {}
+        for i = 1, 500 do large[i] = {} end
+        for i = 1, 100 do kept[i] = {large} weak[i] = kept[i] end
+        local result = {map = weak}
+        for i = 1, 60 do result = {result} end
+        collectgarbage()
+        return result"""
+    with node.wire() as wire:
+        assert wire.pipeline([("EVAL", script, 0), ("PING",)])[1] == "PONG"

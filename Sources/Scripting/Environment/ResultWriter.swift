@@ -102,10 +102,14 @@ struct ResultWriter {
     private func writePairs(_ table: Int, isSet: Bool, depth: Int) throws(LuaError) {
         let count = try stack.pairCount(of: table)
         if isSet { reply.set(count) } else { reply.map(count) }
+        var missingCount = count
         try stack.forEachPair(of: table) { key, value throws(LuaError) in
             try write(key, depth: depth)
             if !isSet { try write(value, depth: depth) }
-            return true
+            missingCount -= 1
+            return missingCount > 0
         }
+        // The garbage collector may have removed pairs of a weak table meanwhile.
+        for _ in 0..<missingCount * (isSet ? 1 : 2) { reply.null() }
     }
 }
