@@ -2,6 +2,7 @@
 
 import random
 import threading
+import time
 
 import pytest
 
@@ -242,3 +243,24 @@ def test_a_blocked_read_is_tracked_after_it_was_served(server):
 @pytest.mark.apus_only
 def test_many_prefixes_are_checked_quickly(server):
     tracker(server, "BCAST", *(word for number in range(100_000) for word in ("PREFIX", f"{number:06}"))).close()
+
+
+def test_a_refused_command_ends_client_caching(server):
+    with tracker(server, "OPTOUT") as wire:
+        wire.pipeline([("CLIENT", "CACHING", "NO"), ("GET",), ("GET", "k")])
+        server.call("SET", "k", 1)
+
+        assert wire.read() == [b"invalidate", [b"k"]]
+
+
+@pytest.mark.apus_only
+def test_a_full_tracking_table_does_not_become_slower(start):
+    seconds = []
+    with start("apus", "--tracking-table-max-keys", "190000", workers=1).wire() as wire:
+        wire.call("CLIENT", "TRACKING", "ON")
+        for batch in range(32):
+            begin = time.monotonic()
+            wire.call("EXISTS", *(f"{batch}:{number}" for number in range(10_000)))
+            seconds.append(time.monotonic() - begin)
+
+    assert min(seconds[-4:]) < 3 * max(seconds[19:21])

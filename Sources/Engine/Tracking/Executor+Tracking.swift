@@ -44,9 +44,12 @@ extension Executor {
             let (command, arguments) = (script?.command ?? command, script?.arguments ?? arguments)
             rememberKeys(of: command, arguments, for: session.sessionAddress)
         }
-        if session.transaction == nil, !isInTransaction, command.containerName != "client" {
-            session.tracking?.isCachingGiven = false
-        }
+        if command.containerName != "client" { endCaching(session) }
+    }
+
+    /// Ends the effect of CLIENT CACHING. It applies to one command or transaction, even if that is refused.
+    func endCaching(_ session: Session) {
+        if session.transaction == nil, !isInTransaction { session.tracking?.isCachingGiven = false }
     }
 
     func rememberKeys(of command: Command, _ arguments: Arguments, for client: SessionAddress) {
@@ -68,7 +71,11 @@ extension Executor {
 
     /// Forgets keys of a partition while more than `limit` are remembered in all partitions, and tells their clients.
     private func limitTracking(in observers: KeyObservers, to limit: Int, sparing spared: HashableBytes? = nil) {
-        while limit > 0, core.trackingTotals.keyCount > limit, let key = observers.tracked.any(but: spared) {
+        let excess = core.trackingTotals.keyCount - limit
+        guard limit > 0, excess > 0 else { return }
+        for key in observers.tracked.keysToForget(count: excess, sparing: spared) {
+            // Other workers may forget keys at the same time.
+            guard core.trackingTotals.keyCount > limit else { return }
             invalidate(key, observers, changer: nil)
         }
     }
