@@ -347,3 +347,23 @@ def test_a_paused_replica_does_not_blame_its_primary_for_the_silence(start):
     wait_for_replica(replica, primary)
 
     assert "MASTER timeout" not in replica.log()
+
+
+@pytest.mark.apus_only
+def test_a_replica_that_is_shut_down_under_load_repeats_no_change(start):
+    primary, replica = connected_nodes(start, 4)
+    for turn in range(20):
+        wires = [replica.wire() for _ in range(4)]  # One for each worker.
+        assert all(wire.call("PING") == "PONG" for wire in wires)
+        replica.pause()
+        with primary.wire() as wire:
+            wire.pipeline([("INCR", f"key{number % 50}") for number in range(15_000)])
+        replica.resume()
+
+        wires[turn % 4].send(command("SHUTDOWN", "SAVE"))
+        replica.wait()
+        replica.start().call("REPLICAOF", "127.0.0.1", primary.port)
+        wait_for_replica(replica, primary)
+
+        assert contents(replica) == contents(primary)
+    assert replica.log().count("Full resync") == 1

@@ -33,7 +33,7 @@ struct DumpHeader: Sendable {
         ]
         // After a restart, replicas can continue from here.
         let log = call.node.changeLog
-        if let history = log.resumePosition.history, !isBase {
+        if let history = log.resumePosition.history, !isBase, call.worker.seesExactOffset {
             facts += [
                 ("repl-stream-db", "\(log.selectedDatabase)"), ("repl-id", history),
                 ("repl-offset", "\(log.endOffset)"),

@@ -80,6 +80,10 @@ extension Worker {
 
     // MARK: The stream
 
+    /// Whether the end of the change log matches the data when this worker has locked all partitions. On a replica, the
+    /// first worker logs commands only after it has unlocked their partitions.
+    var seesExactOffset: Bool { index == 0 || !core.conditions.current.isReplica }
+
     /// Runs commands of the primary, and adds them to the change log as they were received.
     func applyChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         executor.isFollowing = true

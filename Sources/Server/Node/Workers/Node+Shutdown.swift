@@ -66,8 +66,8 @@ extension Node {
         wait(plan, until: plan.deadline, for: { $0.areReplicasCurrent }, executor) { $0.waitForReplicas(plan, $1) }
     }
 
-    /// Asks the replicas for their offsets, and runs `next` with all partitions locked when `condition` is true or at
-    /// `deadline`.
+    /// Asks the replicas for their offsets, and runs `next` on the first worker with all partitions locked when
+    /// `condition` is true or at `deadline`.
     private func wait(
         _ plan: PlannedShutdown,
         until deadline: Int64,
@@ -117,6 +117,9 @@ extension Node {
     /// Saves the data, lets a replica take over if that is wanted, and ends the process. Without FORCE, the process
     /// goes on if saving fails, or with SAFE on a primary that has slots. All partitions must be locked.
     private func finish(_ plan: PlannedShutdown, _ executor: Executor) {
+        guard executor.worker.seesExactOffset else {
+            return wait(plan, until: executor.now, for: { _ in true }, executor) { $0.finish(plan, $1) }
+        }
         reportReplicas(now: executor.now)
         let (options, configuration) = (plan.options, executor.worker.configuration)
         if options.contains(.safe), !options.contains(.force), replication.primary == nil,
