@@ -63,6 +63,8 @@ extension Node {
                     executor.abortSnapshot()
                     executor.databaseDidChange(nil)
                     for keyspace in executor.call.keyspaces { keyspace.flushAll(lazily: true) }
+                    // Otherwise, the append-only file and the replication offset would still stand for the old keys.
+                    executor.call.propagate("FLUSHALL", "ASYNC")
                 }
             },
             to: 0
