@@ -468,3 +468,21 @@ def test_the_bandwidth_is_limited(start, workers):
 
     assert wait_for_end(source, target) == ["success", "success"]
     assert time.monotonic() - began > 1.5 and target.call("DBSIZE") == 400
+
+
+def test_a_target_takes_no_slots_without_its_write_quorum(start):
+    options = ["--repl-diskless-sync-delay", 0, "--cluster-node-timeout", 60_000]
+    source, target, replica = nodes = [start("apus", *options, cluster=True) for _ in range(3)]
+    join([source, target])
+    source.meet(replica)
+    wait_for_cluster(nodes)
+    replica.call("CLUSTER", "REPLICATE", target.id)
+    wait_for(lambda: target.call("ROLE")[2], what="the replica is online")
+    target.call("CONFIG", "SET", "replica-write-quorum", 1)
+    fill(source, 3)
+    replica.pause()
+
+    migrate(source, target, 3443, 3443)
+
+    assert wait_for_end(source, target) == ["failed", "failed"]
+    assert values(source, 3) == [0, 1, 2]

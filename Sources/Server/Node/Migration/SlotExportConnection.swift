@@ -18,6 +18,7 @@ struct SlotMigrationFailure: Error {
     static let unknownMessage = SlotMigrationFailure("Unknown SYNCSLOTS subcommand used")
     static let silence = SlotMigrationFailure("Timed out after too long with no interaction")
     static let lostSlots = SlotMigrationFailure("Slots are no longer owned by source node")
+    static let unconfirmed = SlotMigrationFailure("The replicas or the disk did not confirm the keys in time")
     static let lostTarget = SlotMigrationFailure(
         "Connection lost to target. Check CLUSTER GETSLOTMIGRATIONS on the target node for more information."
     )

@@ -114,6 +114,8 @@ extension Worker {
 
     /// Calls `next` when the online replicas and the append-only file of this node have all imported keys, or after
     /// `limit` milliseconds. The wait protects the keys in case this node fails after it has taken the slots.
+    ///
+    /// The migration fails instead if `replica-write-quorum` or `appendfsync always` is not satisfied by then.
     private func afterConfirmation(
         of client: Client,
         within limit: Int64,
@@ -121,13 +123,18 @@ extension Worker {
     ) {
         let (node, id, home) = (node, client.id, index)
         let (logOffset, fileOffset) = (node.changeLog.endOffset, node.appendOnlyFile.endOffset)
+        let (quorum, needsSync) = (configuration.replicaWriteQuorum, node.appendOnlyFile.holdsReplies)
         if !node.replication.replicas.isEmpty { node.askForOffsets() }
         node.confirmationWaits.add(id, until: executor.now + limit, now: executor.now) { isLate in
             let isWritten = node.appendOnlyFile.hasWritten(fileOffset) && node.replication.haveAllConfirmed(logOffset)
-            guard isWritten || isLate else { return false }
+            let isSynced = !needsSync || node.appendOnlyFile.syncedOffset >= fileOffset
+            let isSafe = isSynced && node.replication.countConfirmed(logOffset) >= quorum
+            guard isWritten && isSafe || isLate else { return false }
             node.core.post(
                 .perform { executor in
-                    if let client = executor.worker.clients[id] { next(executor.worker, client) }
+                    guard let client = executor.worker.clients[id], let current = client.slotImport else { return }
+                    guard isSafe else { return node.abandonImport(current.migration, .unconfirmed) }
+                    next(executor.worker, client)
                 },
                 to: home
             )
