@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from replicas import connected_nodes
 from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -59,3 +60,13 @@ def test_a_replica_can_return_while_replies_wait_for_it(start, workers):
         time.sleep(0.1)
     assert "too few replicas have their changes" not in primary.log()
     assert not [reply for reply in writers.end() if reply != "OK" and not reply.startswith("NOREPLICAS")]
+
+
+def test_a_write_quorum_does_not_wait_for_the_sync_of_everysec(start, workers):
+    primary, _ = connected_nodes(start, workers, "--replica-write-quorum", 1, "--appendonly", "yes")
+    wait_for(lambda: primary.call("SET", "counter", 0) == "OK", what="writes are accepted")
+
+    began = time.monotonic()
+    assert [primary.call("INCR", "counter") for _ in range(5)] == [1, 2, 3, 4, 5]
+
+    assert time.monotonic() - began < 3

@@ -38,7 +38,7 @@ extension Worker {
     ///   - followsOthers: whether older replies were pending before.
     func hold(_ client: Client, usesData: Bool, followsOthers: Bool) {
         let log = usesData ? node.changeLog.lastChangeOffset : client.held?.logOffset ?? 0
-        let file = node.appendOnlyFile.endOffset
+        let file = node.appendOnlyFile.holdsReplies ? node.appendOnlyFile.endOffset : client.held?.fileOffset ?? 0
         if client.held == nil {
             heldClients.append(client)
             client.held = HeldReplies(
