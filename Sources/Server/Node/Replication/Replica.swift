@@ -10,6 +10,7 @@ final class Replica {
         case introducing
         /// Another thread will send the snapshot on this connection, so the worker writes only through `receiver`.
         case waitsForSnapshot
+        /// Only in a `ReplicaReport`. For the worker, the replica waits until the snapshot was sent.
         case receivesSnapshot
         /// The replica loads the snapshot. Changes must not be sent now, because the replica could mistake them for a
         /// part of the snapshot.

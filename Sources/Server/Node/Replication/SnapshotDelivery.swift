@@ -20,6 +20,8 @@ final class SnapshotReceiver: Sendable {
     let wantsOnlySnapshot: Bool
     /// Whether the connection has failed or was closed.
     let isLost = Atomic<Bool>(false)
+    /// Whether the snapshot has begun, and the replica was added to the readers of the change log.
+    let hasBegun = Atomic<Bool>(false)
     private let transport: Transport
     /// Whether the snapshot's thread is using the connection.
     private let isTaken = Mutex(false)
@@ -105,6 +107,7 @@ final class SnapshotDelivery: Sendable {
         position.withLock { $0 = Position(history: log.history.id, offset: offset) }
         for receiver in receivers {
             log.addReader(receiver.clientID, from: offset, worker: receiver.worker)
+            receiver.hasBegun.store(true, ordering: .releasing)
         }
     }
 

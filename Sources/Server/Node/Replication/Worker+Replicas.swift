@@ -144,7 +144,12 @@ extension Worker {
             guard let replica = client.replica else { continue }
             let silence = (executor.now - client.lastInteraction) / 1000
             switch replica.phase {
-            case .waitsForSnapshot: replica.receiver?.keepAlive()
+            case .waitsForSnapshot, .receivesSnapshot:
+                guard let receiver = replica.receiver else { continue }
+                receiver.keepAlive()
+                // The rest of the snapshot is useless without the changes after it.
+                let needsChanges = receiver.hasBegun.load(ordering: .acquiring) && !replica.wantsOnlySnapshot
+                if needsChanges, !node.changeLog.hasReader(client.id) { giveUp(client) }
             case .online, .loads:
                 guard node.changeLog.hasReader(client.id) else {
                     giveUp(client)
@@ -153,9 +158,6 @@ extension Worker {
                 guard silence > Int64(configuration.replicationTimeoutSeconds) else { continue }
                 node.log.warning("Disconnecting timedout replica (streaming sync): \(client.address)")
                 close(client)
-            case .receivesSnapshot:
-                // The rest of the snapshot is useless without the changes after it.
-                if !replica.wantsOnlySnapshot, !node.changeLog.hasReader(client.id) { giveUp(client) }
             case .introducing: break
             }
         }
