@@ -444,3 +444,14 @@ def test_a_damaged_length_in_the_middle_is_not_taken_for_a_torn_end(start):
 
     assert node.wait() == 1
     assert file.read_bytes() == damaged
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind", ["apus", "valkey"])
+def test_waitaof_confirms_nothing_without_a_sync(start, kind):
+    with start(kind, "--appendonly", "yes", "--appendfsync", "no").wire() as wire:
+        wire.call("SET", "k", "v")
+        assert wire.call("WAITAOF", 1, 0, 1500) == [0, 0]
+
+        wire.call("CONFIG", "SET", "appendfsync", "everysec")
+        assert wire.call("WAITAOF", 1, 0, 5000) == [1, 0]

@@ -122,7 +122,7 @@ enum SavingCommands {
         let reply: ConfirmationWaits.Reply = { isLate in
             let (isOn, hasBase) = log.status.withLock { ($0.isOn, $0.hasBase) }
             guard isOn || !wantsLocal else { return Array("-\(refusal)\r\n".utf8) }
-            let isLocal = isOn && hasBase && log.syncedOffset >= fileOffset
+            let isLocal = isOn && hasBase && log.durableOffset >= fileOffset
             let count = node.replication.countConfirmed(offset, isSynced: true)
             guard isLate || (isLocal || !wantsLocal) && count >= replicaCount else { return nil }
             return Array("*2\r\n:\(isLocal ? 1 : 0)\r\n:\(count)\r\n".utf8)

@@ -69,7 +69,7 @@ extension AppendOnlyFile {
             let policy = policy.withLock { $0 }
             syncIfDue(now, policy)
             node.confirmationWaits.answer(now: Clock.unixMilliseconds())
-            let isUnsynced = disk.file >= 0 && needsSync
+            let isUnsynced = disk.file >= 0 && needsSync(policy)
             if disk.gatheringTime > 0 {
                 sleep(nanoseconds: disk.gatheringTime)
                 disk.gatheringTime = 0
@@ -104,7 +104,7 @@ extension AppendOnlyFile {
                 close(disk.file)
                 disk.file = -1
             }
-            noteSynced(max(syncedOffset, disk.writtenOffset))
+            noteSynced(max(syncedOffset, disk.writtenOffset), isDurable: true)
         case .finish:
             if disk.file >= 0, fsync(disk.file) != 0 { return noteFailedSync() }
             isFinished.store(true, ordering: .releasing)
@@ -134,10 +134,12 @@ extension AppendOnlyFile {
         disk.hasTornEnd = false
     }
 
-    private var needsSync: Bool { disk.writtenOffset > syncedOffset || disk.owesSync }
+    private func needsSync(_ policy: AppendSync) -> Bool {
+        disk.writtenOffset > (policy == .never ? syncedOffset : durableOffset) || disk.owesSync
+    }
 
     private func syncIfDue(_ now: Int64, _ policy: AppendSync) {
-        guard disk.file >= 0, needsSync else { return }
+        guard disk.file >= 0, needsSync(policy) else { return }
         guard policy == .always || now - disk.lastSync >= Self.second else { return }
         disk.lastSync = now
         disk.owesSync =
@@ -152,7 +154,7 @@ extension AppendOnlyFile {
         guard disk.unreliableSequence == nil, !disk.waitsForBase else { return }
         // This comes first, because `noteSynced` releases the replies.
         if policy == .always { gatherChanges() }
-        noteSynced(disk.writtenOffset)
+        noteSynced(disk.writtenOffset, isDurable: policy != .never && !disk.owesSync)
     }
 
     /// Returns whether the sync has succeeded.
@@ -192,7 +194,8 @@ extension AppendOnlyFile {
         updateHoldsReplies()
     }
 
-    private func noteSynced(_ logOffset: Int64) {
+    private func noteSynced(_ logOffset: Int64, isDurable: Bool) {
+        if isDurable { durableCounter.store(logOffset, ordering: .releasing) }
         syncedCounter.store(logOffset, ordering: .sequentiallyConsistent)
         if policy.withLock({ $0 }) == .always { node.core.wakeWorkers() }
     }

@@ -58,6 +58,7 @@ final class AppendOnlyFile: @unchecked Sendable {
 
     private let endCounter = Atomic<Int64>(0)
     let syncedCounter = Atomic<Int64>(0)
+    let durableCounter = Atomic<Int64>(0)
     let writtenCounter = Atomic<Int64>(0)
     /// Whether replies wait for the disk.
     private let holdsRepliesFlag = Atomic<Bool>(false)
@@ -102,6 +103,8 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// All changes before this offset were synced. With `appendfsync no`, or while `no-appendfsync-on-rewrite` applies,
     /// they may only have been written.
     var syncedOffset: Int64 { syncedCounter.load(ordering: .acquiring) }
+    /// Like `syncedOffset`, but it does not advance when a sync is left out. WAITAOF waits for it.
+    var durableOffset: Int64 { durableCounter.load(ordering: .acquiring) }
     /// The size of the changes that the disk thread has not taken yet.
     var bufferedByteCount: Int { pending.withLock { $0.encoder.byteCount } }
 
@@ -162,6 +165,7 @@ final class AppendOnlyFile: @unchecked Sendable {
         endCounter.store(logOffset, ordering: .releasing)
         writtenCounter.store(logOffset, ordering: .releasing)
         syncedCounter.store(logOffset, ordering: .releasing)
+        durableCounter.store(logOffset, ordering: .releasing)
     }
 
     /// Makes later changes go to a new part. All partitions must be locked, so that the part begins at the moment of
