@@ -382,3 +382,16 @@ def test_a_replica_that_falls_behind_during_its_snapshot_is_given_up(start, work
             primary.call("SET", "k", "x" * (1 << 20))
 
         primary.wait_for_log("too far behind", 5)
+
+
+@pytest.mark.apus_only
+def test_waitaof_counts_a_replica_while_other_clients_write(start, workers):
+    primary, _ = connected_nodes(start, workers, "--appendonly", "yes")
+    with primary.wire() as wire, primary.wire() as other:
+        wire.call("SET", "k", "v")
+
+        wire.send(command("WAITAOF", 0, 1, 8000))
+        while wire.is_quiet(0.001):
+            other.call("INCR", "counter")
+
+        assert wire.read()[1] == 1

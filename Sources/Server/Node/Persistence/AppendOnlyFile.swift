@@ -116,9 +116,6 @@ final class AppendOnlyFile: @unchecked Sendable {
         writtenCounter.load(ordering: .acquiring) >= offset || !status.withLock { $0.isOn }
     }
 
-    /// Whether changes were recorded after `syncedOffset`.
-    var hasUnsyncedChanges: Bool { endOffset > syncedOffset }
-
     /// Whether a reply must wait for the disk now. A reply may depend on any earlier change, also of another client.
     var holdsReplies: Bool { holdsRepliesFlag.load(ordering: .relaxed) && endOffset > syncedOffset }
 

@@ -146,8 +146,8 @@ extension Worker {
         node.replication.changeStatus(link) { ($0.lastContact, $0.upToDateAt) = (contact, contact) }
         mustConfirmOffset = false
         var words = ["REPLCONF", "ACK", "\(node.changeLog.endOffset)"]
-        let file = node.appendOnlyFile
-        if file.status.withLock({ $0.isOn && $0.hasBase }), !file.hasUnsyncedChanges { words += ["FACK", words[2]] }
+        primary.syncProgress.update(node.appendOnlyFile, streamOffset: node.changeLog.endOffset)
+        if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }
         ChangeGroup.command(words).withBytes { primary.keep($0) }
         flush(primary)
     }

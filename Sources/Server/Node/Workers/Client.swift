@@ -61,6 +61,7 @@ final class Client: Session {
     private(set) var sendsChanges = false
     /// Changes of the primary that are not in the change log yet.
     var unloggedChanges: [UInt8] = []
+    var syncProgress = SyncProgress()
     /// Whether the client gets a notice when slots move.
     var wantsTopology = false
     var isNoEvict = false

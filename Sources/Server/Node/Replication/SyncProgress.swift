@@ -1,0 +1,25 @@
+// Finds how much of the primary's stream a replica has synced to its append-only file, for WAITAOF.
+
+internal import Synchronization
+
+/// The stream and the file count their offsets differently. So a pair of both offsets is kept until the disk reaches it.
+struct SyncProgress {
+    /// The offset of the stream up to which all changes are synced; nil if it is not known.
+    private(set) var offset: Int64?
+    private var awaited: (streamOffset: Int64, fileOffset: Int64)?
+
+    /// - Parameter streamOffset: the offset after the last command that has run.
+    mutating func update(_ file: AppendOnlyFile, streamOffset: Int64) {
+        guard file.status.withLock({ $0.isOn && $0.hasBase }) else {
+            self = SyncProgress()
+            return
+        }
+        let (end, durable) = (file.endOffset, file.durableOffset)
+        if let pair = awaited {
+            guard pair.fileOffset <= durable else { return }
+            offset = pair.streamOffset
+        }
+        if end <= durable { offset = streamOffset }
+        awaited = (streamOffset: streamOffset, fileOffset: end)
+    }
+}
