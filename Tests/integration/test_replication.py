@@ -395,3 +395,19 @@ def test_waitaof_counts_a_replica_while_other_clients_write(start, workers):
             other.call("INCR", "counter")
 
         assert wire.read()[1] == 1
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind", ["apus", "valkey"])
+def test_waitaof_ends_when_the_primary_becomes_a_replica(start, kind):
+    node = start(kind)
+    with node.wire() as wire:
+        wire.send(command("WAITAOF", 0, 1, 3000))
+        assert wire.is_quiet()
+
+        node.call("REPLICAOF", "127.0.0.1", free_port())
+
+        assert str(wire.read()).startswith("UNBLOCKED")
+    assert node.call("WAITAOF", 0, 0, 0) == Error(
+        "ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas are just local and are not propagated."
+    )

@@ -116,10 +116,19 @@ enum SavingCommands {
         let replicaCount = try call.integer(2, in: 0...Int64(Int32.max), orThrow: .valueOutOfRange)
         let deadline = try call.deadline(milliseconds: 3)
         let (node, log) = (call.node, call.node.appendOnlyFile)
+        guard node.replication.primary == nil else {
+            throw .text(
+                """
+                ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas are just \
+                local and are not propagated.
+                """
+            )
+        }
         let refusal: StaticString = "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled."
         guard !wantsLocal || log.status.withLock({ $0.isOn }) else { throw .text(refusal) }
         let (fileOffset, offset) = (log.endOffset, call.changeOffset)
         let reply: ConfirmationWaits.Reply = { isLate in
+            guard node.replication.primary == nil else { return Array("-\(Executor.roleChangeText)\r\n".utf8) }
             let (isOn, hasBase) = log.status.withLock { ($0.isOn, $0.hasBase) }
             guard isOn || !wantsLocal else { return Array("-\(refusal)\r\n".utf8) }
             let isLocal = isOn && hasBase && log.durableOffset >= fileOffset
