@@ -411,3 +411,16 @@ def test_waitaof_ends_when_the_primary_becomes_a_replica(start, kind):
     assert node.call("WAITAOF", 0, 0, 0) == Error(
         "ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas are just local and are not propagated."
     )
+
+
+def test_the_lifetime_of_the_backlog_begins_at_the_promotion(start):
+    first, second = connected_nodes(start, None, "--repl-backlog-ttl", 2)
+    second.call("REPLICAOF", "NO", "ONE")
+    first.call("REPLICAOF", "127.0.0.1", second.port)
+    time.sleep(2.2)
+
+    first.call("REPLICAOF", "NO", "ONE")
+    time.sleep(0.3)
+
+    assert info(first)["repl_backlog_active"] == "1"
+    wait_for(lambda: info(first)["repl_backlog_active"] == "0", what="the backlog is freed")

@@ -198,7 +198,7 @@ final class Replication: Sendable {
             let isDue = now - state.lastPing >= Int64(configuration.replicaPingSeconds) * 1000
             if isDue { state.lastPing = now }
             let ttl = Int64(configuration.backlogLifetimeSeconds) * 1000
-            let isOld = state.aloneSince.map { ttl > 0 && state.primary == nil && now - $0 > ttl } ?? false
+            let isOld = state.aloneSince.map { ttl > 0 && state.link == nil && now - $0 > ttl } ?? false
             if isOld { state.aloneSince = nil }
             return (isDue && !state.replicas.isEmpty && state.primary == nil, isOld)
         }
@@ -263,6 +263,8 @@ final class Replication: Sendable {
         let link = primary.map { PrimaryLink(to: $0, node, asksForPromotion: asksForPromotion) }
         let old = state.withLock { state in
             defer { (state.primary, state.link, state.status) = (primary, link, PrimaryLinkStatus()) }
+            // After a promotion, the other replicas get the whole `repl-backlog-ttl` to connect.
+            if state.aloneSince != nil { state.aloneSince = Clock.unixMilliseconds() }
             return state.link
         }
         if !executor.core.isClusterEnabled {
