@@ -424,3 +424,7 @@ def test_the_lifetime_of_the_backlog_begins_at_the_promotion(start):
 
     assert info(first)["repl_backlog_active"] == "1"
     wait_for(lambda: info(first)["repl_backlog_active"] == "0", what="the backlog is freed")
+
+
+def test_a_maximum_lag_of_zero_allows_writes_without_replicas(start):
+    assert start("apus", "--min-replicas-to-write", 1, "--min-replicas-max-lag", 0).call("SET", "k", "v") == "OK"

@@ -233,7 +233,8 @@ final class Replication: Sendable {
 
     /// Whether writes are possible (`min-replicas-to-write`, `replica-write-quorum`).
     func hasEnoughReplicas(_ configuration: Configuration, now: Int64) -> Bool {
-        let needed = configuration.minReplicasToWrite
+        // As in Redis, a lag of 0 switches the check off.
+        let needed = configuration.minReplicasMaxLagSeconds == 0 ? 0 : configuration.minReplicasToWrite
         return (needed == 0 || countGood(within: configuration.minReplicasMaxLagSeconds, now: now) >= needed)
             && (configuration.replicaWriteQuorum == 0 || offset(confirmedBy: configuration.replicaWriteQuorum) != nil)
     }
