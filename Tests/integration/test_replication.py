@@ -428,3 +428,12 @@ def test_the_lifetime_of_the_backlog_begins_at_the_promotion(start):
 
 def test_a_maximum_lag_of_zero_allows_writes_without_replicas(start):
     assert start("apus", "--min-replicas-to-write", 1, "--min-replicas-max-lag", 0).call("SET", "k", "v") == "OK"
+
+
+def test_a_replica_need_not_confirm_offsets_after_sync(start):
+    primary = start("apus", "--repl-diskless-sync-delay", 0, "--repl-timeout", 1)
+    with primary.wire() as replica:
+        replica.send(command("SYNC"))
+        time.sleep(3.6)
+
+        assert info(primary)["connected_slaves"] == "1"

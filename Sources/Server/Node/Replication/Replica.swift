@@ -29,6 +29,8 @@ final class Replica {
     var readsFieldExpiry = false
     /// Whether the replica wants only a snapshot, and no changes after it.
     var wantsOnlySnapshot = false
+    /// Whether the replica sends REPLCONF ACK. After SYNC, it does not.
+    var confirmsOffsets = true
     var wantedContent = Content.everything
 
     /// The parts of the data that REPLCONF RDB-FILTER-ONLY can select.

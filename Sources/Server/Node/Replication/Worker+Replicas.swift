@@ -63,6 +63,7 @@ extension Worker {
         guard let client = clients[id], let replica = client.replica else { return }
         let receiver = SnapshotReceiver(client, replica, wantsPosition: wantsPosition)
         (replica.phase, replica.receiver) = (.waitsForSnapshot, receiver)
+        replica.confirmsOffsets = wantsPosition
         register(client)
         node.replication.add(receiver, now: executor.now)
     }
@@ -155,7 +156,9 @@ extension Worker {
                     giveUp(client)
                     continue
                 }
-                guard silence > Int64(configuration.replicationTimeoutSeconds) else { continue }
+                guard replica.confirmsOffsets, silence > Int64(configuration.replicationTimeoutSeconds) else {
+                    continue
+                }
                 node.log.warning("Disconnecting timedout replica (streaming sync): \(client.address)")
                 close(client)
             case .introducing: break
