@@ -437,3 +437,18 @@ def test_a_replica_need_not_confirm_offsets_after_sync(start):
         time.sleep(3.6)
 
         assert info(primary)["connected_slaves"] == "1"
+
+
+@pytest.mark.apus_only
+def test_a_restarted_replica_continues_with_its_append_only_file(start, workers):
+    primary, replica = connected_nodes(start, workers, "--appendonly", "yes")
+    replica.wait_for_log("Background AOF rewrite finished successfully")
+    write(primary, seed=1)
+
+    replica.stop()
+    write(primary, seed=2)
+    replica.start().call("REPLICAOF", "127.0.0.1", primary.port)
+    wait_for_replica(replica, primary)
+
+    assert contents(replica) == contents(primary)
+    assert replica.log().count("Full resync") == 1

@@ -207,6 +207,14 @@ final class ChangeLog: ChangeRecorder, Sendable {
     /// Notes the present position in the append-only file. Since the last change, replicas may have got a PING.
     func markPosition() { state.withLock { if $0.isFileOn, let position = $0.position { file.mark(position) } } }
 
+    /// Notes the position of a replica in the append-only file. All commands that have run must be in the log.
+    func markReceivedPosition() {
+        state.withLock { state in
+            guard state.isFileOn, state.followsPrimary else { return }
+            file.mark(AOFPosition(history: state.history.id, offset: state.end, database: state.database))
+        }
+    }
+
     /// Appends a command for the replicas only, such as PING, unless the log is not kept or follows a primary.
     func append(command: String...) { append(words: command) }
     func append(words: [String]) {
