@@ -486,3 +486,14 @@ def test_a_target_takes_no_slots_without_its_write_quorum(start):
 
     assert wait_for_end(source, target) == ["failed", "failed"]
     assert values(source, 3) == [0, 1, 2]
+
+
+def test_no_key_is_lost_if_the_target_refuses_writes_of_clients(three):
+    source, target, _ = three
+    fill(source, 3)
+    target.call("CONFIG", "SET", "min-replicas-to-write", 1)
+
+    migrate(source, target, 3443, 3443)
+
+    assert wait_for_end(source, target) == ["success", "success"]
+    assert values(target, 3) == [0, 1, 2]

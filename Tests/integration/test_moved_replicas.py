@@ -51,3 +51,12 @@ def test_a_replica_that_was_reset_is_empty_after_a_restart(nodes):
     replica.restart()
 
     assert replica.call("DBSIZE") == 0
+
+
+def test_a_replica_that_moves_to_another_shard_has_only_the_keys_of_that_shard(nodes):
+    other, _, replica = nodes
+    assert other.call("SET", "b", 1) == "OK"
+
+    replicate(replica, other)
+
+    wait_for(lambda: replica.call("KEYS", "*") == [b"b"], what="the keys are replaced")

@@ -452,3 +452,35 @@ def test_a_restarted_replica_continues_with_its_append_only_file(start, workers)
 
     assert contents(replica) == contents(primary)
     assert replica.log().count("Full resync") == 1
+
+
+@pytest.mark.apus_only
+def test_a_replica_may_load_for_longer_than_the_timeout(start):
+    primary, replica = start("apus", "--repl-diskless-sync-delay", 0, "--repl-timeout", 2), start("apus", "--key-load-delay", 50_000)
+    primary.call("CONFIG", "SET", "rdbcompression", "no")
+    for number in range(90):
+        primary.call("SET", number, "x" * 100_000)
+
+    replica.call("REPLICAOF", "127.0.0.1", primary.port)
+    wait_for_replica(replica, primary)
+
+    assert "timedout" not in primary.log()
+
+
+@pytest.mark.apus_only
+def test_a_full_resynchronization_waits_for_a_running_function(start, workers):
+    primary, replica = start("apus", "--repl-diskless-sync-delay", 1), start("apus", "--busy-reply-threshold", 10, workers=workers)
+    function = "{function_name='spin', callback=function() while true do end end, flags={'no-writes'}}"
+    replica.call("FUNCTION", "LOAD", f"#!lua name=old\nredis.register_function{function}")
+    replica.call("REPLICAOF", "127.0.0.1", primary.port)
+    primary.wait_for_log("asks for synchronization")
+
+    with replica.wire() as wire:
+        wire.send(command("FCALL_RO", "spin", 0))
+        replica.wait_for_log("Loading DB in memory")
+        assert wire.is_quiet()
+        assert replica.call("FUNCTION", "KILL") == "OK"
+        assert "killed" in wire.read()
+
+    wait_for_replica(replica, primary)
+    assert replica.call("FUNCTION", "LIST") == []
