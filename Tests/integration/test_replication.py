@@ -347,3 +347,140 @@ def test_a_paused_replica_does_not_blame_its_primary_for_the_silence(start):
     wait_for_replica(replica, primary)
 
     assert "MASTER timeout" not in replica.log()
+
+
+@pytest.mark.apus_only
+def test_a_replica_that_is_shut_down_under_load_repeats_no_change(start):
+    primary, replica = connected_nodes(start, 4)
+    for turn in range(20):
+        wires = [replica.wire() for _ in range(4)]  # One for each worker.
+        assert all(wire.call("PING") == "PONG" for wire in wires)
+        replica.pause()
+        with primary.wire() as wire:
+            wire.pipeline([("INCR", f"key{number % 50}") for number in range(15_000)])
+        replica.resume()
+
+        wires[turn % 4].send(command("SHUTDOWN", "SAVE"))
+        replica.wait()
+        replica.start().call("REPLICAOF", "127.0.0.1", primary.port)
+        wait_for_replica(replica, primary)
+
+        assert contents(replica) == contents(primary)
+    assert replica.log().count("Full resync") == 1
+
+
+@pytest.mark.apus_only
+def test_a_replica_that_falls_behind_during_its_snapshot_is_given_up(start, workers):
+    limits = ["--client-output-buffer-limit", "replica 1mb 0 0", "--repl-backlog-size", "16kb"]
+    primary = start("apus", "--repl-diskless-sync-delay", 0, "--rdb-key-save-delay", 100_000_000, *limits, workers=workers)
+    primary.call("SET", "slow", 1)
+    with primary.wire() as replica:
+        replica.send(command("PSYNC", "?", -1))
+        replica.until(b"+FULLRESYNC")
+
+        for _ in range(3):
+            primary.call("SET", "k", "x" * (1 << 20))
+
+        primary.wait_for_log("too far behind", 5)
+
+
+@pytest.mark.apus_only
+def test_waitaof_counts_a_replica_while_other_clients_write(start, workers):
+    primary, _ = connected_nodes(start, workers, "--appendonly", "yes")
+    with primary.wire() as wire, primary.wire() as other:
+        wire.call("SET", "k", "v")
+
+        wire.send(command("WAITAOF", 0, 1, 8000))
+        while wire.is_quiet(0.001):
+            other.call("INCR", "counter")
+
+        assert wire.read()[1] == 1
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind", ["apus", "valkey"])
+def test_waitaof_ends_when_the_primary_becomes_a_replica(start, kind):
+    node = start(kind)
+    with node.wire() as wire:
+        wire.send(command("WAITAOF", 0, 1, 3000))
+        assert wire.is_quiet()
+
+        node.call("REPLICAOF", "127.0.0.1", free_port())
+
+        assert str(wire.read()).startswith("UNBLOCKED")
+    assert node.call("WAITAOF", 0, 0, 0) == Error(
+        "ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas are just local and are not propagated."
+    )
+
+
+def test_the_lifetime_of_the_backlog_begins_at_the_promotion(start):
+    first, second = connected_nodes(start, None, "--repl-backlog-ttl", 2)
+    second.call("REPLICAOF", "NO", "ONE")
+    first.call("REPLICAOF", "127.0.0.1", second.port)
+    time.sleep(2.2)
+
+    first.call("REPLICAOF", "NO", "ONE")
+    time.sleep(0.3)
+
+    assert info(first)["repl_backlog_active"] == "1"
+    wait_for(lambda: info(first)["repl_backlog_active"] == "0", what="the backlog is freed")
+
+
+def test_a_maximum_lag_of_zero_allows_writes_without_replicas(start):
+    assert start("apus", "--min-replicas-to-write", 1, "--min-replicas-max-lag", 0).call("SET", "k", "v") == "OK"
+
+
+def test_a_replica_need_not_confirm_offsets_after_sync(start):
+    primary = start("apus", "--repl-diskless-sync-delay", 0, "--repl-timeout", 1)
+    with primary.wire() as replica:
+        replica.send(command("SYNC"))
+        time.sleep(3.6)
+
+        assert info(primary)["connected_slaves"] == "1"
+
+
+@pytest.mark.apus_only
+def test_a_restarted_replica_continues_with_its_append_only_file(start, workers):
+    primary, replica = connected_nodes(start, workers, "--appendonly", "yes")
+    replica.wait_for_log("Background AOF rewrite finished successfully")
+    write(primary, seed=1)
+
+    replica.stop()
+    write(primary, seed=2)
+    replica.start().call("REPLICAOF", "127.0.0.1", primary.port)
+    wait_for_replica(replica, primary)
+
+    assert contents(replica) == contents(primary)
+    assert replica.log().count("Full resync") == 1
+
+
+@pytest.mark.apus_only
+def test_a_replica_may_load_for_longer_than_the_timeout(start):
+    primary, replica = start("apus", "--repl-diskless-sync-delay", 0, "--repl-timeout", 2), start("apus", "--key-load-delay", 50_000)
+    primary.call("CONFIG", "SET", "rdbcompression", "no")
+    for number in range(90):
+        primary.call("SET", number, "x" * 100_000)
+
+    replica.call("REPLICAOF", "127.0.0.1", primary.port)
+    wait_for_replica(replica, primary)
+
+    assert "timedout" not in primary.log()
+
+
+@pytest.mark.apus_only
+def test_a_full_resynchronization_waits_for_a_running_function(start, workers):
+    primary, replica = start("apus", "--repl-diskless-sync-delay", 1), start("apus", "--busy-reply-threshold", 10, workers=workers)
+    function = "{function_name='spin', callback=function() while true do end end, flags={'no-writes'}}"
+    replica.call("FUNCTION", "LOAD", f"#!lua name=old\nredis.register_function{function}")
+    replica.call("REPLICAOF", "127.0.0.1", primary.port)
+    primary.wait_for_log("asks for synchronization")
+
+    with replica.wire() as wire:
+        wire.send(command("FCALL_RO", "spin", 0))
+        replica.wait_for_log("Loading DB in memory")
+        assert wire.is_quiet()
+        assert replica.call("FUNCTION", "KILL") == "OK"
+        assert "killed" in wire.read()
+
+    wait_for_replica(replica, primary)
+    assert replica.call("FUNCTION", "LIST") == []

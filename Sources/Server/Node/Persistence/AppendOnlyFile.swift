@@ -58,6 +58,7 @@ final class AppendOnlyFile: @unchecked Sendable {
 
     private let endCounter = Atomic<Int64>(0)
     let syncedCounter = Atomic<Int64>(0)
+    let durableCounter = Atomic<Int64>(0)
     let writtenCounter = Atomic<Int64>(0)
     /// Whether replies wait for the disk.
     private let holdsRepliesFlag = Atomic<Bool>(false)
@@ -102,6 +103,8 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// All changes before this offset were synced. With `appendfsync no`, or while `no-appendfsync-on-rewrite` applies,
     /// they may only have been written.
     var syncedOffset: Int64 { syncedCounter.load(ordering: .acquiring) }
+    /// Like `syncedOffset`, but it does not advance when a sync is left out. WAITAOF waits for it.
+    var durableOffset: Int64 { durableCounter.load(ordering: .acquiring) }
     /// The size of the changes that the disk thread has not taken yet.
     var bufferedByteCount: Int { pending.withLock { $0.encoder.byteCount } }
 
@@ -112,9 +115,6 @@ final class AppendOnlyFile: @unchecked Sendable {
     func hasWritten(_ offset: Int64) -> Bool {
         writtenCounter.load(ordering: .acquiring) >= offset || !status.withLock { $0.isOn }
     }
-
-    /// Whether changes were recorded after `syncedOffset`.
-    var hasUnsyncedChanges: Bool { endOffset > syncedOffset }
 
     /// Whether a reply must wait for the disk now. A reply may depend on any earlier change, also of another client.
     var holdsReplies: Bool { holdsRepliesFlag.load(ordering: .relaxed) && endOffset > syncedOffset }
@@ -162,6 +162,7 @@ final class AppendOnlyFile: @unchecked Sendable {
         endCounter.store(logOffset, ordering: .releasing)
         writtenCounter.store(logOffset, ordering: .releasing)
         syncedCounter.store(logOffset, ordering: .releasing)
+        durableCounter.store(logOffset, ordering: .releasing)
     }
 
     /// Makes later changes go to a new part. All partitions must be locked, so that the part begins at the moment of

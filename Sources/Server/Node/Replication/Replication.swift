@@ -198,7 +198,7 @@ final class Replication: Sendable {
             let isDue = now - state.lastPing >= Int64(configuration.replicaPingSeconds) * 1000
             if isDue { state.lastPing = now }
             let ttl = Int64(configuration.backlogLifetimeSeconds) * 1000
-            let isOld = state.aloneSince.map { ttl > 0 && state.primary == nil && now - $0 > ttl } ?? false
+            let isOld = state.aloneSince.map { ttl > 0 && state.link == nil && now - $0 > ttl } ?? false
             if isOld { state.aloneSince = nil }
             return (isDue && !state.replicas.isEmpty && state.primary == nil, isOld)
         }
@@ -233,7 +233,8 @@ final class Replication: Sendable {
 
     /// Whether writes are possible (`min-replicas-to-write`, `replica-write-quorum`).
     func hasEnoughReplicas(_ configuration: Configuration, now: Int64) -> Bool {
-        let needed = configuration.minReplicasToWrite
+        // As in Redis, a lag of 0 switches the check off.
+        let needed = configuration.minReplicasMaxLagSeconds == 0 ? 0 : configuration.minReplicasToWrite
         return (needed == 0 || countGood(within: configuration.minReplicasMaxLagSeconds, now: now) >= needed)
             && (configuration.replicaWriteQuorum == 0 || offset(confirmedBy: configuration.replicaWriteQuorum) != nil)
     }
@@ -263,6 +264,8 @@ final class Replication: Sendable {
         let link = primary.map { PrimaryLink(to: $0, node, asksForPromotion: asksForPromotion) }
         let old = state.withLock { state in
             defer { (state.primary, state.link, state.status) = (primary, link, PrimaryLinkStatus()) }
+            // After a promotion, the other replicas get the whole `repl-backlog-ttl` to connect.
+            if state.aloneSince != nil { state.aloneSince = Clock.unixMilliseconds() }
             return state.link
         }
         if !executor.core.isClusterEnabled {

@@ -80,6 +80,10 @@ extension Worker {
 
     // MARK: The stream
 
+    /// Whether the end of the change log matches the data when this worker has locked all partitions. On a replica, the
+    /// first worker logs commands only after it has unlocked their partitions.
+    var seesExactOffset: Bool { index == 0 || !core.conditions.current.isReplica }
+
     /// Runs commands of the primary, and adds them to the change log as they were received.
     func applyChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         executor.isFollowing = true
@@ -142,8 +146,8 @@ extension Worker {
         node.replication.changeStatus(link) { ($0.lastContact, $0.upToDateAt) = (contact, contact) }
         mustConfirmOffset = false
         var words = ["REPLCONF", "ACK", "\(node.changeLog.endOffset)"]
-        let file = node.appendOnlyFile
-        if file.status.withLock({ $0.isOn && $0.hasBase }), !file.hasUnsyncedChanges { words += ["FACK", words[2]] }
+        primary.syncProgress.update(node.appendOnlyFile, streamOffset: node.changeLog.endOffset)
+        if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }
         ChangeGroup.command(words).withBytes { primary.keep($0) }
         flush(primary)
     }

@@ -63,6 +63,7 @@ extension Worker {
         guard let client = clients[id], let replica = client.replica else { return }
         let receiver = SnapshotReceiver(client, replica, wantsPosition: wantsPosition)
         (replica.phase, replica.receiver) = (.waitsForSnapshot, receiver)
+        replica.confirmsOffsets = wantsPosition
         register(client)
         node.replication.add(receiver, now: executor.now)
     }
@@ -147,15 +148,17 @@ extension Worker {
             case .waitsForSnapshot, .receivesSnapshot:
                 guard let receiver = replica.receiver else { continue }
                 receiver.keepAlive()
-                guard receiver.hasBegun.load(ordering: .acquiring), !replica.wantsOnlySnapshot else { continue }
                 // The rest of the snapshot is useless without the changes after it.
-                if !node.changeLog.hasReader(client.id) { giveUp(client) }
+                let needsChanges = receiver.hasBegun.load(ordering: .acquiring) && !replica.wantsOnlySnapshot
+                if needsChanges, !node.changeLog.hasReader(client.id) { giveUp(client) }
             case .online, .loads:
                 guard node.changeLog.hasReader(client.id) else {
                     giveUp(client)
                     continue
                 }
-                guard silence > Int64(configuration.replicationTimeoutSeconds) else { continue }
+                guard replica.confirmsOffsets, silence > Int64(configuration.replicationTimeoutSeconds) else {
+                    continue
+                }
                 node.log.warning("Disconnecting timedout replica (streaming sync): \(client.address)")
                 close(client)
             case .introducing: break
