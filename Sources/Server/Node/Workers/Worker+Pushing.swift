@@ -5,6 +5,7 @@
 // more is published, the fewer system calls a message needs.
 
 internal import Cluster
+internal import Configuration
 internal import Engine
 internal import Protocol
 
