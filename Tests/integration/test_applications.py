@@ -5,6 +5,9 @@ import json
 
 import celery
 import celery.contrib.testing.worker
+import redis
+
+from nodes import join
 
 WORKERS = [1, 4]
 
@@ -74,3 +77,17 @@ def test_a_job_queue_behaves_as_on_redis(compare):
             compare("EVALSHA", fail, 1, "{q}:", job[0], "other")
             compare("EVALSHA", fail, 1, "{q}:", job[0], "mine")
     assert len(compare("XRANGE", "{q}:events", "-", "+")) == 12
+
+
+def test_locks_and_job_queues_work_on_every_node_of_a_cluster(start, workers):
+    nodes = [start("apus", cluster=True, workers=workers) for _ in range(3)]
+    join(nodes)
+    with redis.RedisCluster(host="127.0.0.1", port=nodes[0].port) as client:
+        add, take, fail = (client.script_load(script) for script in (ADD, TAKE, FAIL))
+        for queue in "{a}:", "{b}:", "{c}:":
+            with client.lock(queue + "lock", timeout=30):
+                client.evalsha(add, 1, queue, json.dumps({"name": "job", "due": 5, "attempts": 1}))
+                assert client.evalsha(take, 1, queue, 5, "mine") == [b"1", 1]
+                client.evalsha(fail, 1, queue, 1, "mine")
+
+    assert [len(node.call("KEYS", "*events")) for node in nodes] == [1, 1, 1]
