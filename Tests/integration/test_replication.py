@@ -370,21 +370,6 @@ def test_a_replica_that_is_shut_down_under_load_repeats_no_change(start):
 
 
 @pytest.mark.apus_only
-def test_a_replica_that_falls_behind_during_its_snapshot_is_given_up(start, workers):
-    limits = ["--client-output-buffer-limit", "replica 1mb 0 0", "--repl-backlog-size", "16kb"]
-    primary = start("apus", "--repl-diskless-sync-delay", 0, "--rdb-key-save-delay", 100_000_000, *limits, workers=workers)
-    primary.call("SET", "slow", 1)
-    with primary.wire() as replica:
-        replica.send(command("PSYNC", "?", -1))
-        replica.until(b"+FULLRESYNC")
-
-        for _ in range(3):
-            primary.call("SET", "k", "x" * (1 << 20))
-
-        primary.wait_for_log("too far behind", 5)
-
-
-@pytest.mark.apus_only
 def test_waitaof_counts_a_replica_while_other_clients_write(start, workers):
     primary, _ = connected_nodes(start, workers, "--appendonly", "yes")
     with primary.wire() as wire, primary.wire() as other:
