@@ -127,6 +127,16 @@ def test_a_restarted_replica_still_has_expired_keys(start, workers):
     assert node.call("DBSIZE") == 1
 
 
+def test_own_keys_of_a_writable_replica_are_ordinary_keys_after_its_promotion(start, workers):
+    node = start("apus", "--replica-read-only", "no", "--replicaof", "127.0.0.1", free_port(), workers=workers)
+    with node.wire() as wire:
+        writes = [("SET", name, 1, "PX", 500) for name in ("brief", "lasting")]
+        assert wire.pipeline([*writes, ("REPLICAOF", "NO", "ONE"), ("PERSIST", "lasting")]) == ["OK", "OK", "OK", 1]
+
+    wait_for(lambda: node.call("DBSIZE") < 2, what="the expired key is removed")
+    assert node.call("KEYS", "*") == [b"lasting"]
+
+
 def test_a_writable_replica_removes_its_own_expired_keys_before_it_has_synchronized(start, workers):
     replica = start("apus", "--replica-read-only", "no", workers=workers)
     assert replica.call("REPLICAOF", "127.0.0.1", free_port()) == "OK"

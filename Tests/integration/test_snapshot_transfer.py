@@ -119,3 +119,16 @@ def test_a_save_and_a_replica_share_a_snapshot_but_not_a_failure(start, primary,
     if failing != "file":
         primary.restart()
         assert primary.call("DBSIZE") == KEYS
+
+
+def test_undeclared_keys_of_a_script_are_copied_before_they_change(start, primary):
+    replica = follow(start, primary)
+    wait_for(lambda: primary.client().info("persistence")["current_save_keys_processed"] > 0)
+
+    primary.call("EVAL", f"for number = 0, {KEYS - 1} do redis.call('APPEND', 'key:' .. number, 'x') end", 0)
+    assert primary.client().info("persistence")["rdb_bgsave_in_progress"]
+    primary.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+
+    wait_for_replica(replica, primary)
+    with replica.wire() as wire:
+        assert set(wire.pipeline([("STRLEN", f"key:{number}") for number in range(KEYS)])) == {1001}
