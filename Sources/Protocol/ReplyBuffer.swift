@@ -114,6 +114,7 @@ public final class ReplyBuffer {
         var wanted = capacity
         while wanted < filled + count { wanted *= 2 }
         guard wanted > capacity else { return }
+        wanted = apus_size_class(wanted)  // So that the memory of a client is counted exactly.
         let larger = unsafe UnsafeMutableRawPointer(apus_allocate(wanted))
         unsafe larger.unsafelyUnwrapped.copyMemory(from: base, byteCount: filled)
         unsafe apus_free(base, capacity)
