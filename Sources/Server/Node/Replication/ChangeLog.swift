@@ -101,6 +101,9 @@ final class ChangeLog: ChangeRecorder, Sendable {
             guard isKept, !followsPrimary else { return nil }
             return AOFPosition(history: history.id, offset: end, database: database)
         }
+
+        /// Removes the readers, too. Until their workers disconnect them, they would store new bytes under the old id.
+        mutating func branch(to new: ReplicationHistory) { (history, readers) = (new, [:]) }
     }
 
     enum Reading {
@@ -349,7 +352,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
                 // those of the primary belong.
                 if state.end != offset { (state.blocks, state.readers) = ([], [:]) }
                 if id != state.history.id {
-                    state.history = ReplicationHistory(id: id, previousID: state.history.id, previousEnd: offset)
+                    state.branch(to: ReplicationHistory(id: id, previousID: state.history.id, previousEnd: offset))
                 }
             }
             (state.end, state.isKept, state.followsPrimary) = (offset, true, true)
@@ -375,7 +378,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     func lead() {
         state.withLock { state in
             guard state.followsPrimary else { return }
-            state.history = state.history.branched(at: state.end)
+            state.branch(to: state.history.branched(at: state.end))
             (state.followsPrimary, state.mustSelect) = (false, true)
         }
     }

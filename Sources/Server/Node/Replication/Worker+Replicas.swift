@@ -47,7 +47,9 @@ extension Worker {
 
     /// Closes the connection to a replica that needs changes which the log does not have any more.
     private func giveUp(_ client: Client) {
-        node.log.warning("Replica \(client.address) is too far behind. Its connection is closed.")
+        node.log.warning(
+            "Replica \(client.address) is too far behind, or has an old replication ID. It is disconnected."
+        )
         close(client)
     }
 
