@@ -160,6 +160,17 @@ QUICK = [
     "unit/info-command", "unit/other",
 ]
 
+# Changes to the suite: the file, a text, and its replacement, in which & stands for the text.
+PATCHES = [
+    # Apus has no debugger, and the error would abort the whole file.
+    ("unit/scripting", "r script debug sync", "catch {&}"),
+    # These tests expect requests of different connections to run in the order in which they were sent. With several
+    # workers, they must wait for the earlier request.
+    ("unit/type/list", "$rd1 brpoplpush blist{t} target1{t} 0", "&; wait_for_blocked_clients_count 1"),
+    ("unit/type/list", "$rd2 brpoplpush blist{t} target2{t} 0", "&; wait_for_blocked_clients_count 2"),
+    ("unit/client-eviction", "catch {client_field obuf-client1 name} e", "after 200; &"),
+]
+
 # The number of ports reserved for each parallel job.
 PORT_COUNT = 400
 
@@ -231,10 +242,12 @@ def install_server(suite, command, options):
             link.symlink_to(path)
 
 
-def tolerate_missing_debugger():
-    """Patches unit/scripting to ignore that Apus refuses SCRIPT DEBUG SYNC. The error would abort the whole file."""
-    file = SUITE / "tests/unit/scripting.tcl"
-    file.write_text(file.read_text().replace("\n    r script debug sync\n", "\n    catch {r script debug sync}\n"))
+def patch_suite():
+    for name, old, form in PATCHES:
+        file = SUITE / f"tests/{name}.tcl"
+        text, new = file.read_text(), form.replace("&", old)
+        if new not in text:
+            file.write_text(text.replace(old, new))
 
 
 def make_certificates():
@@ -416,7 +429,7 @@ def main():
     arguments = parser.parse_args()
 
     fetch_suite()
-    tolerate_missing_debugger()
+    patch_suite()
     make_certificates()
 
     recorded = read_record(arguments.record)
