@@ -374,7 +374,7 @@ def parse_cluster(text, left_out):
     """Like `parse`, for the output of runtest-cluster. Tests in `left_out` still run, but a failure counts as "skip".
     """
     outcomes = {}
-    for line in text.splitlines():
+    for line in re.sub(r"Waiting for process \d+ to exit...\n", "", text).splitlines():
         if match := CLUSTER_OUTCOME.match(line):
             name = stable(match[1])
             failed = "skip" if match[1] in left_out else "err"

@@ -87,7 +87,8 @@ def test_a_replica_that_falls_behind_during_its_snapshot_is_closed(primary):
     primary.call("CONFIG", "SET", "client-output-buffer-limit", "replica 100kb 0 0")
     with primary.wire() as replica:
         replica.call("REPLCONF", "capa", "eof")
-        assert replica.call("PSYNC", "?", -1).startswith("FULLRESYNC")
+        replica.send(command("PSYNC", "?", -1))
+        replica.until(b"+FULLRESYNC")
 
         for _ in range(40):
             primary.call("SET", "k", "x" * 100_000)
