@@ -195,8 +195,8 @@ final class Worker: @unchecked Sendable {
     /// moved.
     private func conditionsDidChange() {
         resumedVersion = core.conditions.version
+        executor.learnConditions()  // An idle worker would otherwise join a snapshot only at its next tick.
         if core.isClusterEnabled {
-            executor.learnConditions()
             executor.endLostSubscriptions()
             for client in clients.values where client.waitsForKeys { executor.redirectWait(of: client) }
         }
