@@ -11,7 +11,7 @@ extension Client {
     /// The estimated memory of the client with its buffers and its state, such as subscriptions and queued commands.
     var memoryByteCount: Int {
         var sum = Self.ownByteCount + input.allocatedByteCount + fieldsets.byteCount
-        if isEncrypted { sum += TLSConnection.ownByteCount }
+        if isEncrypted, !isReplica { sum += TLSConnection.ownByteCount }
         if isSubscriber { sum += subscriptionByteCount }
         if let tracking { sum += tracking.byteCount }
         if let pending { sum += pending.allocatedByteCount + (transport.tls?.bufferByteCount ?? 0) }
