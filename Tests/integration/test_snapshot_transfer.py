@@ -61,7 +61,7 @@ def test_a_replica_waits_for_a_file_that_takes_longer_than_its_timeout(start, pr
 def test_a_snapshot_ends_when_its_last_replica_is_gone(start, primary):
     primary.call("DEBUG", "POPULATE", 10 * KEYS, "more", 1000)
     replica = follow(start, primary)
-    wait_for(lambda: "send_bulk" in info(primary).get("slave0", ""))
+    wait_for(lambda: primary.client().info("persistence")["current_save_keys_processed"] > 0)
 
     replica.call("REPLICAOF", "NO", "ONE")
 

@@ -197,6 +197,8 @@ final class ReplicaOutput: SnapshotDestination {
 
     private func sendFile() {
         guard failure == nil else { return }
+        // As in Redis, a replica that gets its snapshot without a file is shown as waiting until the end.
+        for receiver in receivers { replication.change(receiver.clientID) { $0.phase = .receivesSnapshot } }
         beginTransfer("$\(byteCount)\r\n")
         lseek(file, 0, SEEK_SET)
         var buffer = [UInt8](repeating: 0, count: 256 << 10)
@@ -212,10 +214,7 @@ final class ReplicaOutput: SnapshotDestination {
     }
 
     private func beginTransfer(_ header: String) {
-        for receiver in receivers {
-            receiver.setTaken(true)
-            replication.change(receiver.clientID) { $0.phase = .receivesSnapshot }
-        }
+        for receiver in receivers { receiver.setTaken(true) }
         Array(header.utf8).withBytes { send($0) }
     }
 
