@@ -9,11 +9,23 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <syslog.h>
 #include <unistd.h>
 
 /// jemalloc reads its options here. By default it caches blocks up to 32 KiB, which can add a megabyte for each thread.
 const char *malloc_conf = "tcache_max:1024";
+
+bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds) {
+    // This is `struct sched_attr`, which glibc declares only since 2.41.
+    struct {
+        uint32_t size, policy;
+        uint64_t flags;
+        int32_t nice, priority;
+        uint64_t runtime, deadline, period;
+    } attributes = {.size = sizeof attributes, .policy = SCHED_BATCH, .nice = nice, .runtime = slice_nanoseconds};
+    return syscall(SYS_sched_setattr, 0, &attributes, 0) == 0;
+}
 
 int apus_accept(int listener) { return accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC); }
 

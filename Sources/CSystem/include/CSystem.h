@@ -52,6 +52,9 @@ int apus_accept(int listener);
 /// Names the calling thread. The name may have at most 15 bytes.
 void apus_name_thread(const char *name);
 
+/// Gives the calling thread the policy SCHED_BATCH, a nice value and a time slice. Returns false if the system refuses.
+bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds);
+
 /// Lets the calling thread run only on these processors. Returns false if the system refuses.
 bool apus_bind_thread(const int *processors, size_t count);
 

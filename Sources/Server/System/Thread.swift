@@ -48,5 +48,10 @@ enum Thread {
     }
 
     /// Lowers the priority of the calling thread to nice 10, so that the scheduler prefers the workers.
-    static func yieldToWorkers() { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10) }
+    ///
+    /// The thread also gets a longer time slice than the default. Since Linux 6.12, a worker that wakes up can then
+    /// interrupt it at once.
+    static func yieldToWorkers() {
+        if !apus_schedule_as_batch(10, 4_000_000) { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10) }
+    }
 }
