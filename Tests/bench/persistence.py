@@ -33,7 +33,7 @@ def wait_until_saved(wire, every=0.002):
 @contextlib.contextmanager
 def separate_cores(node):
     """Gives the calling thread a core of its own, and the server all others. A client on another machine would not wait
-    for the threads of a save either.
+    for the server's background threads either.
     """
     def bind(client, server):
         os.sched_setaffinity(0, client)
