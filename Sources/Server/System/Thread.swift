@@ -53,5 +53,6 @@ enum Thread {
     /// interrupt it at once.
     static func yieldToWorkers() {
         if !apus_schedule_as_batch(10, 4_000_000) { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10) }
+        sched_yield()  // A new thread may have interrupted the worker that has started it.
     }
 }
