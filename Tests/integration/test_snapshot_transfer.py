@@ -96,32 +96,6 @@ def test_a_replica_that_falls_behind_during_its_snapshot_is_closed(primary):
         wait_for(lambda: info(primary)["connected_slaves"] == "0", seconds=4)
 
 
-@pytest.mark.parametrize("failing", ["nothing", "file", "replica"])
-def test_a_save_and_a_replica_share_a_snapshot_but_not_a_failure(start, primary, failing):
-    persistence = lambda: primary.client().info("persistence")
-    if failing == "file":
-        (primary.folder / f"temp-{primary.process.pid}.rdb").mkdir()
-    primary.call("BGREWRITEAOF")
-    assert primary.call("BGSAVE", "SCHEDULE") == "Background saving scheduled"
-    replica = follow(start, primary)
-
-    primary.wait_for_log("Starting BGSAVE for SYNC", 60)
-    assert "Background saving started" in primary.log()
-    assert (persistence()["rdb_saves"], persistence()["rdb_last_bgsave_status"]) == (0, "ok")
-    if failing == "replica":
-        replica.kill()
-    primary.call("CONFIG", "SET", "rdb-key-save-delay", 0)
-
-    wait_for(lambda: not persistence()["rdb_bgsave_in_progress"])
-    assert persistence()["rdb_last_bgsave_status"] == ("err" if failing == "file" else "ok")
-    if failing != "replica":
-        wait_for_replica(replica, primary)
-        assert (replica.call("DBSIZE"), primary.client().info("stats")["sync_full"]) == (KEYS, 1)
-    if failing != "file":
-        primary.restart()
-        assert primary.call("DBSIZE") == KEYS
-
-
 def test_undeclared_keys_of_a_script_are_copied_before_they_change(start, primary):
     replica = follow(start, primary)
     wait_for(lambda: primary.client().info("persistence")["current_save_keys_processed"] > 0)

@@ -84,7 +84,7 @@ final class Saver: Sendable {
     /// Lets a save start as soon as no snapshot is running.
     func schedule() { state.withLock { $0.isScheduled = true } }
 
-    /// Starts to save in the background. Replicas that wait for a snapshot get the same one.
+    /// Starts to save in the background.
     ///
     /// - Parameter atEnd: a function that gets whether the save succeeded. It may run on any thread.
     /// - Returns: false if any snapshot is running already.
@@ -98,22 +98,15 @@ final class Saver: Sendable {
         state.withLock { ($0.startTime, $0.lastAttemptTime, $0.isScheduled) = (now, now, false) }
         node.log.notice("Background saving started by pid \(getpid())")
         let changeCount = Atomic<Int>(0)
-        let delivery = node.replication.takeDelivery(node, configuration, now: now)
         let thread = SnapshotThread(node, configuration) {
-            let file = ReplacementFile(configuration.dumpPath, temporaryName: Self.temporaryName)
-            guard let delivery else { return file }
-            return FileAndReplicas(file, delivery.makeOutput())
+            ReplacementFile(configuration.dumpPath, temporaryName: Self.temporaryName)
         }
         self.thread.withLock { $0 = thread }
         thread.start(
-            atStart: { executor in
-                changeCount.store(node.core.changeCount, ordering: .relaxed)
-                delivery?.begin(executor)
-            },
+            atStart: { _ in changeCount.store(node.core.changeCount, ordering: .relaxed) },
             atEnd: { [self] result in
                 self.thread.withLock { $0 = nil }
                 end(result, changeCount: changeCount.load(ordering: .relaxed), node)
-                delivery?.end(result)
                 if case .success = result { atEnd?(true) } else { atEnd?(false) }
             }
         )

@@ -8,6 +8,21 @@ internal import Keyspace
 internal import Protocol
 internal import Synchronization
 
+/// The destination of a snapshot. Thread: one at a time.
+protocol SnapshotDestination: AnyObject {
+    var byteCount: Int { get }
+    /// The first error. Nothing is written after it.
+    var failure: SystemError? { get }
+    /// Called once, after the moment of the snapshot and before the first `write`.
+    func begin()
+    func write(_ bytes: Bytes)
+    func complete() throws(SystemError)
+}
+
+extension SnapshotDestination {
+    func begin() {}
+}
+
 /// Takes one snapshot and writes it.
 ///
 /// Thread: any. `start` creates the thread that writes.

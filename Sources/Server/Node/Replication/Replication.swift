@@ -156,20 +156,13 @@ final class Replication: Sendable {
 
     /// Starts a snapshot for waiting replicas. Called several times per second.
     func serveReceivers(_ node: Node, _ configuration: Configuration, now: Int64) {
-        guard !receiversToServe(configuration, now: now).isEmpty, node.reserveSnapshot() else { return }
-        guard let delivery = takeDelivery(node, configuration, now: now) else { return node.releaseSnapshot() }
-        delivery.start()
-    }
-
-    /// Removes the replicas whose snapshot should begin now; nil if there are none. The caller has reserved the snapshot.
-    func takeDelivery(_ node: Node, _ configuration: Configuration, now: Int64) -> SnapshotDelivery? {
         let receivers = receiversToServe(configuration, now: now)
-        guard !receivers.isEmpty else { return nil }
+        guard !receivers.isEmpty, node.reserveSnapshot() else { return }
         state.withLock { state in
             state.receivers.removeAll { receiver in receivers.contains { $0 === receiver } }
             state.firstRequest = now
         }
-        return SnapshotDelivery(to: receivers, node, configuration)
+        SnapshotDelivery(to: receivers, node, configuration).start()
     }
 
     // MARK: Failover

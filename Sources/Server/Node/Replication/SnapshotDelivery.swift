@@ -22,8 +22,6 @@ final class SnapshotReceiver: Sendable {
     let isLost = Atomic<Bool>(false)
     /// Whether the snapshot has begun, and the replica was added to the readers of the change log.
     let hasBegun = Atomic<Bool>(false)
-    /// Whether the whole snapshot was sent.
-    let isComplete = Atomic<Bool>(false)
     private let transport: Transport
     /// Whether the snapshot's thread is using the connection.
     private let isTaken = Mutex(false)
@@ -78,26 +76,25 @@ final class SnapshotDelivery: Sendable {
         (self.receivers, self.node, self.configuration) = (receivers, node, configuration)
     }
 
-    /// Takes a snapshot for the replicas alone. The caller has reserved it.
     func start() {
-        node.replication.isSendingSnapshot = true
-        SnapshotThread(node, configuration, to: makeOutput).start(atStart: begin) { [self] result in
-            node.replication.isSendingSnapshot = false
-            node.releaseSnapshot()
-            end(result)
-        }
-    }
-
-    func makeOutput() -> ReplicaOutput {
         node.log.notice("Starting BGSAVE for SYNC with target: replicas sockets")
         node.log.notice("Background RDB transfer started by pid \(getpid())")
-        return ReplicaOutput(receivers, node.replication, configuration) { [self] in
-            position.withLock { position in position.map { "+FULLRESYNC \($0.history) \($0.offset)\r\n" } ?? "" }
+        node.replication.isSendingSnapshot = true
+        let thread = SnapshotThread(node, configuration) { [self] in
+            ReplicaOutput(receivers, node.replication, configuration) { [self] in
+                position.withLock { position in
+                    position.map { "+FULLRESYNC \($0.history) \($0.offset)\r\n" } ?? ""
+                }
+            }
         }
+        thread.start(
+            atStart: { [self] executor in begin(executor) },
+            atEnd: { [self] result in end(result) }
+        )
     }
 
     /// Runs at the moment of the snapshot, with all partitions locked.
-    func begin(_ executor: Executor) {
+    private func begin(_ executor: Executor) {
         if executor.call.hasVolatileFields, !receivers.allSatisfy(\.readsFieldExpiry) {
             node.log.warning(
                 "A replica may refuse the snapshot: hash fields with an expiry need the RDB format of Valkey 9"
@@ -114,21 +111,21 @@ final class SnapshotDelivery: Sendable {
         }
     }
 
-    /// - Parameter result: if a save shares the snapshot, the result of the save.
-    func end(_ result: Result<Int, SystemError>) {
+    private func end(_ result: Result<Int, SystemError>) {
+        node.replication.isSendingSnapshot = false
+        node.releaseSnapshot()
         let offset = position.withLock { $0?.offset } ?? 0
-        if receivers.contains(where: { $0.isComplete.load(ordering: .relaxed) }) {
-            node.log.notice("Background RDB transfer terminated with success")
-        } else if case .failure(let error) = result {
-            node.log.warning("Background RDB transfer error: \(error)")
-        } else {
-            node.log.warning("Background RDB transfer error")
+        var isComplete = false
+        switch result {
+        case .success(let byteCount):
+            isComplete = true
+            node.log.notice("Background RDB transfer terminated with success, \(byteCount) bytes")
+        case .failure(let error): node.log.warning("Background RDB transfer error: \(error)")
         }
         for receiver in receivers {
             node.core.post(
-                .perform { executor in
-                    let isComplete =
-                        receiver.isComplete.load(ordering: .relaxed) && !receiver.isLost.load(ordering: .relaxed)
+                .perform { [isComplete] executor in
+                    let isComplete = isComplete && !receiver.isLost.load(ordering: .relaxed)
                     executor.worker.snapshotWasSent(to: receiver.clientID, from: offset, isComplete: isComplete)
                 },
                 to: receiver.worker
@@ -192,7 +189,6 @@ final class ReplicaOutput: SnapshotDestination {
     func complete() throws(SystemError) {
         if usesFile { sendFile() } else { endMark.withBytes { send($0) } }
         if let failure { throw failure }
-        for receiver in receivers { receiver.isComplete.store(true, ordering: .relaxed) }
     }
 
     private func sendFile() {
