@@ -5,12 +5,18 @@ internal import Scripting
 
 /// Thread: the worker's.
 final class CompiledPrograms {
+    private struct Lookup {
+        let program: ObjectIdentifier
+        let index: Int
+        let code: LuaReference
+    }
+
     let environment: ScriptEnvironment
     private let registry: ScriptRegistry
     /// The code of each entry of a program.
     private var compiled: [ObjectIdentifier: (program: Program, code: [LuaReference])] = [:]
     /// The last result of `code(of:)`. Repeated calls of one script need no hashing.
-    private var last: (program: ObjectIdentifier, index: Int, code: LuaReference)?
+    private var last: Lookup?
     private var sweptVersion = 0
     /// At this number of compiled programs, `keep` frees the removed ones without waiting for the periodic sweep.
     private var sweepThreshold = 0
@@ -24,10 +30,10 @@ final class CompiledPrograms {
     /// Returns nil if this worker has not compiled the script yet.
     func code(of script: Script) -> LuaReference? {
         let program = ObjectIdentifier(script.program)
-        if last?.program != program || last?.index != script.index {
-            last = compiled[program].map { (program, script.index, $0.code[script.index]) }
-        }
-        return last?.code
+        if let last, last.program == program, last.index == script.index { return last.code }
+        guard let code = compiled[program]?.code[script.index] else { return nil }
+        last = Lookup(program: program, index: script.index, code: code)
+        return code
     }
 
     /// Compiles and caches a program. Returns the code of each of its `entries`.
