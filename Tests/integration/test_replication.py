@@ -380,6 +380,25 @@ def test_a_replica_that_is_shut_down_under_load_repeats_no_change(start):
 
 
 @pytest.mark.apus_only
+@pytest.mark.parametrize("interruption", ["restart", "broken link"])
+def test_a_restarted_replica_continues_again_before_it_gets_a_change(start, interruption):
+    primary, replica = connected_nodes(start, 1, "--save", "3600 1", "--repl-ping-replica-period", 3600)
+    primary.call("INCR", "counter")
+    wait_for_replica(replica, primary)
+    replica.restart().call("REPLICAOF", "127.0.0.1", primary.port)
+    wait_for_replica(replica, primary)
+
+    if interruption == "restart":
+        replica.restart().call("REPLICAOF", "127.0.0.1", primary.port)
+    else:
+        assert replica.call("CLIENT", "KILL", "TYPE", "master") == 1
+    wait_for_replica(replica, primary)
+
+    assert replica.call("GET", "counter") == b"1"
+    assert primary.client().info("stats")["sync_full"] == 1
+
+
+@pytest.mark.apus_only
 def test_waitaof_counts_a_replica_while_other_clients_write(start, workers):
     primary, _ = connected_nodes(start, workers, "--appendonly", "yes")
     with primary.wire() as wire, primary.wire() as other:

@@ -21,6 +21,13 @@ struct ReplicationHistory: Equatable, Sendable {
     var previousID: String?
     /// Both histories are equal up to this offset.
     var previousEnd: Int64 = 0
+    /// The ID that the primary has accepted for `previousEnd`; nil if this node has branched by itself. The primary may
+    /// not know `previousID`, because this node makes up an ID at each start and promotion.
+    var acceptedID: String?
+
+    /// The ID with which a node at `offset` asks a primary to continue. If nothing has changed since the branch, this
+    /// is an older ID, because more nodes know it.
+    func resumeID(at offset: Int64) -> String { offset == previousEnd ? acceptedID ?? previousID ?? id : id }
 
     /// Whether a node with the first `offset` bytes of the history `id` can continue with `self`. The caller checks
     /// that the log has at least `offset` bytes.
@@ -31,6 +38,11 @@ struct ReplicationHistory: Equatable, Sendable {
     /// The history after a promotion at `offset`.
     func branched(at offset: Int64) -> ReplicationHistory {
         ReplicationHistory(previousID: id, previousEnd: offset)
+    }
+
+    /// The history after a primary with the ID `newID` has agreed to continue at `offset`.
+    func continued(as newID: String, at offset: Int64) -> ReplicationHistory {
+        ReplicationHistory(id: newID, previousID: id, previousEnd: offset, acceptedID: resumeID(at: offset))
     }
 }
 
@@ -169,9 +181,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     var resumePosition: (history: String?, offset: Int64) {
         state.withLock { state in
             guard state.isKept else { return (nil, state.end) }
-            // A node that has changed nothing since its promotion or its start can still continue the former history.
-            let isUnchanged = state.history.previousEnd == state.end
-            return (isUnchanged ? state.history.previousID ?? state.history.id : state.history.id, state.end)
+            return (state.history.resumeID(at: state.end), state.end)
         }
     }
 
@@ -351,9 +361,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
                 // Clients may have written to this replica while it connected. Their changes are then in the log where
                 // those of the primary belong.
                 if state.end != offset { (state.blocks, state.readers) = ([], [:]) }
-                if id != state.history.id {
-                    state.branch(to: ReplicationHistory(id: id, previousID: state.history.id, previousEnd: offset))
-                }
+                if id != state.history.id { state.branch(to: state.history.continued(as: id, at: offset)) }
             }
             (state.end, state.isKept, state.followsPrimary) = (offset, true, true)
         }
