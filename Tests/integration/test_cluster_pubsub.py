@@ -134,9 +134,19 @@ def serves(node, channel):
     return not isinstance(node.call("SPUBLISH", channel, "x"), Error)
 
 
+def agree_on_epochs(nodes):
+    """Whether each primary has an epoch of its own, and knows those of the others."""
+    ids = [node.id for node in nodes]
+    views = {tuple(lines[id][6] for id in ids) for lines in (node.nodes() for node in nodes)}
+    return len(views) == 1 and len(set(views.pop())) == len(nodes)
+
+
 def move(nodes, giver, taker, slot):
     if giver is taker:
         return
+    # The taker chooses its epoch without a vote. If it does not know the giver's epoch yet, its own may be too low.
+    # The other nodes then ignore its claim.
+    wait_for(lambda: agree_on_epochs(nodes), 30, what="all primaries agree on their epochs")
     assert taker.call("CLUSTER", "SETSLOT", slot, "IMPORTING", giver.id) == "OK"
     assert giver.call("CLUSTER", "SETSLOT", slot, "MIGRATING", taker.id) == "OK"
     assert taker.call("CLUSTER", "SETSLOT", slot, "NODE", taker.id) == "OK"
