@@ -111,6 +111,7 @@ enum AtomicMigrationCommands {
         let (node, words) = (call.node, call.words(from: 3))
         if word == "ESTABLISH", let request = try? SlotImportRequest(words) {
             let migration = SlotMigration(tracking: request.name, request.ranges)
+            call.worker.importsOfPrimary.append(migration)
             node.core.post(.perform { node.track(migration, $0) }, to: call.worker.index)
         } else if word == "FINISH", let result = SlotMigrationResult(words) {
             // The stream waits until the keys of a failed import are deleted, because a new attempt may follow.

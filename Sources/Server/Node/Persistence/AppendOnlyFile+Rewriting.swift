@@ -45,6 +45,7 @@ extension AppendOnlyFile {
                 guard status.withLock({ $0.isOn }) else { return }
                 if startsLog { node.changeLog.recordToFile(true, executor) }
                 startPart(isFirst: startsLog)
+                executor.worker.markReceivedPosition()  // The base has no position.
             },
             atEnd: { [self] result in
                 rewriteThread.withLock { $0 = nil }

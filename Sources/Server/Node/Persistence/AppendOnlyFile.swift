@@ -42,6 +42,13 @@ final class AppendOnlyFile: @unchecked Sendable {
         var changeCount = 0
         /// The number of changes that end the sleep of the disk thread.
         var awaitedCount = 1
+        /// Whether the disk thread must leave the changes in the encoder (`holdChanges`).
+        var isHeld = false
+        /// Whether the disk thread has tried to take the held changes.
+        var isRequested = false
+
+        /// Whether the changes in the encoder end the sleep of the disk thread.
+        var hasAwaitedChanges: Bool { changeCount >= awaitedCount && !isRequested }
     }
 
     unowned let node: Node
@@ -143,13 +150,34 @@ final class AppendOnlyFile: @unchecked Sendable {
             )
             endCounter.store(pending.logOffset, ordering: .releasing)
             pending.changeCount += 1
-            return pending.changeCount >= pending.awaitedCount
+            return pending.hasAwaitedChanges
         }
         if isAwaited { wakeDiskThread() }
     }
 
     /// Notes the position in the replication history after all changes. `ChangeLog` calls this with its lock.
-    func mark(_ position: AOFPosition) { pending.withLock { $0.encoder.mark(position) } }
+    func mark(_ position: AOFPosition) {
+        let isAwaited = pending.withLock { pending in
+            pending.encoder.mark(position)
+            pending.changeCount = max(1, pending.changeCount)
+            return pending.hasAwaitedChanges
+        }
+        if isAwaited { wakeDiskThread() }
+    }
+
+    /// Keeps changes from the disk thread until `releaseChanges`. A replica knows its position only after a batch of
+    /// commands, and the file must get the batch and the position in one write.
+    func holdChanges() { pending.withLock { $0.isHeld = true } }
+
+    func releaseChanges() {
+        let isRequested = pending.withLock { pending in
+            defer { (pending.isHeld, pending.isRequested) = (false, false) }
+            // The next batch may begin before the disk thread wakes up.
+            if pending.isRequested { Self.closeEncoder(&pending) }
+            return pending.isRequested
+        }
+        if isRequested { wakeDiskThread() }
+    }
 
     func setHasTimestamps(_ hasTimestamps: Bool) {
         self.hasTimestamps.store(hasTimestamps, ordering: .relaxed)
@@ -200,7 +228,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// Returns the next steps, and the number of changes in them.
     func takeSteps() -> (steps: [Step], changeCount: Int) {
         pending.withLock { pending in
-            Self.closeEncoder(&pending)
+            if pending.isHeld { pending.isRequested = true } else { Self.closeEncoder(&pending) }
             defer { (pending.steps, pending.changeCount, pending.awaitedCount) = ([], 0, 1) }
             return (pending.steps, pending.changeCount)
         }
@@ -233,7 +261,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// Waits for the next step or for the expected changes, but not longer than `nanoseconds`. Nil means no limit.
     func sleep(nanoseconds: Int64?) {
         isDiskThreadAsleep.store(true, ordering: .sequentiallyConsistent)
-        let isIdle = pending.withLock { $0.steps.isEmpty && $0.changeCount < $0.awaitedCount }
+        let isIdle = pending.withLock { $0.steps.isEmpty && !$0.hasAwaitedChanges }
         if isIdle { poller.waitForWake(nanoseconds: nanoseconds) }
         isDiskThreadAsleep.store(false, ordering: .relaxed)
     }

@@ -1,6 +1,7 @@
 // Runs the changes that the primary sends. Its connection is a client of the first worker, with more rights and without
 // replies.
 
+internal import Cluster
 internal import Commands
 internal import Configuration
 internal import Engine
@@ -38,7 +39,9 @@ extension Worker {
         if stream.isNew {
             let imports = node.loading.withLock { $0.slotImports }.compactMap { SlotMigration(fact: $0) }
             for migration in imports { node.track(migration, executor) }
+            importsOfPrimary = imports
         }
+        markReceivedPosition()
         client.database = node.changeLog.selectedDatabase
         if stream.isNew || stream.history != former {
             // The replicas must synchronize again. Those of this worker are disconnected before INFO shows this node as
@@ -88,6 +91,8 @@ extension Worker {
     func applyChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         executor.isFollowing = true
         defer { executor.isFollowing = false }
+        node.appendOnlyFile.holdChanges()
+        defer { node.appendOnlyFile.releaseChanges() }
         var (offset, interruption): (Int, Interruption?) = (0, nil)
         var hasWritten = false
         while interruption == nil {
@@ -111,7 +116,10 @@ extension Worker {
             if result.consumed == 0 { break }
         }
         node.replication.receivedBytes.add(offset, ordering: .relaxed)
-        if hasWritten { endIfDiskFails() }
+        if hasWritten {
+            markReceivedPosition()
+            endIfDiskFails()
+        }
         let waitingByteCount = client.unloggedChanges.count + input.count - offset
         node.replication.receivedOffset.store(
             node.changeLog.endOffset + Int64(waitingByteCount),
@@ -130,6 +138,15 @@ extension Worker {
         guard client.transaction == nil else { return }
         client.unloggedChanges.withBytes { node.changeLog.append(received: $0, selected: client.database) }
         client.unloggedChanges.removeAll(keepingCapacity: true)
+    }
+
+    /// Notes the position of a replica in its append-only file, so that it can continue there after a restart. On a
+    /// replica, only the first worker may call this, while no command of the primary is running.
+    func markReceivedPosition() {
+        importsOfPrimary.removeAll { $0.current.isFinal }
+        // A suspended command is in the change log, but has not ended. The file does not tell which slots are hidden.
+        guard primary?.suspension == nil, importsOfPrimary.isEmpty else { return }
+        node.changeLog.markReceivedPosition()
     }
 
     /// Sends REPLCONF ACK to the primary, or closes the connection after `repl-timeout` of silence. Called after

@@ -198,7 +198,7 @@ extension Node {
             }
         }
         guard isSaved || options.contains(.force) else { return false }
-        changeLog.markReceivedPosition()
+        executor.worker.markReceivedPosition()
         if let reason = appendOnlyFile.finish(seconds: 10) {
             log.warning("\(reason), can't exit.")
             isSaved = false

@@ -41,6 +41,8 @@ final class Worker: @unchecked Sendable {
     var heldClients: [Client] = []
     /// The connection to the primary, if this worker has it.
     var primary: Client?
+    /// The slot imports that the primary has announced. Some of them may have ended.
+    var importsOfPrimary: [SlotMigration] = []
     /// Whether the primary has asked for this node's offset.
     var mustConfirmOffset = false
     /// When the log last reported a failed change, in Unix seconds.
