@@ -106,6 +106,6 @@ let package = Package(
         tests(of: "Configuration", with: "Protocol"),
         tests(of: "Commands", with: "Protocol", "Keyspace"),
         tests(of: "Engine", with: "NodeSimulator", "Commands", "Configuration", "Keyspace", "Protocol"),
-        tests(of: "Server"),
+        tests(of: "Server", with: "Configuration", "Engine", "Keyspace", "Protocol"),
     ]
 )
