@@ -29,6 +29,8 @@ NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}
 DIFFERENT = {
     "cluster|forget": {"arity"},  # Apus accepts more arguments.
     "hgetex": {"key specifications"},  # Valkey 9.1.2 has one more flag, and so has Apus.
+    # They work during loading, as in Valkey.
+    **{f"cluster|{name}": {"flags"} for name in ("info", "myid", "nodes", "shards", "slots")},
 }
 
 VALKEY_SAMPLES = [

@@ -150,6 +150,8 @@ def test_a_cluster_node_serves_its_slots_only_after_loading(start, workers):
     wait_for(lambda: node.info()["cluster_state"] == "ok", what="the cluster state is ok")
     load_slowly(node)
     wait_for(lambda: node.call("GET", "key:1") == LOADING, what="the slot is known")
+    for name in ("INFO", "MYID", "NODES", "SHARDS", "SLOTS"):
+        assert node.call("CLUSTER", name) != LOADING
     assert node.call("CONFIG", "SET", "key-load-delay", 0) == "OK"
     wait_for(lambda: node.call("PING") == "PONG", what="the data are loaded")
     wait_for(lambda: node.info()["cluster_state"] == "ok", what="the cluster state is ok")

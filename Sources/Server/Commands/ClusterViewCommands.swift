@@ -8,13 +8,14 @@ internal import Protocol
 enum ClusterViewCommands {
     static let all = [myID, myShardID, info, nodes, slots, shards, links]
 
+    /// As in Valkey, clients can learn the topology from a node that is loading. Redis 7.0 refuses this.
     private static let flags: CommandFlags = [.loading, .stale]
 
     static let myID = Command(
         "cluster|myid",
         "Returns the id of this node.",
         arity: .exactly(2),
-        flags: .stale,
+        flags: flags,
         group: .cluster,
         since: "3.0.0",
         scope: .nothing
@@ -39,7 +40,7 @@ enum ClusterViewCommands {
         "cluster|info",
         "Shows the state of the cluster as this node sees it.",
         arity: .exactly(2),
-        flags: .stale,
+        flags: flags,
         group: .cluster,
         since: "3.0.0",
         tips: ["nondeterministic_output"],
@@ -52,7 +53,7 @@ enum ClusterViewCommands {
         "cluster|nodes",
         "Shows all nodes of the cluster, one per line.",
         arity: .exactly(2),
-        flags: .stale,
+        flags: flags,
         group: .cluster,
         since: "3.0.0",
         complexity: "O(N) where N is the total number of Cluster nodes",
@@ -67,7 +68,7 @@ enum ClusterViewCommands {
         "cluster|slots",
         "Shows which nodes serve which slots.",
         arity: .exactly(2),
-        flags: .stale,
+        flags: flags,
         group: .cluster,
         since: "3.0.0",
         history: [
@@ -127,7 +128,7 @@ enum ClusterViewCommands {
         "cluster|shards",
         "Shows the shards of the cluster: every primary with its replicas and slots.",
         arity: .exactly(2),
-        flags: .stale,
+        flags: flags,
         group: .cluster,
         since: "7.0.0",
         history: ["9.1.0": "Shows the `id` of a shard and the `availability-zone` of a node."],
