@@ -1,4 +1,4 @@
-"""Long commands that still run when a primary becomes a replica. A planned failover waits for them."""
+"""A primary becomes a replica by a planned failover, which waits for long commands."""
 
 import time
 
@@ -45,6 +45,21 @@ def test_failover_waits_for_a_long_command(start, workers):
     assert cardinality(replica) == 2 * ELEMENTS
     primary.wait_for_link()
     assert cardinality(primary) == 2 * ELEMENTS
+
+
+def test_failovers_can_follow_each_other_without_a_write_between_them(start, workers):
+    options = ("--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1000")
+    primary, replica = [start("apus", *options, workers=workers) for _ in range(2)]
+    replica.call("REPLICAOF", "127.0.0.1", primary.port)
+
+    for _ in range(3):
+        wait_for(lambda: "state=online" in primary.call("INFO", "replication").decode(), what="the replica is online")
+        assert primary.call("FAILOVER") == "OK"
+        wait_for(lambda: replica.call("ROLE")[0] == b"master", what="the replica is the primary")
+        primary, replica = replica, primary
+        replica.wait_for_link()
+
+    assert (primary.log() + replica.log()).count("Full resync from") == 1
 
 
 def test_a_failover_in_a_cluster_waits_for_a_long_command(start, workers):
