@@ -44,11 +44,7 @@ extension Executor {
             switch take(command, arguments, firstKey, session) {
             case .taken: break
             case .busy: return .postponed(.busy)
-            case .refused:
-                endAsking(session)
-                endCaching(session)
-                mute(session, since: mark)
-                return nil
+            case .refused: return endRefusedCommand(session, replyMark: mark)
             }
         }
         if isShortOfMemory {
@@ -56,20 +52,14 @@ extension Executor {
             switch retake(command, arguments, session) {
             case .taken: break
             case .busy: return .postponed(.busy)
-            case .refused:
-                endAsking(session)
-                endCaching(session)
-                mute(session, since: mark)
-                return nil
+            case .refused: return endRefusedCommand(session, replyMark: mark)
             }
         }
         if session.followsRedirections, let redirectionToPrimary, needsPrimary(command, session) {
             // During FAILOVER, the other node may not be the primary yet.
             if isHeldBack(.write) { return .postponed(.conditions) }
             redirect(command, session, redirectionToPrimary)
-            endCaching(session)
-            mute(session, since: mark)
-            return nil
+            return endRefusedCommand(session, replyMark: mark)
         }
         if let refusal = refusalForState(of: command, session) { return refuse(command, session, refusal) }
         if obstacles.contains(.onlySubscribes), !command.isForSubscribers {
@@ -275,14 +265,19 @@ extension Executor {
     private func refuse(_ session: Session, _ writeError: (ReplyBuffer) -> Void) -> Interruption? {
         settle()
         session.transaction?.isAborted = true
-        endAsking(session)
-        endCaching(session)
         let mark = reply.mark
         useSkip(session)
         writeError(reply)
         countError(since: mark)
-        mute(session, since: mark)
         readCounter()
+        return endRefusedCommand(session, replyMark: mark)
+    }
+
+    /// ASKING, CLIENT CACHING and CLIENT REPLY also apply to a command that does not run.
+    private func endRefusedCommand(_ session: Session, replyMark: Int) -> Interruption? {
+        endAsking(session)
+        endCaching(session)
+        mute(session, since: replyMark)
         return nil
     }
 
