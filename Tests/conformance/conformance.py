@@ -410,7 +410,10 @@ def server_command(workers):
         sys.exit(f"conformance: there is no server {command[0]}")
     command[0] = os.path.abspath(found)
     # These options make Apus behave like Redis 7.0. Other servers do not get them, because Redis 7.0 rejects them.
-    like_redis = ["--set-max-listpack-entries", "0", "--compatible-version", "7.0", "--hide-user-data-from-log", "no"]
+    like_redis = [
+        "--set-max-listpack-entries", "0", "--compatible-version", "7.0", "--hide-user-data-from-log", "no",
+        "--lazyfree-lazy-user-flush", "no",
+    ]
     options = like_redis if "apus" in os.path.basename(command[0]) else []
     return command, options + ([f"--{WORKERS_DIRECTIVE}", str(workers)] if workers else [])
 
