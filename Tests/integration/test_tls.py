@@ -376,3 +376,18 @@ def test_the_memory_of_openssl_counts_for_its_client(node):
 
         # OpenSSL has a buffer of 16 KiB for each direction.
         assert memory() - before > 20 * 32 * 1024
+
+
+def test_a_replica_that_is_dropped_during_its_snapshot_gets_close_notify(node):
+    """Without this alert, the TLS library of Tcl loops forever."""
+    node.call("SET", "k", "v")
+    node.call("CONFIG", "SET", "repl-diskless-sync-delay", 0, "rdb-key-save-delay", 10_000_000)
+    with node.wire() as wire:
+        wire.socket.suppress_ragged_eofs = False
+        wire.send(command("SYNC"))
+        wait_for(lambda: "Background RDB transfer started" in node.log(), what="the snapshot begins")
+
+        node.call("CLIENT", "KILL", "TYPE", "replica")
+
+        while wire.socket.recv(1000):  # Raises SSLEOFError if the alert is missing.
+            pass

@@ -54,6 +54,12 @@ struct Transport: Sendable {
     /// Returns the same connection with a descriptor of its own, which is negative if none is free.
     func duplicate() -> Transport { Transport(file: fcntl(file, F_DUPFD_CLOEXEC, 0), tls: tls) }
 
+    /// Ends the connection for all its descriptors, but closes none. This wakes a thread that waits to send.
+    func shutDown() {
+        tls?.end(on: file)
+        shutdown(file, Int32(SHUT_RDWR))
+    }
+
     /// Ends the connection. Do not call this on a `duplicate`, which shares the TLS state: close only its `file`.
     func close() {
         tls?.end(on: file)

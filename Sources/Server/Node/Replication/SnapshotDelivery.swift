@@ -45,7 +45,7 @@ final class SnapshotReceiver: Sendable {
     /// Ends the connection, also if the snapshot's thread is waiting to send.
     func disconnect() {
         isLost.store(true, ordering: .relaxed)
-        shutdown(transport.file, Int32(SHUT_RDWR))
+        transport.shutDown()
     }
 
     /// Sends all of `bytes`. The replica is lost if it has gone, or if it takes nothing for `seconds`.

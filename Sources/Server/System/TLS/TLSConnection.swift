@@ -109,6 +109,7 @@ final class TLSConnection: @unchecked Sendable {
     func end(on file: Int32) {
         lock.withLock { _ in
             guard isEstablished, failure == nil else { return }
+            guard unsafe SSL_get_shutdown(handle) & SSL_SENT_SHUTDOWN == 0 else { return }
             stream.begin(on: file)
             if unsafe SSL_shutdown(handle) < 0 { ERR_clear_error() }
         }
