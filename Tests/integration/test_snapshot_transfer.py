@@ -107,3 +107,68 @@ def test_undeclared_keys_of_a_script_are_copied_before_they_change(start, primar
     wait_for_replica(replica, primary)
     with replica.wire() as wire:
         assert set(wire.pipeline([("STRLEN", f"key:{number}") for number in range(KEYS)])) == {1001}
+
+
+class TestSharingASave:
+    @pytest.fixture(autouse=True)
+    def let_replicas_wait(self, primary):
+        primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 1000, "rdb-key-save-delay", 0)
+
+    def wait_for_request(self, primary, number=1):
+        wait_for(lambda: primary.client().info("stats")["sync_full"] == number)
+        wait_for(lambda: "wait_bgsave" in info(primary).get("slave0", ""))
+
+    def begin_endless_save(self, primary):
+        primary.call("CONFIG", "SET", "rdb-key-save-delay", 1_000_000)
+        primary.call("BGSAVE")
+        wait_for(lambda: primary.client().info("persistence")["current_save_keys_total"])
+
+    def test_a_waiting_replica_gets_the_file_and_the_later_changes(self, start, primary):
+        replica = follow(start, primary)
+        self.wait_for_request(primary)
+        primary.call("INCR", "counter")
+
+        self.begin_endless_save(primary)
+        primary.call("INCR", "counter")
+        primary.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+
+        wait_for_replica(replica, primary)
+        assert (replica.call("DBSIZE"), replica.call("GET", "counter")) == (KEYS + 1, b"2")
+
+    def test_a_replica_that_does_not_read_delays_no_save(self, primary):
+        primary.call("DEBUG", "POPULATE", 4 * KEYS, "more", 1000)  # More than the sockets can buffer.
+        with primary.wire() as replica:
+            replica.call("REPLCONF", "capa", "eof")
+            replica.send(command("PSYNC", "?", -1))
+            self.wait_for_request(primary)
+
+            assert primary.call("SAVE") == "OK"
+            saved = (primary.folder / "dump.rdb").read_bytes()
+            wait_for(lambda: "send_bulk" in info(primary)["slave0"])
+            primary.call("FLUSHALL")
+            assert primary.call("SAVE") == "OK"
+
+            assert b"+FULLRESYNC" in replica.until(b"$%d\r\n" % len(saved))
+            is_same = replica.until(saved[-16:]) == saved[:-16]
+            assert is_same
+
+    def test_a_replica_connects_again_after_a_cancelled_save(self, start, primary):
+        follow(start, primary)
+        self.wait_for_request(primary)
+        self.begin_endless_save(primary)
+
+        primary.call("BGSAVE", "CANCEL")
+
+        self.wait_for_request(primary, 2)
+
+    def test_only_the_first_failing_save_disconnects_a_replica(self, start, primary):
+        (primary.folder / "dump.rdb").mkdir()
+        replica = follow(start, primary)
+        for number in (1, 2):
+            self.wait_for_request(primary, number)
+            assert primary.call("SAVE") == "ERR"
+
+        primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+
+        wait_for_replica(replica, primary)
+        assert primary.client().info("stats")["sync_full"] == 2

@@ -84,7 +84,7 @@ final class Saver: Sendable {
     /// Lets a save start as soon as no snapshot is running.
     func schedule() { state.withLock { $0.isScheduled = true } }
 
-    /// Starts to save in the background.
+    /// Starts to save in the background. Replicas that wait for a snapshot now get the file when the save has ended.
     ///
     /// - Parameter atEnd: a function that gets whether the save succeeded. It may run on any thread.
     /// - Returns: false if any snapshot is running already.
@@ -98,16 +98,26 @@ final class Saver: Sendable {
         state.withLock { ($0.startTime, $0.lastAttemptTime, $0.isScheduled) = (now, now, false) }
         node.log.notice("Background saving started by pid \(getpid())")
         let changeCount = Atomic<Int>(0)
+        // Saves that fail again and again must not keep replicas from getting a snapshot of their own.
+        let isRetry = state.withLock { $0.hasFailed || $0.wasGivenUp }
+        let receivers = isRetry ? [] : node.replication.takeReceivers()
+        let delivery = receivers.isEmpty ? nil : SnapshotDelivery(to: receivers, node, configuration)
         let thread = SnapshotThread(node, configuration) {
-            ReplacementFile(configuration.dumpPath, temporaryName: Self.temporaryName)
+            let file = ReplacementFile(configuration.dumpPath, temporaryName: Self.temporaryName)
+            delivery?.keepOpen(file)
+            return file
         }
         self.thread.withLock { $0 = thread }
         thread.start(
-            atStart: { _ in changeCount.store(node.core.changeCount, ordering: .relaxed) },
+            atStart: { executor in
+                changeCount.store(node.core.changeCount, ordering: .relaxed)
+                delivery?.begin(executor)
+            },
             atEnd: { [self] result in
                 self.thread.withLock { $0 = nil }
                 end(result, changeCount: changeCount.load(ordering: .relaxed), node)
                 if case .success = result { atEnd?(true) } else { atEnd?(false) }
+                delivery?.sendSavedFile(after: result)  // This comes last, because it waits for the replicas.
             }
         )
         return true

@@ -125,6 +125,7 @@ final class SnapshotThread: Sendable {
         let flags = slots.map { slots in (0..<slotCount).map { slots.contains($0) } }
         let snapshot = Snapshot(of: node.core, slots: flags, byteLimit: limit) { poller.wake() }
         current.withLock { $0 = snapshot }
+        defer { current.withLock { $0 = nil } }  // Frees the batches before `atEnd`, which may take long.
         node.core.post(.perform { [self] in begin(snapshot, $0, atStart) }, to: 0)
 
         let file = makeDestination()

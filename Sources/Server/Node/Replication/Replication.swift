@@ -140,28 +140,31 @@ final class Replication: Sendable {
         }
     }
 
-    /// Returns the replicas that get the next snapshot, if it should begin now. A diskless one waits up to
-    /// `repl-diskless-sync-delay`, so that more replicas can share it.
-    private func receiversToServe(_ configuration: Configuration, now: Int64) -> [SnapshotReceiver] {
+    /// Removes and returns the replicas that wait for a snapshot. The caller has reserved the snapshot.
+    func takeReceivers() -> [SnapshotReceiver] {
         state.withLock { state in
-            guard !state.receivers.isEmpty else { return [] }
+            defer { state.receivers = [] }
+            return state.receivers
+        }
+    }
+
+    /// Whether a snapshot for waiting replicas should begin now. A diskless one waits up to
+    /// `repl-diskless-sync-delay`, so that more replicas can share it.
+    private func isSnapshotDue(_ configuration: Configuration, now: Int64) -> Bool {
+        state.withLock { state in
+            guard !state.receivers.isEmpty else { return false }
             let delay = configuration.isReplicationDiskless ? Int64(configuration.disklessDelaySeconds) * 1000 : 0
             let most = configuration.disklessReplicaLimit
-            let isDue =
-                now - state.firstRequest >= delay || most > 0 && state.receivers.count >= most
+            return now - state.firstRequest >= delay || most > 0 && state.receivers.count >= most
                 || state.receivers.contains(where: \.wantsOnlySnapshot)
-            return isDue ? state.receivers : []
         }
     }
 
     /// Starts a snapshot for waiting replicas. Called several times per second.
     func serveReceivers(_ node: Node, _ configuration: Configuration, now: Int64) {
-        let receivers = receiversToServe(configuration, now: now)
-        guard !receivers.isEmpty, node.reserveSnapshot() else { return }
-        state.withLock { state in
-            state.receivers.removeAll { receiver in receivers.contains { $0 === receiver } }
-            state.firstRequest = now
-        }
+        guard isSnapshotDue(configuration, now: now), node.reserveSnapshot() else { return }
+        let receivers = takeReceivers()
+        guard !receivers.isEmpty else { return node.releaseSnapshot() }
         SnapshotDelivery(to: receivers, node, configuration).start()
     }
 

@@ -60,6 +60,8 @@ final class SnapshotReceiver: Sendable {
 
 /// One snapshot for one or several replicas. The snapshot is usually streamed to their sockets. If a replica must know
 /// the size in advance, or with `repl-diskless-sync no`, the snapshot is written to a file first.
+///
+/// A save can take the snapshot instead of `start`. It calls `keepOpen` and `begin`, and at its end `sendSavedFile`.
 final class SnapshotDelivery: Sendable {
     private struct Position {
         let history: String
@@ -71,30 +73,61 @@ final class SnapshotDelivery: Sendable {
     private let receivers: [SnapshotReceiver]
     /// Where the change log continues after the snapshot.
     private let position = Mutex<Position?>(nil)
+    /// A descriptor of the file that a save writes; −1 if there is none. `sendSavedFile` closes it.
+    private let savedFile = Atomic<Int32>(-1)
 
     init(to receivers: [SnapshotReceiver], _ node: Node, _ configuration: Configuration) {
         (self.receivers, self.node, self.configuration) = (receivers, node, configuration)
     }
 
+    /// Takes a snapshot for the replicas alone. The caller has reserved it.
     func start() {
         node.log.notice("Starting BGSAVE for SYNC with target: replicas sockets")
         node.log.notice("Background RDB transfer started by pid \(getpid())")
         node.replication.isSendingSnapshot = true
         let thread = SnapshotThread(node, configuration) { [self] in
-            ReplicaOutput(receivers, node.replication, configuration) { [self] in
-                position.withLock { position in
-                    position.map { "+FULLRESYNC \($0.history) \($0.offset)\r\n" } ?? ""
-                }
-            }
+            ReplicaOutput(receivers, node.replication, configuration) { [self] in announcement }
         }
         thread.start(
             atStart: { [self] executor in begin(executor) },
-            atEnd: { [self] result in end(result) }
+            atEnd: { [self] result in
+                node.replication.isSendingSnapshot = false
+                node.releaseSnapshot()
+                end(result)
+            }
         )
     }
 
+    /// Keeps the file of a save readable, even if a later save replaces it.
+    func keepOpen(_ file: ReplacementFile) {
+        node.log.notice("The waiting replicas will get the file of this save")
+        savedFile.store(fcntl(file.file, F_DUPFD_CLOEXEC, 0), ordering: .relaxed)
+    }
+
+    /// Sends the file of a save, and returns when it is sent. If the save has failed, disconnects the replicas.
+    ///
+    /// - Parameter result: the size of the file, or the reason why there is none.
+    func sendSavedFile(after result: Result<Int, SystemError>) {
+        let file = savedFile.exchange(-1, ordering: .relaxed)
+        guard file >= 0 else { return end(.failure(SystemError("open the saved file", code: EBADF))) }
+        guard case .success(let byteCount) = result else {
+            close(file)
+            return end(result)
+        }
+        let output = ReplicaOutput(receivers, node.replication, configuration, saved: (file, byteCount)) { [self] in
+            announcement
+        }
+        output.begin()
+        do throws(SystemError) {
+            try output.complete()
+            end(result)
+        } catch {
+            end(.failure(error))
+        }
+    }
+
     /// Runs at the moment of the snapshot, with all partitions locked.
-    private func begin(_ executor: Executor) {
+    func begin(_ executor: Executor) {
         if executor.call.hasVolatileFields, !receivers.allSatisfy(\.readsFieldExpiry) {
             node.log.warning(
                 "A replica may refuse the snapshot: hash fields with an expiry need the RDB format of Valkey 9"
@@ -111,9 +144,11 @@ final class SnapshotDelivery: Sendable {
         }
     }
 
+    private var announcement: String {
+        position.withLock { position in position.map { "+FULLRESYNC \($0.history) \($0.offset)\r\n" } ?? "" }
+    }
+
     private func end(_ result: Result<Int, SystemError>) {
-        node.replication.isSendingSnapshot = false
-        node.releaseSnapshot()
         let offset = position.withLock { $0?.offset } ?? 0
         var isComplete = false
         switch result {
@@ -143,23 +178,26 @@ final class ReplicaOutput: SnapshotDestination {
     private let timeoutSeconds: Int
     /// 40 random characters, which stand after the RDB file if its size was not known at the beginning.
     private let endMark = Array(randomID().utf8)
-    /// The file that contains the snapshot before it is sent, if `usesFile`. The file is unlinked at once.
+    /// The file that contains the snapshot before it is sent, if `usesFile`. A temporary file is unlinked at once.
     private var file: Int32 = -1
     private let usesFile: Bool
 
     private(set) var byteCount = 0
     private(set) var failure: SystemError?
 
+    /// - Parameter saved: a file that already contains the whole snapshot. The output closes the descriptor.
     init(
         _ receivers: [SnapshotReceiver],
         _ replication: Replication,
         _ configuration: Configuration,
+        saved: (file: Int32, byteCount: Int)? = nil,
         _ announcement: @escaping () -> String
     ) {
         (self.receivers, self.replication, self.announcement) = (receivers, replication, announcement)
         timeoutSeconds = configuration.replicationTimeoutSeconds
-        usesFile = !configuration.isReplicationDiskless || receivers.contains { !$0.understandsEndMark }
-        guard usesFile else { return }
+        usesFile = saved != nil || !configuration.isReplicationDiskless || receivers.contains { !$0.understandsEndMark }
+        if let saved { (file, byteCount) = (saved.file, saved.byteCount) }
+        guard usesFile, saved == nil else { return }
         let path = "\(configuration.directory)/temp-sync-\(getpid()).rdb"
         file = unsafe open(path, O_CREAT | O_TRUNC | O_RDWR | O_CLOEXEC, 0o600)
         if file < 0 { failure = SystemError("open \(path)") } else { Files.remove(path) }
