@@ -71,8 +71,8 @@ struct Database {
     /// The slots of the partition.
     var slots: StrideThrough<Int> { stride(from: firstSlot, through: slotMask, by: slotStep) }
 
-    /// The first slot of the partition from `start` on.
-    private func ownSlot(from start: Int) -> Int { start + (firstSlot - start) & (slotStep - 1) }
+    /// The first slot of the partition from `start` on. It is above `slotMask` if there is none.
+    func ownSlot(from start: Int) -> Int { start + (firstSlot - start) & (slotStep - 1) }
 
     /// The partition's first slot from `start` on that has keys. Hidden slots count only with `includingHidden`.
     func slotWithKeys(from start: Int, includingHidden: Bool = false) -> Int? {

@@ -143,6 +143,7 @@ public final class Keyspace {
     }
 
     deinit {
+        freeRetiredTables()
         for index in 0..<totalDatabaseCount { flush(index, lazily: false) }
         while collectGarbage(budget: .max) {}
         for index in 0..<totalDatabaseCount { self[index].free(memory: memory) }
@@ -423,8 +424,11 @@ public final class Keyspace {
     }
 
     /// Removes all keys of a slot, for example when the slot has moved to another node. Returns their number.
+    ///
+    /// - Parameter preserving: whether a running snapshot still gets the keys. If it needs them, they are freed after
+    ///   it ends, whatever `lazily` is.
     @discardableResult
-    public func flush(slot: Int, of database: Int, lazily: Bool) -> Int {
+    public func flush(slot: Int, of database: Int, lazily: Bool, preserving: Bool = false) -> Int {
         unlistVolatileHashes(ofSlot: slot, in: database)
         var table = self[database][slot]
         let count = table.count
@@ -433,7 +437,9 @@ public final class Keyspace {
         empty.isHidden = table.isHidden
         self[database][slot] = empty
         self[database].adjust(slot: slot, keys: -count, volatile: -table.volatileCount)
-        if lazily {
+        if preserving, snapshotWalk?.retire(table, ofSlot: slot, in: database) == true {
+            hasRetiredKeys = true
+        } else if lazily {
             lazyFreeList.freeLater(table)
         } else {
             var budget = Int.max

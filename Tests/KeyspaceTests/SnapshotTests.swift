@@ -156,14 +156,15 @@ extension Keyspace {
 private struct Run {
     private static let types: [ValueType] = [.hash, .set, .sortedSet, .list, .string, .stream]
 
-    let partitions = Partitions(count: 1, isShared: false, databaseCount: 2, usesHashSlots: false, seed: 4711)
+    let partitions: Partitions
     let keyspace: Keyspace
     /// The keyspace that borrows values, as a long command does when it runs on its own thread.
     let borrower = Keyspace(databaseCount: 2, seed: 4711)
     var random: SplitMix
     let snapshot: CollectedSnapshot
 
-    init(seed: UInt64) {
+    init(seed: UInt64, usesHashSlots: Bool = false) {
+        partitions = Partitions(count: 1, isShared: false, databaseCount: 2, usesHashSlots: usesHashSlots, seed: 4711)
         keyspace = partitions.take(partitions.all, at: 1_000_000).any
         random = SplitMix(state: seed)
         snapshot = CollectedSnapshot(for: partitions)
@@ -357,7 +358,7 @@ private struct Run {
         var large: [(database: Int, key: [UInt8])] = []
         let progress = keyspace.continueSnapshot(budget: 1, into: snapshot.batch) { large.append(($0, $1)) }
         for (database, name) in large {
-            name.withBytes { keyspace.preserve(keyspace.key($0), in: database, for: snapshot) }
+            name.withBytes { keyspace.preserveHandedOver(keyspace.key($0), in: database, for: snapshot) }
         }
         if case .complete = progress { return snapshot.advance(budget: 1 + below(20)) }
         return true
@@ -389,6 +390,35 @@ private struct Run {
             }
             return expiry >= now
         }
+    }
+
+    @Test(arguments: [0, 5, 1000], [false, true])
+    func `gets the keys of a flushed slot without copying them at once`(stepsBefore: Int, flushesDatabase: Bool) {
+        var run = Run(seed: 1, usesHashSlots: true)
+        let (keyspace, snapshot) = (run.keyspace, run.snapshot)
+        for number in 0..<300 { keyspace.set("{b}\(number)", "old") }
+        keyspace.set("{b}large", String(repeating: "x", count: 100_000))
+        keyspace.set("{a}", "in a later slot")
+        let (expected, slot) = (keyspace.contents, keyspace.with("b") { $0.slot })
+        keyspace.beginSnapshot(greatestWhole: 3000)
+        for _ in 0..<stepsBefore { _ = run.continueSnapshot() }
+        let byteCount = snapshot.batch.byteCount
+
+        keyspace.swap(0, 1)
+        for _ in 0..<2 {
+            keyspace.flush(slot: slot, of: 1, lazily: false, preserving: true)
+            for name in ["{b}1", "{b}large", "{b}new"] {
+                keyspace.with(name) { keyspace.preserve($0, in: 1, for: snapshot) }
+                keyspace.set(name, "new", in: 1)
+            }
+        }
+        if flushesDatabase { keyspace.flush(1, lazily: false) }
+
+        #expect(snapshot.batch.byteCount == byteCount)
+        while run.continueSnapshot() {}
+        #expect(snapshot.contents == expected)
+        keyspace.endSnapshot()
+        run.checkInvariants()
     }
 
     @Test(arguments: 0..<60)

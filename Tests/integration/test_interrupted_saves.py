@@ -19,8 +19,9 @@ def persistence(node):
 @pytest.fixture
 def saving(start, workers):
     """Starts a server, and a save so slow that most keys are not copied yet."""
-    def begin(cluster=False):
-        node = start("apus", "--enable-debug-command", "yes", "--rdb-key-save-delay", 1000, workers=workers, cluster=cluster)
+    def begin(*options, cluster=False):
+        options += ("--enable-debug-command", "yes", "--rdb-key-save-delay", 1000)
+        node = start("apus", *options, workers=workers, cluster=cluster)
         if cluster:
             join([node])
         with node.wire() as wire:
@@ -53,6 +54,16 @@ def test_the_file_has_the_keys_that_were_flushed_during_the_save(saving, command
         wire.pipeline([text.split() for text in commands])
     assert node.call("DBSIZE") == 0
     node.call("SET", "{a}later", 1)
+    finish_and_restart(node)
+
+    assert node.call("DEBUG", "DIGEST") == node.digest
+
+
+def test_flushslot_copies_no_keys_for_the_save(saving):
+    node = saving("--snapshot-memory-limit", "2mb", cluster=True)  # Less than the size of the slot.
+
+    node.call("CLUSTER", "FLUSHSLOT", 15495)
+    node.call("SET", "{a}large", "new")
     finish_and_restart(node)
 
     assert node.call("DEBUG", "DIGEST") == node.digest

@@ -79,21 +79,20 @@ extension Executor: CallHost {
         invalidate(slot: slot)
         if settings.hotKeyPercent > 0 { core.hotKeys.remove { $0.bytes.withBytes { hashSlot(of: $0) } == slot } }
         // Without a session, the slot belongs to another node. Its keys would be dropped after loading anyway.
-        let preserves = isInSnapshot && session != nil
+        let preserves = session != nil
         let selected = call.database
         defer { call.database = selected }
         var count = 0
         for database in 0..<call.databaseCount {
             call.database = database
-            if call.isRecorded || isBroadcasting || preserves {
+            if call.isRecorded || isBroadcasting {
                 keyspace.forEachKey(inSlot: slot, of: database) { entry in
                     call.propagate("DEL", entry.key)
-                    if preserves { preserve(keyspace.key(entry.key), in: database) }
                     if isBroadcasting { changedKeys.append(ChangedKey(bytes: entry.key.array, changer: nil)) }
                     return true
                 }
             }
-            count += keyspace.flush(slot: slot, of: database, lazily: lazily)
+            count += keyspace.flush(slot: slot, of: database, lazily: lazily, preserving: preserves)
         }
         return count
     }

@@ -84,7 +84,7 @@ extension Executor {
                 keyspace.continueSnapshot(budget: budget, into: batch) { large.append(($0, $1)) }
             }
             for (database, key) in large {
-                key.withBytes { keyspace.preserve(core.partitions.key($0), in: database, for: snapshot) }
+                key.withBytes { keyspace.preserveHandedOver(core.partitions.key($0), in: database, for: snapshot) }
                 progress = .working
             }
         }

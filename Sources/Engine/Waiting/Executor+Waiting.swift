@@ -364,6 +364,8 @@ extension Executor {
     func mayTouchAnyKey(_ command: Command, _ arguments: Arguments) -> Bool {
         switch command.scope {
         case .allValues, .allKeys, .script: true
+        // A snapshot needs all values of a slot that is flushed, including the lent ones.
+        case .slot: isInSnapshot && command.flags.contains(.write)
         case .keysAndBeyond(let reachesBeyond): reachesBeyond(arguments)
         default: false
         }

@@ -47,6 +47,9 @@ struct SnapshotWalk {
     /// Keys that are not passed yet, but were copied, are being copied, have expired, or did not exist at the
     /// beginning.
     var preserved = Marks()
+    /// The tables of flushed slots, by database and slot. The walk owns them, and visits them instead of the present
+    /// tables, whose keys are all newer than the snapshot.
+    var retiredTables: [Int: [Int: Table]] = [:]
     /// The maximum size in bytes of a collection with several blocks that is copied in one step. Strings are copied
     /// faster, so their limit is four times as high.
     let greatestWhole: Int
@@ -60,7 +63,19 @@ struct SnapshotWalk {
     /// - Parameter database: the present number of the database.
     func mark(of key: Key, in database: Int) -> Mark? {
         let mark = Mark(database: originals[database], hash: key.hash)
+        guard retiredTables[mark.database]?[key.slot] == nil else { return nil }
         return hasPassed(key, in: mark.database) || preserved.contains(mark) ? nil : mark
+    }
+
+    /// Takes ownership of the table of a flushed slot if the walk still needs it. Returns whether it did so.
+    ///
+    /// - Parameter database: the present number of the database.
+    mutating func retire(_ table: Table, ofSlot slot: Int, in database: Int) -> Bool {
+        let original = originals[database]
+        let isAhead = (original, slot) >= (self.database, self.slot)
+        guard isAhead, includes(slot), table.count > 0, retiredTables[original]?[slot] == nil else { return false }
+        retiredTables[original, default: [:]][slot] = table
+        return true
     }
 
     /// Whether the walk has passed a key, or does not need it. The cursor, reversed, is a number that only grows.
@@ -96,6 +111,7 @@ extension Keyspace {
     /// - Parameter greatestWhole: the maximum size of a value with many blocks that is copied at once, in bytes.
     /// - Parameter slots: for each hash slot, whether the snapshot contains it. Nil: it contains all keys.
     public func beginSnapshot(greatestWhole: Int = 64 << 10, of slots: [Bool]? = nil) {
+        freeRetiredTables()
         snapshotWalk = SnapshotWalk(
             originals: (0..<totalDatabaseCount).map { $0 < databaseCount ? $0 : -1 },
             greatestWhole: greatestWhole,
@@ -104,8 +120,18 @@ extension Keyspace {
     }
 
     public func endSnapshot() {
+        freeRetiredTables()
         (snapshotWalk, hasRetiredKeys) = (nil, false)
         for database in 0..<databaseCount { flush(retired(database), lazily: true) }
+    }
+
+    /// Passes the tables of flushed slots to the lazy free list.
+    func freeRetiredTables() {
+        guard let databases = snapshotWalk?.retiredTables else { return }
+        snapshotWalk?.retiredTables = [:]
+        for tables in databases.values {
+            for table in tables.values { lazyFreeList.freeLater(table) }
+        }
     }
 
     /// The number of the database that keeps the flushed keys of the database `original` until the snapshot ends.
@@ -129,8 +155,19 @@ extension Keyspace {
     /// Copies `key` if the snapshot has not seen it yet. Must be called before a key is changed or created.
     public func preserve(_ key: Key, in database: Int, for output: any SnapshotOutput) {
         guard let mark = snapshotWalk?.mark(of: key, in: database) else { return }
+        preserve(key, of: self[database][key.slot], as: mark, for: output)
+    }
+
+    /// Begins to copy a key that `continueSnapshot` has just handed over. Its slot may have been flushed.
+    public func preserveHandedOver(_ key: Key, in database: Int, for output: any SnapshotOutput) {
+        guard let original = snapshotWalk?.originals[database] else { return }
+        let table = snapshotWalk?.retiredTables[original]?[key.slot] ?? self[database][key.slot]
+        preserve(key, of: table, as: SnapshotWalk.Mark(database: original, hash: key.hash), for: output)
+    }
+
+    private func preserve(_ key: Key, of table: Table, as mark: SnapshotWalk.Mark, for output: any SnapshotOutput) {
         // `find` is not used here, because it would remove an expired key.
-        if let entry = self[database][key.slot].entry(of: key.bytes, hash: key.hash) {
+        if let entry = table.entry(of: key.bytes, hash: key.hash) {
             if isLargeForSnapshot(entry) {
                 beginCopy(of: entry, key, in: mark.database, to: output)
             } else {
@@ -171,8 +208,8 @@ extension Keyspace {
 
     /// Continues the snapshot: copies the next keys to `batch`, until about `budget` buckets were passed.
     ///
-    /// - Parameter handOver: a function that gets each key whose value is too large to copy at once. It must preserve
-    ///   the key.
+    /// - Parameter handOver: a function that gets each key whose value is too large to copy at once. The key must go
+    ///   to `preserveHandedOver` before the keyspace changes.
     public func continueSnapshot(
         budget: Int,
         into batch: EntryBatch,
@@ -183,7 +220,7 @@ extension Keyspace {
         let (start, byteCount) = ((walk.database, walk.slot, walk.cursor), batch.byteCount)
         var step = SnapshotStep(budget: budget, batch: batch)
         while step.budget > 0, let database = walk.originals.firstIndex(of: walk.database) {
-            guard let slot = self[database].slotWithKeys(from: walk.slot, includingHidden: true) else {
+            guard let slot = nextSlot(of: walk, in: database) else {
                 (walk.database, walk.slot, walk.cursor) = (walk.database + 1, 0, 0)
                 continue
             }
@@ -202,11 +239,28 @@ extension Keyspace {
         return hasMoved ? .working : .waiting
     }
 
+    /// The slot in which the walk continues; nil at the end of the database.
+    private func nextSlot(of walk: SnapshotWalk, in database: Int) -> Int? {
+        guard walk.retiredTables[walk.database] != nil else {
+            return self[database].slotWithKeys(from: walk.slot, includingHidden: true)
+        }
+        // An empty slot may have a retired table, so none is skipped.
+        let slot = self[database].ownSlot(from: walk.slot)
+        return slot <= self[database].slotMask ? slot : nil
+    }
+
     /// Copies the entries of the next buckets.
     ///
     /// - Returns: false if the walk must wait here, because a value is lent or was too large.
     private func copyNextBuckets(_ walk: inout SnapshotWalk, of database: Int, _ step: inout SnapshotStep) -> Bool {
-        let table = self[database][walk.slot]  // This copy stays valid: the arrays do not change during the step.
+        let retiredTable = walk.retiredTables[walk.database]?[walk.slot]
+        // This copy stays valid: the arrays do not change during the step.
+        let table = retiredTable ?? self[database][walk.slot]
+        guard table.count > 0 else {
+            step.budget -= 1
+            walk.cursor = 0
+            return true
+        }
         step.marks.removeAll(keepingCapacity: true)
         var mustWait = false
         table.prefetch(after: walk.cursor)
@@ -218,6 +272,8 @@ extension Keyspace {
                 let key = Key(bytes: entry.key, hash: environment.hasher.hash(of: entry.key), slot: walk.slot)
                 // While a table shrinks, the scan visits some buckets again.
                 guard !walk.hasPassed(key, in: walk.database) else { return true }
+                // A lent value never returns to a retired table, so the walk must not wait for it.
+                if retiredTable != nil, entry.isLent { return true }
                 let mark = SnapshotWalk.Mark(database: walk.database, hash: key.hash)
                 if walk.preserved.isEmpty || !walk.preserved.contains(mark) {
                     if entry.isLent || isLarge(entry, walk.greatestWhole) {
