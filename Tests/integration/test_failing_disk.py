@@ -301,3 +301,26 @@ def test_a_replica_keeps_its_data_until_it_can_store_those_of_its_primary(disk, 
         assert replica.call("EXISTS", "old") == 0
         assert replica.call("REPLICAOF", "NO", "ONE") == "OK"
     assert "Replication: " in replica.log()
+
+
+def test_a_sync_that_fails_when_the_log_is_switched_off_is_an_error_until_there_is_a_new_base(disk):
+    machine = disk(*LOG)
+    node = machine.node
+    machine.start()
+    status = lambda: node.client().info("persistence")["aof_last_write_status"]
+    assert node.call("SET", "before", 1) == "OK"
+
+    machine.disk.fail(1, error=machine.error)
+    node.call("CONFIG", "SET", "appendonly", "no")
+    node.wait_for_log("Error writing to the AOF file")
+
+    assert node.call("SET", "meanwhile", 1) == "OK"
+    assert status() == "err"
+
+    machine.disk.repair()
+    node.call("CONFIG", "SET", "appendonly", "yes")
+    assert node.call("WAITAOF", 1, 0, 0) == [1, 0]
+    wait_for(lambda: status() == "ok")
+    write_again(node)
+    machine.lose_power()
+    assert node.call("EXISTS", "before", "meanwhile", "again") == 3

@@ -100,11 +100,14 @@ extension AppendOnlyFile {
         case .deleteHistory: try deleteHistory()
         case .stop:
             if disk.file >= 0 {
-                if fsync(disk.file) != 0 { report(SystemError("fsync")) }
+                if fsync(disk.file) != 0 { noteFailedSync() }
                 close(disk.file)
                 disk.file = -1
             }
-            noteSynced(max(syncedOffset, disk.writtenOffset), isDurable: true)
+            // After a failed sync, the workers disconnect the clients whose replies are held.
+            guard disk.unreliableSequence == nil else { return }
+            let hasAllChanges = status.withLock { $0.writeError == nil }  // See `dropWrites`.
+            noteSynced(max(syncedOffset, disk.writtenOffset), isDurable: hasAllChanges && !disk.waitsForBase)
         case .finish:
             if disk.file >= 0, fsync(disk.file) != 0 { return noteFailedSync() }
             isFinished.store(true, ordering: .releasing)
