@@ -97,14 +97,14 @@ extension Bytes {
         return difference == 0 ? count - other.count : Int(difference)
     }
 
-    /// Like `order(other) < 0`, but faster if both have eight or more bytes and differ in the first eight.
+    /// Like `order(other) < 0`, but faster if both have the same address, or differ within their first eight bytes.
     @inlinable @inline(__always)
     public func precedes(_ other: Bytes) -> Bool {
         if count >= 8, other.count >= 8 {
             let (mine, theirs) = (word64(at: 0).byteSwapped, other.word64(at: 0).byteSwapped)
             if mine != theirs { return mine < theirs }
         }
-        return order(other) < 0
+        return unsafe base == other.base ? count < other.count : order(other) < 0
     }
 }
 

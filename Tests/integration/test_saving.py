@@ -2,6 +2,7 @@
 
 import random
 import shutil
+import signal
 import threading
 import time
 
@@ -387,6 +388,44 @@ def test_commands_change_huge_values_during_a_save(start, workers, reader):
         for number in range(int(copy.call("GET", "steps")) if copy.call("EXISTS", "steps") else 0):
             wire.pipeline(step(number))
     assert contents(copy) == contents(expected)
+
+
+OLD, NEW = "o" * 5_000_000, "n" * 5_000_000
+#: For each type, the commands that store huge elements, and those that change them.
+HUGE_ELEMENTS = {
+    "hash": ([("HSET", "k", "a", OLD, OLD, OLD)], [("HSET", "k", "a", NEW), ("HDEL", "k", OLD)]),
+    "set": ([("SADD", "k", OLD, "a")], [("SREM", "k", OLD), ("SADD", "k", NEW)]),
+    "sorted set": ([("ZADD", "k", 1, OLD, 1, OLD + "2", 0, "a")], [("ZADD", "k", 2, OLD), ("ZREM", "k", OLD)]),
+    "list": ([("RPUSH", "k", OLD, "a", OLD)], [("LSET", "k", 0, NEW), ("LSET", "k", 2, "b"), ("RPOP", "k")]),
+    "stream": (
+        [("XADD", "k", 1, "f", OLD), ("XADD", "k", 2, "f", OLD)],
+        [("XADD", "k", 3, "f", NEW), ("XDEL", "k", 1), ("XTRIM", "k", "MAXLEN", 1)],
+    ),
+}
+
+
+@pytest.mark.parametrize("kind", HUGE_ELEMENTS)
+def test_huge_elements_are_saved_without_a_copy_even_if_they_change(start, workers, kind):
+    """A copy of one element would exceed the limit. The value comes from Redis, which keeps it in listpacks."""
+    redis = start("redis")
+    node = start("apus", "--snapshot-memory-limit", "4mb", "--rdb-key-save-delay", "100000000", workers=workers)
+    creation, changes = HUGE_ELEMENTS[kind]
+    for words in creation:
+        redis.call(*words)
+    node.call("RESTORE", "k", 0, redis.call("DUMP", "k"))
+    for server in redis, node:
+        server.call("SET", "small", "v")  # The save pauses after this key.
+    node.call("BGSAVE")
+    wait_for(lambda: node.client().info("persistence")["snapshot_waiting_bytes"] > 100_000, what="an element waits")
+
+    # The new strings reuse the memory of elements that were freed too early.
+    for words in [*changes, ("DEL", "k"), *(("SET", number, NEW) for number in range(6))]:
+        assert not isinstance(node.call(*words), Error)
+    node.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_for(lambda: "Background saving terminated with success" in node.log(), what="the save ends")
+
+    node.restart(signal.SIGKILL)
+    assert contents(node) == contents(redis)
 
 
 def test_a_snapshot_is_given_up_if_its_copies_exceed_the_limit(start, workers):

@@ -161,7 +161,7 @@ extension Memory {
     @inline(never)
     private func freeLarge(_ block: UnsafeMutableRawPointer, byteCount: Int) {
         countLarge(-SizeClass.byteCount(byteCount))
-        unsafe apus_free(block, byteCount)
+        if unsafe !PinnedBytes.keep(block, byteCount: byteCount) { unsafe apus_free(block, byteCount) }
     }
 
     private func resizeLarge(

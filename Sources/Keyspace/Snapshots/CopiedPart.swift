@@ -44,7 +44,7 @@ extension Keyspace {
 ///              bytes follow
 ///     1 … 10   size of the second text
 ///     8        a number
-///     …        the texts
+///     …        the texts, except for huge ones, which are pinned instead
 ///
 /// The number is the expiry of a hash field (−1: none), the score of a member, or the form of a list's node. A string
 /// consists of pieces, each with its bytes as the first text. `CopiedStream.swift` describes the parts of a stream.
@@ -55,18 +55,26 @@ public struct CopiedPart: Sendable {
     /// The number of elements, nodes or pieces.
     public private(set) var count = 0
     private var bytes: [UInt8] = []
+    /// The huge texts, in their order.
+    private var pinned: [PinnedBytes] = []
 
     init(position: Int) { self.position = position }
 
-    public var byteCount: Int { bytes.count }
+    /// The memory of this part. Each pinned text counts with a fixed size, which limits the number of pins.
+    public var byteCount: Int { bytes.count + pinned.count * PinnedBytes.leastByteCount }
 
+    /// Huge texts must follow the rules of `PinnedBytes`.
     mutating func append(_ number: Int64, _ first: Bytes, _ second: Bytes) {
         append(size: first.count)
         append(size: second.count)
         unsafe withUnsafeBytes(of: number) { unsafe bytes.append(contentsOf: $0) }
-        bytes.append(first)
-        bytes.append(second)
+        append(text: first)
+        append(text: second)
         count += 1
+    }
+
+    private mutating func append(text: Bytes) {
+        if let pin = PinnedBytes.pinIfHuge(text) { pinned.append(pin) } else { bytes.append(text) }
     }
 
     private mutating func append(size: Int) {
@@ -79,14 +87,19 @@ public struct CopiedPart: Sendable {
     }
 
     func forEach(_ body: (_ number: Int64, _ first: Bytes, _ second: Bytes) -> Void) {
+        defer { withExtendedLifetime(pinned) {} }
         bytes.withBytes { bytes in
-            var offset = 0
+            var (offset, pins) = (0, pinned[...])
+            func nextText(_ count: Int) -> Bytes {
+                guard count < PinnedBytes.leastByteCount else { return pins.removeFirst().bytes }
+                offset += count
+                return bytes[offset - count..<offset]
+            }
             while offset < bytes.count {
                 let (firstCount, secondCount) = (Self.size(in: bytes, at: &offset), Self.size(in: bytes, at: &offset))
                 let number = Int64(bitPattern: bytes.word64(at: offset))
-                let middle = offset + 8 + firstCount
-                body(number, bytes[offset + 8..<middle], bytes[middle..<middle + secondCount])
-                offset = middle + secondCount
+                offset += 8
+                body(number, nextText(firstCount), nextText(secondCount))
             }
         }
     }

@@ -5,6 +5,8 @@
 // stream, or a piece of a string. The workers copy parts in slices. The structure of the value points to its copy.
 // Before the structure changes a part that was not copied yet, that part is copied. If the value is removed as a whole,
 // the copy becomes its owner, and frees it when all parts are copied.
+//
+// Huge elements are pinned instead of copied (`PinnedBytes`), so no structure may change them in place.
 
 internal import Protocol
 

@@ -10,7 +10,7 @@ final class SortedSetCopy: GradualCopy, @unchecked Sendable {
     /// The number of this copy, which differs from those of recent copies of the set.
     private let number: UInt64
     /// The last member that was visited, with its score. The copy continues with the next lower member.
-    private var last: (member: [UInt8], score: Double)?
+    private var last = CopiedPart(position: 0)
 
     init(
         of members: SortedMembers,
@@ -26,7 +26,7 @@ final class SortedSetCopy: GradualCopy, @unchecked Sendable {
 
     override func copyParts(budget: inout Int) -> Bool {
         var rank = members.count
-        if let last { rank = last.member.withBytes { members.rank(before: $0, score: last.score) } }
+        last.forEachScore { rank = members.rank(before: $0, score: $1) }
         var visited: ScoredMember?
         members.tree.visit(in: 0..<rank, reversed: true) { element in
             preserve(element)
@@ -35,7 +35,10 @@ final class SortedSetCopy: GradualCopy, @unchecked Sendable {
             visited = element
             return budget > 0
         }
-        if let visited { last = (visited.member.array, visited.score) }
+        if let visited {
+            last = CopiedPart(position: 0)
+            last.append(Int64(bitPattern: visited.score.bitPattern), visited.member, visited.member[0..<0])
+        }
         return rank == 0
     }
 

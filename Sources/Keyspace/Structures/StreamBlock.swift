@@ -37,6 +37,13 @@ struct StreamBlock: BitwiseCopyable {
         StreamBlock(id: id, pack: pack.copy(to: memory), lastOffset: lastOffset)
     }
 
+    /// Returns the block in memory that may be changed. If a snapshot has pinned the block, it is copied and freed.
+    func unpinned(memory: Memory) -> StreamBlock {
+        guard PinnedBytes.isPinned(pack.block) else { return self }
+        defer { pack.free(to: memory) }
+        return copy(to: memory)
+    }
+
     /// Moves the block if its chunk is being defragmented. Returns the moved block, or nil if it was not moved.
     func evacuated(in memory: Memory) -> StreamBlock? {
         var moved: StreamBlock?

@@ -75,15 +75,15 @@ struct StreamLog {
     /// became the last one because a later block was removed.
     func giveLastBlock(_ form: Listpack.Form, memory: Memory) {
         guard !blocks.isEmpty, blocks[blocks.count - 1].pack.form != form else { return }
-        change(blockAt: blocks.count - 1) { $0.converted(to: form, memory: memory) }
+        change(blockAt: blocks.count - 1, memory: memory) { $0.converted(to: form, memory: memory) }
     }
 
     /// Changes the block at `rank`. Its id must stay the same.
-    func change(blockAt rank: Int, _ body: (StreamBlock) -> StreamBlock) {
+    func change(blockAt rank: Int, memory: Memory, _ body: (StreamBlock) -> StreamBlock) {
         preserveBlock(at: rank)
         let place = parts.blocks.place(atRank: rank)
         let former = place.element.pack.usedBytes
-        let changed = body(place.element)
+        let changed = body(place.element.unpinned(memory: memory))
         place.leaf[place.index] = changed
         parts.packBytes += changed.pack.usedBytes - former
     }

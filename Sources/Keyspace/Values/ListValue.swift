@@ -168,6 +168,10 @@ public struct ListValue: AggregateValue {
 
     /// Appends the elements of a listpack in RDB format, which must be valid.
     public func append(listpack bytes: Bytes) {
+        // A snapshot would pin a huge listpack, but listpacks are changed in place.
+        guard bytes.count < PinnedBytes.leastByteCount / 2 else {
+            return ListNodeContent.listpack(Listpack(reading: bytes)).forEach { $0.withBytes { push($0, at: .tail) } }
+        }
         let pack = Listpack(ofList: Listpack(reading: bytes), memory: memory)
         guard !pack.isEmpty else { return pack.free(to: memory) }
         if isShort {

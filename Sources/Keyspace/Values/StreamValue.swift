@@ -130,7 +130,7 @@ public struct StreamValue: AggregateValue {
         if !takesMore(fields) {
             log.append(StreamBlock.make(id: id, fields: fields, memory: memory), memory: memory)
         }
-        log.change(blockAt: log.blocks.count - 1) { $0.appending(id, fields: fields, memory: memory) }
+        log.change(blockAt: log.blocks.count - 1, memory: memory) { $0.appending(id, fields: fields, memory: memory) }
         log.state.entriesAdded &+= 1
         log.state.lastID = id
         log.state.count += 1
@@ -172,7 +172,7 @@ public struct StreamValue: AggregateValue {
             if reader.count == 1 {
                 log.removeBlock(at: rank, memory: memory)
             } else {
-                log.change(blockAt: rank) { block in
+                log.change(blockAt: rank, memory: memory) { block in
                     block.deleting(entry, memory: memory).counting(-1, deleted: 1, from: reader, memory: memory)
                 }
             }
@@ -250,7 +250,7 @@ public struct StreamValue: AggregateValue {
     private func trimFirstBlock(to goal: TrimGoal, _ reader: StreamBlockReader) -> Int {
         let log = log
         var removed = 0
-        log.change(blockAt: 0) { block in
+        log.change(blockAt: 0, memory: memory) { block in
             var block = block
             var offset = reader.firstOffset
             // Marking an entry as deleted moves nothing, so the offsets of the reader stay valid.
