@@ -416,7 +416,7 @@ def test_huge_elements_are_saved_without_a_copy_even_if_they_change(start, worke
     for server in redis, node:
         server.call("SET", "small", "v")  # The save pauses after this key.
     node.call("BGSAVE")
-    wait_for(lambda: node.client().info("persistence")["snapshot_waiting_bytes"] > 100_000, what="an element waits")
+    wait_for(lambda: node.client().info("persistence")["current_save_keys_total"] == 2, what="the snapshot begins")
 
     # The new strings reuse the memory of elements that were freed too early.
     for words in [*changes, ("DEL", "k"), *(("SET", number, NEW) for number in range(6))]:
