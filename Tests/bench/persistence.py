@@ -33,7 +33,8 @@ def wait_until_saved(wire, every=0.002):
 @contextlib.contextmanager
 def separate_cores(node):
     """Gives the calling thread a core of its own, and the server all others. A client on another machine would not wait
-    for the server's background threads either.
+    for the server's background threads either. If this is permitted, the thread also gets real-time priority, so that it
+    does not wait for the kernel's threads.
     """
     def bind(client, server):
         os.sched_setaffinity(0, client)
@@ -43,9 +44,12 @@ def separate_cores(node):
 
     cores = sorted(os.sched_getaffinity(0))
     bind(cores[:1], cores[1:] or cores)
+    with contextlib.suppress(PermissionError):
+        os.sched_setscheduler(0, os.SCHED_FIFO | os.SCHED_RESET_ON_FORK, os.sched_param(1))
     try:
         yield
     finally:
+        os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
         bind(cores, cores)
 
 
