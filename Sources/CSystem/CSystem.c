@@ -3,6 +3,7 @@
 #define _GNU_SOURCE
 #include "CSystem.h"
 
+#include <fcntl.h>
 #include <pthread.h>
 #include <sched.h>
 #include <stdbool.h>
@@ -26,6 +27,8 @@ bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds) {
     } attributes = {.size = sizeof attributes, .policy = SCHED_BATCH, .nice = nice, .runtime = slice_nanoseconds};
     return syscall(SYS_sched_setattr, 0, &attributes, 0) == 0;
 }
+
+void apus_start_writeback(int file) { sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WRITE); }
 
 int apus_accept(int listener) { return accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC); }
 

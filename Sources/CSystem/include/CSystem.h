@@ -55,6 +55,9 @@ void apus_name_thread(const char *name);
 /// Gives the calling thread the policy SCHED_BATCH, a nice value and a time slice. Returns false if the system refuses.
 bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds);
 
+/// Asks the kernel to write the changed pages of a file, and does not wait. The next sync reports any error.
+void apus_start_writeback(int file);
+
 /// Lets the calling thread run only on these processors. Returns false if the system refuses.
 bool apus_bind_thread(const int *processors, size_t count);
 

@@ -1,5 +1,6 @@
 // A large file that replaces another one when it is complete. After a crash, either the old file or the new one exists.
 
+internal import CSystem
 internal import Glibc
 internal import Protocol
 internal import Synchronization
@@ -18,6 +19,8 @@ final class ReplacementFile: SnapshotDestination {
     /// The file is synced each time that it has grown by this size. So the last sync is short, and other files on the
     /// disk do not wait long for it.
     private static let syncInterval = 32 << 20
+    /// The disk gets the file in pieces of this size. Handing over more at once can delay a worker on the same core.
+    private static let writebackInterval = 1 << 20
 
     /// The temporary paths of the existing instances.
     private static let incomplete = Mutex<Set<String>>([])
@@ -52,6 +55,7 @@ final class ReplacementFile: SnapshotDestination {
             return failure = SystemError("write \(temporaryPath)", code: error.code)
         }
         byteCount += bytes.count
+        if byteCount % Self.writebackInterval < bytes.count { apus_start_writeback(file) }
         if byteCount - syncedByteCount >= Self.syncInterval { sync() }
     }
 

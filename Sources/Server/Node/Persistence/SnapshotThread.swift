@@ -132,6 +132,7 @@ final class SnapshotThread: Sendable {
         defer { if slots == nil { node.saveProgress.withLock { $0.end(isBase: isBase) } } }
         var writer: SnapshotWriter?
         var parts: [SnapshotPart] = []
+        var yielding = Yielding()
         while true {
             snapshot.parts.takeAll(swapping: &parts)
             for part in parts {
@@ -160,6 +161,7 @@ final class SnapshotThread: Sendable {
                     }
                 default: write(part, of: snapshot, with: &writer, to: file)
                 }
+                yielding.offerCore()
                 if let failure = file.failure {
                     snapshot.cancel()
                     return .failure(failure)
