@@ -257,7 +257,8 @@ final class ChangeLog: ChangeRecorder, Sendable {
                 // The present change does not count, because a single one may exceed the limit.
                 state.readers = state.readers.filter { start - $0.value <= Int64(state.limit) }
                 freeOldBlocks(&state)
-                state.blocks.append(ChangeBlock(at: state.end, byteCount: Self.blockByteCount))
+                let byteCount = min(Self.blockByteCount, state.backlogByteCount)
+                state.blocks.append(ChangeBlock(at: state.end, byteCount: byteCount))
                 continue
             }
             let count = min(rest.count, block.capacity - block.count)
