@@ -26,6 +26,7 @@ from space import Space
 PARTS = {
     "throughput": lambda *setting: CPU(*setting).throughput(cluster=False),
     "cluster": lambda *setting: CPU(*setting).throughput(cluster=True),
+    "workers": lambda *setting: CPU(*setting).workers(),
     "large": lambda *setting: CPU(*setting).large(),
     "floor": lambda *setting: CPU(*setting).floor(),
     "latency": lambda *setting: Delays(*setting).latency(),

@@ -45,6 +45,27 @@ class CPU(Benchmark):
         self.report.compared(f"Of which user time, µs ({mode})", "load", user, ".2f")
         self.report.compared(f"Commands per second ({mode})", "load", rate, ",.0f", lower_is_better=False)
 
+    def workers(self):
+        """Compares two workers with one, and with Valkey. The speed of the machine drifts, so each figure is the median
+        of the ratios of many short rounds.
+        """
+        one, two = (next(server for server in self.servers if server.workers == count) for count in (1, 2))
+        valkey = next(server for server in self.servers if server.kind == "valkey")
+        loads = [("GET", 32, 320_000), ("SET", 32, 320_000), ("MGET 10", 32, 64_000), ("GET", 1, 12_000), ("SET", 1, 12_000)]
+        for mode, cluster in (("stand-alone", False), ("cluster mode", True)):
+            nodes, rows = self.start_all([one, two, valkey], cluster), []
+            try:
+                for command, pipeline, requests in loads:
+                    workload = Workload(command, 3, pipeline, 50)
+                    for node in nodes.values():
+                        workload.prepare(node)
+                    rounds = [measure_workload(workload, nodes, 1, requests) for _ in range(5 if self.quick else 21)]
+                    ratios = [[by[two.name].cpu / by[other.name].cpu for by in rounds] for other in (one, valkey)]
+                    rows.append([workload.title, *(f"{statistics.median(column):.2f}" for column in ratios)])
+            finally:
+                end(nodes.values())
+            self.report.table(f"CPU per command with two workers ({mode})", ["load", ": one worker", ": Valkey"], rows)
+
     def large(self):
         """Measures GET and SET with more keys than fit into the processor's caches. The servers run one at a time to
         save memory.
