@@ -179,3 +179,29 @@ def test_newer_files_and_payloads_are_read_if_this_is_allowed(start):
         assert relaxed.call("RESTORE", "copy", 0, newer + bytes(8)) == "OK"
         assert relaxed.call("CONFIG", "SET", "rdb-version-check", "strict") == "OK"
         assert relaxed.call("RESTORE", "copy", 0, newer + bytes(8), "REPLACE") == Error("ERR DUMP payload version or checksum are wrong")
+
+
+@pytest.mark.apus_only
+def test_a_key_that_is_in_the_file_twice_keeps_its_first_value(start, workers):
+    node = start("apus", workers=workers, start=False)
+    (node.folder / "dump.rdb").write_bytes(b"REDIS0010" + b"\x00\x03key\x05first" + b"\x00\x03key\x06second" + b"\xff" + bytes(8))
+
+    assert node.start().call("GET", "key") == b"first"
+    assert "1 keys are in the file twice" in node.log()
+
+
+@pytest.mark.parametrize("version", range(1, 13))
+@pytest.mark.apus_only
+def test_a_file_of_each_version_is_loaded(start, version):
+    node = start("apus", start=False)
+    checksum = bytes(8 if version >= 5 else 0)
+    (node.folder / "dump.rdb").write_bytes(b"REDIS%04d" % version + b"\xfe\x00" + b"\x00\x03key\x05value" + b"\xff" + checksum)
+
+    assert node.start().call("GET", "key") == b"value"
+
+
+@pytest.mark.apus_only
+def test_the_log_shows_the_progress_of_a_long_loading(start):
+    node = load_slowly(start("apus", *SLOWLY, "--key-load-delay", 3000))
+
+    wait_for(lambda: re.search(r"Loading: \d+ % of .*, \d+ keys, about \d+ seconds left", node.log()), 20)

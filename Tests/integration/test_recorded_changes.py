@@ -107,3 +107,33 @@ def test_the_copy_is_equal_after_each_random_command(start, workers):
         original.call("SET", "last", 1)
 
     assert_copies_are_equal(primary, replica)
+
+
+def test_a_value_can_be_saved_and_loaded_after_each_random_command(start):
+    """DUMP and RESTORE use the encoding of RDB files, and need no disk."""
+    keys = test_all_types.KEYS[6:11]
+    with start("apus", *OPTIONS, "--appendonly", "no").wire() as wire:
+        for makers in test_all_types.FAMILIES:
+            generator = differential.Generator(differential.SEED, makers, keys, avoid)
+            wire.call("FLUSHALL")
+            for _ in range(10 * differential.ROUNDS):
+                words = generator.command()
+                wire.call(*words)
+                for key in filter(words.__contains__, keys):
+                    expiry, payload = wire.pipeline([("PEXPIRETIME", key), ("DUMP", key)])
+                    if expiry == -2:
+                        continue
+                    restored, digests, _ = wire.pipeline([
+                        ("RESTORE", "loaded", max(expiry, 0), payload, "ABSTTL"), ("DEBUG", "DIGEST-VALUE", key, "loaded"), ("DEL", "loaded")
+                    ])
+                    assert (restored, digests[0]) == ("OK", digests[1]), f"{words} with seed {differential.SEED}"
+
+
+def test_msetex_with_a_repeated_option_has_the_same_effect_on_the_copy(start):
+    primary, replica = connected_nodes(start, 1, *OPTIONS)
+
+    assert primary.call("MSETEX", 2, "a", 1, "b", 2, "EX", 1000, "EX", 2000) == 1
+
+    expiry = primary.call("PEXPIRETIME", "a")
+    assert_copies_are_equal(primary, replica)
+    assert [node.call("PEXPIRETIME", "a") for node in (primary, replica)] == [expiry, expiry]

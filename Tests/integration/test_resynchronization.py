@@ -81,3 +81,15 @@ def test_a_replica_that_does_not_read_its_snapshot_is_given_up(primary, start):
     wait_for_replica(slow, primary)
     wait_for_replica(quick, primary)
     assert slow.call("DBSIZE") == quick.call("DBSIZE") == primary.call("DBSIZE")
+
+
+@pytest.mark.parametrize("kinds", [("apus", "apus"), ("apus", "valkey"), ("valkey", "apus")], ids="<-".join)
+@pytest.mark.parametrize("diskless", ["yes", "no"])
+def test_a_snapshot_has_the_expiries_of_fields(start, kinds, diskless):
+    primary, replica = (start(kind, "--repl-diskless-sync", diskless, "--repl-diskless-sync-delay", 0) for kind in kinds)
+    assert primary.call("HSETEX", "hash", "EXAT", 4_000_000_000, "FIELDS", 1, "field", "value") == 1
+
+    replica.call("REPLICAOF", *primary.address)
+    replica.wait_for_link()
+
+    assert replica.call("HEXPIRETIME", "hash", "FIELDS", 1, "field") == [4_000_000_000]

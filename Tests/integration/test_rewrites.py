@@ -71,3 +71,11 @@ def test_bgsave_schedule_saves_after_the_running_rewrite(start):
     wait_for_value(1, lambda: persistence(node)["rdb_saves"])
     assert b"written later" in (node.folder / "dump.rdb").read_bytes()
     assert node.call("BGSAVE", "SCHEDULE") == "Background saving started"
+
+
+def test_the_parts_have_the_configured_names(start):
+    node = start("apus", "--appendonly", "yes", "--appenddirname", "changes", "--appendfilename", "log")
+    node.call("SET", "key", "value")
+
+    assert node.restart().call("GET", "key") == b"value"
+    assert {path.name for path in (node.folder / "changes").iterdir()} == {"log.1.base.rdb", "log.1.incr.aof", "log.manifest"}
