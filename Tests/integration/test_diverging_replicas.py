@@ -74,6 +74,16 @@ def test_a_command_of_the_primary_fails(start, behavior, read_only, ends):
     assert replica.wait() == 1 if ends else replica.call("PING") == "PONG"
 
 
+def test_the_log_names_each_failed_command(start):
+    primary, replica = connected_nodes(start, 1, "--replica-read-only", "no")
+    replica.call("MSET", "incrby", "string", "lpush", "string")
+
+    for name in "incrby", "lpush":
+        with primary.wire() as wire:
+            wire.pipeline([(name, name, 1), ("SET", "other", 1)])
+        replica.wait_for_log(f"The command '{name}' of the primary has failed")
+
+
 @pytest.mark.parametrize("behavior, line", [("panic", "The server ends"), ("panic-on-replicas", "Ready to accept")])
 def test_a_command_of_the_append_only_file_fails(start, behavior, line):
     node = start("apus", "--appendonly", "yes", "--propagation-error-behavior", behavior, start=False)

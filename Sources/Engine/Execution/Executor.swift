@@ -146,6 +146,8 @@ public final class Executor {
     /// The error for all writes; nil if writes are allowed.
     var writeRefusal: String?
     public var payloadRules = RDBReadingRules()
+    /// The last command that has run and failed while `isReplaying`, for the log.
+    public var failedChange: (name: String, reply: String)?
     /// Whether the running commands come from the append-only file, the primary or a slot import. They ignore most
     /// conditions (`Conditions.whileReplaying`). Of these commands, only those of a slot import respect `maxmemory`.
     public var isReplaying = false {
@@ -487,6 +489,7 @@ public final class Executor {
     func countFailure(of command: Command, since mark: Int) {
         reply.hasNewError = false
         guard reply.firstByte(since: mark) == UInt8(ascii: "-") else { return }
+        if isReplaying { failedChange = (name: command.name, reply: reply.bytes(since: mark).text) }
         statistics.countFailure(command.index)
         countError(since: mark)
     }

@@ -7,9 +7,12 @@ internal import Glibc
 internal import Protocol
 
 extension Worker {
+    private static let loggedFailuresPerSecond = 10
+
     /// Applies `propagation-error-behavior` after a command of the primary or of the append-only file has failed. The
     /// error must still be in the executor's reply.
     func changeDidFail(isFromPrimary: Bool) {
+        defer { executor.failedChange = nil }
         // The executor also counts errors that a script catches, and those of other clients during a slow script.
         let lines = executor.reply.unsent.array.split(separator: UInt8(ascii: "\n"))
         guard lines.contains(where: { $0.first == UInt8(ascii: "-") }) else { return }
@@ -20,10 +23,18 @@ extension Worker {
             case .panic: !isFromPrimary || configuration.isReplicaReadOnly
             case .panicOnReplicas: isFromPrimary && configuration.isReplicaReadOnly
             }
-        guard mustEnd || failedChangeSecond != executor.now / 1000 else { return }
+        if failedChangeSecond != executor.now / 1000 { failedChangeCount = 0 }
         failedChangeSecond = executor.now / 1000
+        failedChangeCount += 1
+        guard mustEnd || failedChangeCount <= Self.loggedFailuresPerSecond else { return }
+        let error = executor.reply.unsent.firstError
+        var subject = "A command"
+        // Several commands may have failed, so the name must belong to this error.
+        if let change = executor.failedChange, change.reply.hasPrefix(error) {
+            subject = "The command '\(change.name)'"
+        }
         let source = isFromPrimary ? "primary" : "append-only file"
-        node.log.warning("== CRITICAL == A command of the \(source) has failed: \(executor.reply.unsent.firstError)")
+        node.log.warning("== CRITICAL == \(subject) of the \(source) has failed: \(error)")
         if mustEnd { end(because: "propagation-error-behavior does not allow this") }
     }
 

@@ -47,6 +47,8 @@ final class Worker: @unchecked Sendable {
     var mustConfirmOffset = false
     /// When the log last reported a failed change, in Unix seconds.
     var failedChangeSecond: Int64 = 0
+    /// The number of failed changes in that second.
+    var failedChangeCount = 0
     /// Clients of this worker that are replicas.
     var replicas: [Client] = []
     /// Clients of this worker that get a notice when slots move.
