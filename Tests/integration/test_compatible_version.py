@@ -28,3 +28,8 @@ def test_replies_are_those_of_the_chosen_version(start, kind, options):
             for wire in (ours, theirs):
                 wire.send(request + b"PING\r\nQUIT\r\n")
             assert ours.until_closed() == theirs.until_closed(), request[:30]
+
+
+@pytest.mark.parametrize("line", ["DEBUG nosuch", "CLIENT nosuch", "MEMORY PURGE", "CLIENT TRACKINGINFO"])
+def test_replies_on_which_both_versions_agree(compare, line):
+    compare(*line.split())

@@ -244,6 +244,7 @@ public final class Command: Sendable {
         )
         self.subcommands = subcommands + [help]
         self.body = { call throws(CommandError) in
+            if areHidden, call.arguments.count > 1 { return call.replySubcommandSyntax() }
             guard let body, call.arguments.count == 1 else { return call.replyUnknownSubcommand() }
             try body(call)
         }
