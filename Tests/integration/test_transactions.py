@@ -78,3 +78,16 @@ def test_a_key_is_watched_only_once(wire):
         wire.pipeline([("UNWATCH",), ("WATCH", "a", "a"), ("WATCH", "a", "b"), ("WATCH", "b")])
 
         assert b" watch=2 " in wire.call("CLIENT", "INFO")
+
+
+@pytest.mark.apus_only
+def test_watched_keys_count_as_memory_of_their_client(wire):
+    def memory():
+        return int(wire.call("CLIENT", "INFO").split(b"tot-mem=")[1].split()[0])
+
+    for number in range(100):
+        wire.call("WATCH", f"{number:01000}")
+    assert memory() > 100_000
+
+    wire.call("UNWATCH")
+    assert memory() < 100_000

@@ -34,8 +34,9 @@ public final class Watch: Sendable {
     }
 
     public var keyCount: Int { items.count }
-    /// An estimate of the memory that the watch uses, in bytes. It includes the entries in the partitions' lists.
-    public var byteCount: Int { items.reduce(0) { $0 + $1.key.bytes.count + 200 } }
+    /// An estimate of the memory that the watch uses, in bytes. It includes the entries in the partitions' lists and
+    /// in `Session.watchedKeys`. The measured overhead is 190 to 270 bytes per key.
+    public var byteCount: Int { items.reduce(0) { $0 + $1.key.bytes.count + 230 } }
 
     /// Whether a watched key was changed. EXEC checks separately for keys that have expired.
     public var isBroken: Bool { broken.load(ordering: .acquiring) }
