@@ -269,3 +269,11 @@ def test_help_shows_the_arguments_of_each_subcommand(server, container):
         assert shown["ADDSLOTSRANGE"] == "ADDSLOTSRANGE <start-slot> <end-slot> [<start-slot> <end-slot> ...]"
         assert shown["RESET"] == "RESET [HARD | SOFT]"
         assert shown["SETSLOT"] == "SETSLOT <slot> <IMPORTING <node-id> | MIGRATING <node-id> | NODE <node-id> | STABLE> [TIMEOUT <timeout>]"
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind", ["redis", "valkey"])
+def test_only_the_commands_that_load_modules_are_missing(start, kind):
+    missing = set(start(kind).call("COMMAND", "LIST")) - set(start("apus").call("COMMAND", "LIST"))
+
+    assert missing == {b"module|load", b"module|loadex", b"module|unload"}

@@ -230,3 +230,19 @@ def test_redis_and_valkey_can_read_the_payloads(limited, valkey, peer, members):
         valkey.call("SADD", "theirs", *members)
         assert limited.call("RESTORE", "theirs", "0", valkey.call("DUMP", "theirs")) == "OK"
         assert limited.call("DEBUG", "DIGEST-VALUE", "k", "theirs")[0] == limited.call("DEBUG", "DIGEST-VALUE", "theirs")[0]
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind, removal", [(20, "SREM"), (16, "HDEL")], ids=["set", "hash"])
+@pytest.mark.parametrize("count", [0, 1, 2, 4, 65535])
+def test_restore_checks_the_count_of_a_listpack(start, kind, removal, count):
+    """The listpack has the elements a and b. The count 65535 means that the reader must count them."""
+    node = start("apus", "--enable-debug-command", "yes")
+    node.call("DEBUG", "SET-SKIP-CHECKSUM-VALIDATION", 1)
+    listpack = b"\x0d\0\0\0" + count.to_bytes(2, "little") + b"\x81a\x02\x81b\x02\xff"
+
+    reply = node.call("RESTORE", "k", 0, bytes([kind, len(listpack)]) + listpack + b"\x0b\0" + bytes(8))
+
+    assert reply == ("OK" if count in (2, 65535) else "ERR Bad data format")
+    node.call(removal, "k", "a", "b")
+    assert node.call("EXISTS", "k") == 0

@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from replicas import connected_nodes, info
+from wire import wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
@@ -86,3 +87,20 @@ def protocols(node):
         except OSError:
             pass  # The descriptor is not a socket, or was closed meanwhile.
     return found
+
+
+@pytest.mark.parametrize("seconds", [0, 100])
+def test_connections_have_a_keepalive_timer_as_configured(start, seconds):
+    node = start("apus", "--tcp-keepalive", seconds)
+    with node.wire() as wire:
+        wire.call("PING")
+
+        # Until the reply is acknowledged, `ss` shows the timer for retransmissions.
+        wait_for_value(False, lambda: "timer:(on" in sockets("-to", f"sport = :{node.port}"))
+        assert ("keepalive" in sockets("-to", f"sport = :{node.port}")) == (seconds > 0)
+
+
+def test_listening_sockets_get_the_backlog(start):
+    node = start("apus", "--tcp-backlog", 77)
+
+    assert sockets("-tl", f"sport = :{node.port}").split()[2] == "77"

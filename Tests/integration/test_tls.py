@@ -153,6 +153,12 @@ class TestNegotiation:
         node.call("CONFIG", "SET", "tls-prefer-server-ciphers", "yes")
         assert chosen(TLS12) == AES128
 
+    def test_only_valid_parameters_for_the_key_exchange_are_loaded(self, node, authority, tmp_path):
+        openssl("genpkey", "-genparam", "-algorithm", "DH", "-pkeyopt", "group:ffdhe2048", "-out", tmp_path / "dh.pem")
+
+        assert node.call("CONFIG", "SET", "tls-dh-params-file", str(authority.file)).startswith("ERR")
+        assert node.call("CONFIG", "SET", "tls-dh-params-file", str(tmp_path / "dh.pem")) == "OK"
+
     def test_renegotiation_is_refused(self, secure, authority):
         certificate, key = authority.files("client")
         words = ["openssl", "s_client", "-tls1_2", "-connect", f"127.0.0.1:{secure.port}", "-cert", certificate, "-key", key]

@@ -117,3 +117,12 @@ def test_the_only_announced_port_is_that_for_tls(start, authority, kind):
     node = authority.start(start, kind, "--cluster-announce-port", 1234, cluster=True)
 
     assert b":1234@" in node.call("CLUSTER", "NODES")
+
+
+@pytest.mark.parametrize("kind", ["apus", "valkey"])
+@pytest.mark.parametrize("directive", ["--cluster-announce-tls-port", "--cluster-announce-client-tls-port"])
+def test_clients_get_the_announced_port_for_tls(start, authority, kind, directive):
+    node = authority.start(start, kind, directive, 1234, cluster=True)
+    node.add_slots(0, 0)
+
+    assert node.call("CLUSTER", "SLOTS")[0][2][1] == 1234

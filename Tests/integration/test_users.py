@@ -227,3 +227,20 @@ def test_renamed_commands_keep_their_rights_and_their_recorded_changes(start, wo
     node.restart()
 
     assert node.call("KEYS", "*") == [b"a"]
+
+
+@pytest.mark.parametrize("default, channels", [("resetchannels", b""), ("allchannels", b"&*")])
+def test_a_new_user_gets_the_default_channels(start, default, channels):
+    node = start("apus", "--acl-pubsub-default", default)
+
+    node.call("ACL", "SETUSER", "u")
+
+    assert node.call("ACL", "GETUSER", "u")[8:10] == [b"channels", channels]
+
+
+def test_the_log_keeps_only_the_newest_denials(start):
+    node = start("apus", "--acllog-max-len", 2)
+    with logged_in(node, "+get") as wire:
+        wire.pipeline([["GET", key] for key in "abc"])
+
+    assert [entry[7] for entry in node.call("ACL", "LOG")] == [b"c", b"b"]

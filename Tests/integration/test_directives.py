@@ -1,0 +1,80 @@
+"""Apus knows all directives of Redis and Valkey. The other tests show effects that are the same as in Valkey."""
+
+import pytest
+
+from test_lazy_freeing import lazyfree
+from wire import wait_for_value
+
+kinds = pytest.mark.parametrize("kind", ["apus", "valkey"])
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind", ["redis", "valkey"])
+def test_no_directive_is_missing(start, kind):
+    names = start(kind).call("CONFIG", "GET", "*")[::2]
+
+    assert set(start("apus").call("CONFIG", "GET", *names)[::2]) == set(names)
+
+
+@kinds
+def test_a_long_member_changes_the_encoding_of_a_sorted_set(start, kind):
+    node = start(kind, "--zset-max-listpack-value", 3)
+    for member, encoding in ("abc", b"listpack"), ("abcd", b"skiplist"):
+        node.call("ZADD", "z", 1, member)
+
+        assert node.call("OBJECT", "ENCODING", "z") == encoding
+
+
+@kinds
+@pytest.mark.parametrize("setting, count", [("yes", 1), ("no", 0)])
+def test_evicted_values_are_freed_lazily_as_configured(start, kind, setting, count):
+    node = start(kind, "--lazyfree-lazy-eviction", setting, "--maxmemory-policy", "allkeys-random")
+    node.call("SADD", "s", *(f"member:{number}" for number in range(5000)))
+
+    node.call("CONFIG", "SET", "maxmemory", 1)
+
+    wait_for_value(0, lambda: node.call("DBSIZE"))
+    wait_for_value((0, count), lambda: lazyfree(node))
+
+
+@kinds
+@pytest.mark.parametrize("setting, count", [("yes", 1), ("no", 0)])
+def test_a_replica_frees_its_old_keys_lazily_as_configured(start, kind, setting, count):
+    primary, replica = start(kind, "--repl-diskless-sync-delay", 0), start(kind, "--replica-lazy-flush", setting)
+    replica.call("SET", "k", "v")
+
+    replica.call("REPLICAOF", primary.host, primary.port)
+
+    replica.wait_for_link()
+    wait_for_value((0, count), lambda: lazyfree(replica))
+
+
+@kinds
+def test_a_replica_evicts_only_if_it_does_not_ignore_maxmemory(start, kind):
+    node = start(kind, "--maxmemory-policy", "allkeys-random")
+    node.call("SET", "k", "v")
+    node.call("REPLICAOF", "127.0.0.1", 1)
+    node.call("CONFIG", "SET", "maxmemory", 1)
+    assert node.call("GET", "k") == b"v"
+
+    node.call("CONFIG", "SET", "replica-ignore-maxmemory", "no")
+
+    wait_for_value(0, lambda: node.call("DBSIZE"))
+
+
+@kinds
+def test_the_log_of_slow_commands_has_a_threshold_and_a_length(start, kind):
+    with start(kind, "--commandlog-execution-slower-than", 0, "--commandlog-slow-execution-max-len", 2).wire() as wire:
+        wire.pipeline([["ECHO", word] for word in "abc"])
+
+        assert [entry[3][1] for entry in wire.call("COMMANDLOG", "GET", -1, "slow")] == [b"c", b"b"]
+
+
+@kinds
+@pytest.mark.parametrize("threshold, is_recorded", [(0, False), (10, True), (100_000, False)])
+def test_the_latency_monitor_records_commands_above_its_threshold(start, kind, threshold, is_recorded):
+    node = start(kind, "--latency-monitor-threshold", threshold, "--enable-debug-command", "yes")
+
+    node.call("DEBUG", "SLEEP", 0.02)
+
+    assert bool(node.call("LATENCY", "HISTORY", "command")) == is_recorded
