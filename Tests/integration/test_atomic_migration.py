@@ -497,3 +497,13 @@ def test_no_key_is_lost_if_the_target_refuses_writes_of_clients(three):
 
     assert wait_for_end(source, target) == ["success", "success"]
     assert values(target, 3) == [0, 1, 2]
+
+
+def test_only_the_newest_migrations_are_remembered(three):
+    three[0].call("CONFIG", "SET", "cluster-slot-migration-log-max-len", 2)
+
+    for slot in range(4):
+        migrate(three[0], three[1], slot, slot)
+        wait_for_end(*three[:2])
+
+    assert [each["slot_ranges"] for each in migrations(three[0])] == ["3-3", "2-2"]

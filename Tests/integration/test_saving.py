@@ -447,6 +447,24 @@ def test_a_snapshot_is_given_up_if_its_copies_exceed_the_limit(start, workers):
     save(node)
 
 
+def test_writes_that_cause_copies_are_slowed_near_the_limit(start, workers):
+    node = start("apus", "--snapshot-memory-limit", "4mb", "--rdb-key-save-delay", "100000000", workers=workers)
+    keys = [f"key{number}" for number in range(1000)]
+    with node.wire() as wire, node.client() as client:
+        wire.pipeline([("SET", key, "x" * 10_000) for key in keys])
+        wire.call("BGSAVE")
+        wait_for(lambda: client.info("persistence")["snapshot_waiting_bytes"], what="the snapshot begins")
+        while client.info("persistence")["snapshot_waiting_bytes"] <= 3 << 20:
+            wire.call("SET", keys.pop(), "changed")
+
+        begin = time.monotonic()
+        wire.pipeline([("SET", key, "changed") for key in keys[:30]])
+
+        assert time.monotonic() - begin > 0.3  # Each waits for 20 ms, unless its key was copied already.
+        wire.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+    wait_for(lambda: "Background saving terminated with success" in node.log(), what="the save ends")
+
+
 def test_swapdb_during_a_save(start):
     """The file has the databases as they were when the save began."""
     node = start("apus", "--rdb-key-save-delay", "1000")
