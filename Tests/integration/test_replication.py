@@ -498,3 +498,19 @@ def test_a_full_resynchronization_waits_for_a_running_function(start, workers):
 
     wait_for_replica(replica, primary)
     assert replica.call("FUNCTION", "LIST") == []
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize(("before", "after"), [("16kb", "1mb"), ("1mb", "16kb")])
+def test_a_replica_follows_after_the_size_of_the_backlog_has_changed(start, before, after):
+    """The change log then has blocks of two sizes."""
+    primary, replica = connected_nodes(start, 1, "--repl-backlog-size", before)
+    primary.call("SET", "first", 1)
+
+    primary.call("CONFIG", "SET", "repl-backlog-size", after)
+    for number in range(3):
+        primary.call("SET", number, str(number) * 200_000)
+
+    wait_for_replica(replica, primary)
+    assert contents(replica) == contents(primary)
+    assert primary.client().info("stats")["sync_full"] == 1

@@ -82,7 +82,7 @@ final class ChangeBlock: @unchecked Sendable {
 final class ChangeLog: ChangeRecorder, Sendable {
     private struct State {
         var history = ReplicationHistory()
-        /// All blocks have the same capacity, and all but the last are full.
+        /// All blocks but the last are full. Their capacities may differ after a change of `backlogByteCount`.
         var blocks: [ChangeBlock] = []
         /// The offset after the last byte.
         var end: Int64 = 0
@@ -112,6 +112,16 @@ final class ChangeLog: ChangeRecorder, Sendable {
         var position: AOFPosition? {
             guard isKept, !followsPrimary else { return nil }
             return AOFPosition(history: history.id, offset: end, database: database)
+        }
+
+        /// The log must have the byte at `offset`.
+        func block(containing offset: Int64) -> ChangeBlock {
+            var (low, high) = (0, blocks.count - 1)
+            while low < high {
+                let middle = (low + high) / 2
+                if blocks[middle].end <= offset { low = middle + 1 } else { high = middle }
+            }
+            return blocks[low]
         }
 
         /// Removes the readers, too. Until their workers disconnect them, they would store new bytes under the old id.
@@ -316,7 +326,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
                 return .lost
             }
             guard let first = state.blocks.first, (first.start..<state.end).contains(offset) else { return .lost }
-            let block = state.blocks[Int(offset - first.start) / first.capacity]
+            let block = state.block(containing: offset)
             return .part(block, Int(offset - block.start)..<block.count)
         }
     }
