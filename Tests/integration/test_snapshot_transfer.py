@@ -172,3 +172,21 @@ class TestSharingASave:
 
         wait_for_replica(replica, primary)
         assert primary.client().info("stats")["sync_full"] == 2
+
+
+def test_a_snapshot_may_end_while_xtrim_reads_a_pinned_block(start, monkeypatch):
+    monkeypatch.setenv("MALLOC_CONF", "dirty_decay_ms:0,muzzy_decay_ms:0")  # Freed blocks lose their contents at once.
+    options = ["--stream-node-max-bytes", 0, "--stream-node-max-entries", 0, "--rdbcompression", "no"]
+    node = start("apus", "--repl-diskless-sync-delay", 0, *options, workers=1)
+    for _ in range(4):
+        node.call("EVAL", "for i = 1, 500000 do redis.call('XADD', KEYS[1], '*', 'field', 'v') end", 1, "stream")
+
+    with node.wire() as replica, node.wire() as client:
+        replica.call("REPLCONF", "capa", "eof")
+        replica.send(command("PSYNC", "?", -1))
+        replica.until(b"field")  # The block is too large for the socket, so it stays pinned.
+        client.send(command("XTRIM", "stream", "MAXLEN", 1))
+        client.is_quiet(0.02)
+        replica.close()
+
+        assert client.read() == 1_999_999

@@ -79,6 +79,8 @@ struct StreamLog {
     }
 
     /// Changes the block at `rank`. Its id must stay the same.
+    ///
+    /// A pinned block moves before `body` runs, so `body` must not read bytes through an older reader.
     func change(blockAt rank: Int, memory: Memory, _ body: (StreamBlock) -> StreamBlock) {
         preserveBlock(at: rank)
         let place = parts.blocks.place(atRank: rank)

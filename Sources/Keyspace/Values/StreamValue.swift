@@ -234,7 +234,7 @@ public struct StreamValue: AggregateValue {
                 case .leastID(let least): reader.lastID < least
                 }
             guard goes else {
-                if !isApproximate { removed += trimFirstBlock(to: goal, reader) }
+                if !isApproximate { removed += trimFirstBlock(to: goal) }
                 break
             }
             log.removeBlock(at: 0, memory: memory)
@@ -247,11 +247,12 @@ public struct StreamValue: AggregateValue {
 
     /// Marks entries at the front of the first block as deleted until `goal` is reached, and returns their number. The
     /// block stays, even if all its entries are then deleted.
-    private func trimFirstBlock(to goal: TrimGoal, _ reader: StreamBlockReader) -> Int {
+    private func trimFirstBlock(to goal: TrimGoal) -> Int {
         let log = log
         var removed = 0
         log.change(blockAt: 0, memory: memory) { block in
             var block = block
+            let reader = StreamBlockReader(block)
             var offset = reader.firstOffset
             // Marking an entry as deleted moves nothing, so the offsets of the reader stay valid.
             while let entry = reader.entry(at: offset) {
