@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from nodes import join
-from wire import command, wait_for
+from wire import Error, command, wait_for
 
 pytestmark = pytest.mark.apus_only
 
@@ -64,6 +64,22 @@ def test_flushslot_copies_no_keys_for_the_save(saving):
 
     node.call("CLUSTER", "FLUSHSLOT", 15495)
     node.call("SET", "{a}large", "new")
+    finish_and_restart(node)
+
+    assert node.call("DEBUG", "DIGEST") == node.digest
+
+
+@pytest.mark.parametrize("sort", ["SORT_RO {a}large ALPHA", "SORT {a}large ALPHA STORE {a}large"])
+def test_the_file_has_a_value_that_a_long_command_uses_during_flushslot(saving, sort):
+    node = saving(cluster=True)
+
+    with node.wire() as sorter, node.wire() as wire:
+        wire.call("PING")
+        sorter.send(command("PING") + command(*sort.split()))
+        sorter.read()  # The worker sends this reply after it has started the long command.
+        assert wire.call("CLUSTER", "FLUSHSLOT", 15495) == "OK"
+        assert not isinstance(sorter.read(), Error)
+    assert node.call("DBSIZE") == 0
     finish_and_restart(node)
 
     assert node.call("DEBUG", "DIGEST") == node.digest
