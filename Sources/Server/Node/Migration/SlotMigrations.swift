@@ -40,16 +40,11 @@ final class SlotMigrations: Sendable {
         guard slots(isExport: true).isEmpty else { throw .exportIsRunning }
     }
 
-    /// Adds a new migration. Of the migrations that have ended, the log keeps the newest `limit`.
+    /// Adds a new migration. The log keeps the newest `limit`, and older ones that are still running.
     func add(_ migration: SlotMigration, limit: Int) {
         state.withLock { state in
             state.log.insert(migration, at: 0)
-            var endedCount = 0
-            state.log.removeAll { migration in
-                guard migration.current.isFinal else { return false }
-                endedCount += 1
-                return endedCount > limit
-            }
+            state.log = state.log.enumerated().filter { $0 < limit || !$1.current.isFinal }.map(\.element)
         }
     }
 
