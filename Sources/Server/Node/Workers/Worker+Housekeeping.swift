@@ -60,7 +60,7 @@ extension Worker {
             }
         }
         // A worker with few partitions does more slices for each.
-        for _ in 0..<max(1, 4 / housekeeping.partitions.count) {
+        for _ in 0..<max(2, 8 / housekeeping.partitions.count) {
             housekeeping.partitions.forEach { maintain($0) }
         }
         if executor.now / 1000 != housekeeping.lastSecond {
@@ -78,9 +78,10 @@ extension Worker {
 
     // MARK: Partitions
 
-    private static let expiredBuckets = 64
+    // These budgets keep a slice below 50 µs.
+    private static let expiredBuckets = 32
     private static let expiredFields = 400
-    private static let movedEntries = 1000
+    private static let movedEntries = 500
     private static let freedBlocks = 1000
 
     /// Does a slice of each kind of work on a partition, and notes whether more is left.
