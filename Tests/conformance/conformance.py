@@ -170,6 +170,9 @@ PATCHES = [
     ("unit/type/list", "$rd2 brpoplpush blist{t} target2{t} 0", "&; wait_for_blocked_clients_count 2"),
     ("unit/client-eviction", "catch {client_field obuf-client1 name} e", "after 200; &"),
     ("integration/shutdown", "$rd2 shutdown", "&; wait_for_condition 100 10 {[s -1 blocked_clients] == 2} else {}"),
+    ("unit/obuf-limits", "set clients [r client list]\n        assert_no_match", "after 200; &"),
+    ("unit/pubsub", "unsubscribe $rd1\n", "&after 100\n"),
+    ("unit/pubsubshard", "sunsubscribe $rd1\n", "&after 100\n"),
     # The first takeover restores the majority. The other replicas may then win their elections before the next command.
     ("cluster/tests/11-manual-takeover", "R $id cluster failover takeover", "if {$id == 5} {&} else {catch {&}}"),
 ]
