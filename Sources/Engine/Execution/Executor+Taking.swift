@@ -121,11 +121,8 @@ extension Executor {
             return partitions.all
         case .keys, .keysAndBeyond:
             var needed = PartitionSet.none
-            let database = call.database
             command.forEachKey(in: arguments) { index in
-                let key = partitions.key(arguments[index])
-                partitions.prefetchBucket(of: key, in: database)  // The bucket arrives while the locks are taken.
-                needed.insert(partitions.partition(ofSlot: key.slot))
+                needed.insert(partitions.partition(ofSlot: partitions.key(arguments[index]).slot))
             }
             return needed
         }

@@ -125,15 +125,6 @@ public final class Partitions: @unchecked Sendable {
 
     // MARK: Prefetching
 
-    /// Prefetches the bucket of `key`. Its partition need not be locked.
-    @inline(__always)
-    public func prefetchBucket(of key: Key, in database: Int) {
-        #if !DEBUG  // Reads the table without its lock. Prefetching an outdated address does no harm.
-            let partition = partition(ofSlot: key.slot)
-            unsafe keyspaces[partition]._withUnsafeGuaranteedRef { $0.prefetchBucket(of: key, in: database) }
-        #endif
-    }
-
     /// Computes the hashes of `keys`, and prefetches the buckets and entries that their lookups will read.
     ///
     /// - Parameter areHeld: whether the partitions are locked. If they are not, and there are several threads, each is
@@ -143,7 +134,10 @@ public final class Partitions: @unchecked Sendable {
         for index in 0..<keys.count {
             let key = locator.key(keys[index].bytes)
             keys.place(key, at: index)
-            prefetchBucket(of: key, in: database)
+            #if !DEBUG  // Reads the table without its lock. Prefetching an outdated address does no harm.
+                let partition = partition(ofSlot: key.slot)
+                unsafe keyspaces[partition]._withUnsafeGuaranteedRef { $0.prefetchBucket(of: key, in: database) }
+            #endif
         }
         guard keys.count > 1 else { return }
         for index in 0..<keys.count {
