@@ -56,6 +56,10 @@ struct Database {
         @inline(__always) nonmutating unsafeMutableAddress { unsafe tableBase + (slot & slotMask) }
     }
 
+    /// The address of the table of `slot`. It is valid as long as the keyspace.
+    @inline(__always)
+    func address(ofSlot slot: Int) -> UnsafePointer<Table> { unsafe UnsafePointer(tableBase + (slot & slotMask)) }
+
     /// Adds `keys` to the number of keys in `slot`, and `volatile` to the number of keys with an expiry. Both may be
     /// negative. For a hidden slot, only `hiddenKeyCount` changes.
     @inline(__always)

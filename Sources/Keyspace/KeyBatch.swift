@@ -65,13 +65,6 @@ public final class KeyBatch {
         return Index(index)
     }
 
-    /// Stores the hash and the slot of a key that was added before.
-    @inline(__always)
-    func place(_ key: Key, at index: Int) {
-        assert(index >= 0 && index < count)
-        unsafe base[index] = key
-    }
-
     /// Adds an element that will be looked up in the value of the last key. There may be at most as many elements as
     /// keys.
     @inline(__always)
@@ -80,6 +73,16 @@ public final class KeyBatch {
         precondition(index < count, "there are more elements than keys")
         unsafe (elements + index).initialize(to: Element(keyIndex: count &- 1, bytes: element))
         elementCount = index &+ 1
+    }
+
+    /// Whether the keys have the same addresses as the arguments at these positions.
+    public func consists(of arguments: Arguments, at positions: StrideTo<Int>) -> Bool {
+        var index = 0
+        for position in positions {
+            guard index < count, unsafe base[index].bytes.base == arguments[position].base else { return false }
+            index += 1
+        }
+        return index == count
     }
 
     public func removeAll() { (count, elementCount) = (0, 0) }

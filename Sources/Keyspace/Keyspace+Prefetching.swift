@@ -35,14 +35,6 @@ extension Keyspace {
         }
     }
 
-    /// Prefetches the bucket at which a lookup of `key` begins. Reads no memory that another thread may have freed.
-    @inline(__always)
-    func prefetchBucket(of key: Key, in database: Int) { self[database][key.slot].prefetchBucket(key.hash) }
-
-    /// Prefetches the entry of `key`. The bucket should already be in the cache.
-    @inline(__always)
-    func prefetchEntry(of key: Key, in database: Int) { self[database][key.slot].prefetchEntry(key.hash) }
-
     /// Prefetches consecutive elements of the batch that belong to the same collection. A single element is skipped,
     /// because there would be no other memory access to overlap with.
     @inline(never)

@@ -82,6 +82,8 @@ public final class Call {
 
     /// The first keys of the next requests. They are hashed once, for both the prefetch and the lookup.
     public let preparedKeys = KeyBatch()
+    /// The keys that `locateKeys` has hashed last. They must be removed before the memory of their request is reused.
+    public let locatedKeys = KeyBatch()
     /// The index of the running request's first key in `preparedKeys`.
     private var preparedKey = KeyBatch.Index.none
     /// Keys of the running command that `forEachKey` hashes together.
@@ -167,6 +169,11 @@ public final class Call {
     /// that their memory accesses overlap.
     @inline(__always)
     func forEachKey(in range: Range<Int>, step: Int = 1, _ visit: (Key, Int) -> Void) {
+        if locatedKeys.consists(of: arguments, at: stride(from: range.lowerBound, to: range.upperBound, by: step)) {
+            partitions.prefetchEntries(of: locatedKeys, in: database, areHeld: true)
+            for position in 0..<locatedKeys.count { visit(locatedKeys[position], range.lowerBound + position * step) }
+            return
+        }
         var start = range.lowerBound
         while start < range.upperBound {
             let end = min(range.upperBound, start + KeyBatch.capacity * step)
@@ -176,6 +183,17 @@ public final class Call {
             for position in 0..<ownKeys.count { visit(ownKeys[position], start + position * step) }
             start = end
         }
+    }
+
+    /// Returns the partitions of a command with a few keys at fixed positions; nil for other commands. `forEachKey`
+    /// then need not hash the keys again.
+    public func locateKeys(of command: Command, _ arguments: Arguments) -> PartitionSet? {
+        guard case .keys = command.scope, command.keyRange.isComplete, arguments.count <= KeyBatch.capacity else {
+            return nil
+        }
+        locatedKeys.removeAll()
+        command.forEachKey(in: arguments) { _ = locatedKeys.append(arguments[$0]) }
+        return partitions.locate(locatedKeys, in: database)
     }
 
     /// Returns `bytes` as a key. They need not be an argument.

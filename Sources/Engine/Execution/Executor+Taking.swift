@@ -64,6 +64,8 @@ extension Executor {
         let needed: PartitionSet
         if let slot, command.keyRange.isSingle {
             needed = .only(core.partitions.partition(ofSlot: slot))
+        } else if slot != nil, let located = call.locateKeys(of: command, arguments) {
+            needed = located  // A prepared key shows that the arguments stay in place until the batch ends.
         } else {
             needed = partitions(of: command, arguments, session)
         }
@@ -142,15 +144,16 @@ extension Executor {
         let mostAttempts = obstacles.isDisjoint(with: [.loading, .staging]) ? Self.mostAttempts : 1
         let mode: WaitMode =
             switch session.busyCount {
-            case 0: .short
+            case 0 where failedLockCount < 2: .short
             case mostAttempts... where needed.count > 1 && !isStalled: .endless
             default: .none
             }
         guard tryLock(needed, mode) else {
             session.busyCount += 1
+            failedLockCount += 1
             return false
         }
-        session.busyCount = 0
+        (session.busyCount, failedLockCount) = (0, 0)
         return true
     }
 

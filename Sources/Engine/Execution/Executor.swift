@@ -167,6 +167,9 @@ public final class Executor {
     var seesExpiredKeys: Bool { isFollowing || importMap != nil }
     /// Whether commands must lock partitions or check the owners of slots.
     let mustTake: Bool
+    /// The number of commands in a row that have found a partition busy. After a few, the next ones do not spin: the
+    /// other worker runs a slow command, or has lost its core.
+    var failedLockCount = 0
     /// How many bytes the keys of the locked partitions may use before memory must be reclaimed.
     var allowance = Int.max
     /// The partition from which keys are evicted next.
@@ -267,6 +270,7 @@ public final class Executor {
                 atMost: RequestBatch.capacity
             )
             if (end &- offset > settings.largeRequestByteCount) != isBatchLarge { setBatchLarge(!isBatchLarge) }
+            defer { call.locatedKeys.removeAll() }
             prepared.prepare(requests, by: core.table, call.preparedKeys)
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
             if settings.notesUseOfData, !hasUsedData { hasUsedData = prepared.useData }

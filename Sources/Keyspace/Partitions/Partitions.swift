@@ -131,21 +131,44 @@ public final class Partitions: @unchecked Sendable {
     ///   locked briefly, and entries in busy partitions are not prefetched.
     public func prepare(_ keys: KeyBatch, in database: Int, areHeld: Bool) {
         guard isShared else { return unsafe keyspaces[0]._withUnsafeGuaranteedRef { $0.prepare(keys, in: database) } }
-        for index in 0..<keys.count {
-            let key = locator.key(keys[index].bytes)
-            keys.place(key, at: index)
-            #if !DEBUG  // Reads the table without its lock. Prefetching an outdated address does no harm.
-                let partition = partition(ofSlot: key.slot)
-                unsafe keyspaces[partition]._withUnsafeGuaranteedRef { $0.prefetchBucket(of: key, in: database) }
-            #endif
+        _ = locate(keys, in: database)
+        prefetchEntries(of: keys, in: database, areHeld: areHeld)
+    }
+
+    /// The first half of `prepare`, which needs no lock: computes the hashes, and prefetches the buckets. Returns the
+    /// partitions of the keys.
+    @inline(never)
+    public func locate(_ keys: KeyBatch, in database: Int) -> PartitionSet {
+        let (locator, base, count) = unsafe (locator, keys.base, keys.count)
+        var set = PartitionSet.none
+        for index in 0..<count {
+            unsafe base[index] = locator.key(base[index].bytes)
+            set.insert(partition(ofSlot: unsafe base[index].slot))
         }
-        guard keys.count > 1 else { return }
-        for index in 0..<keys.count {
-            let key = keys[index]
-            let partition = partition(ofSlot: key.slot)
-            guard areHeld || locks.tryLock(partition, spins: false) else { continue }
-            unsafe keyspaces[partition]._withUnsafeGuaranteedRef { $0.prefetchEntry(of: key, in: database) }
-            if !areHeld { locks.unlock(.only(partition)) }
+        #if !DEBUG  // Reads the tables without their locks. Prefetching an outdated address does no harm.
+            // In a short loop, the processor waits for the memory of many keys at once.
+            for index in 0..<count {
+                unsafe table(ofSlot: base[index].slot, in: database).pointee.prefetchBucket(base[index].hash)
+            }
+        #endif
+        return set
+    }
+
+    /// The second half of `prepare`.
+    @inline(never)
+    public func prefetchEntries(of keys: KeyBatch, in database: Int, areHeld: Bool) {
+        let (base, count) = unsafe (keys.base, keys.count)
+        guard count > 1 else { return }
+        for index in 0..<count {
+            let key = unsafe base[index]
+            guard areHeld || locks.tryLock(partition(ofSlot: key.slot), spins: false) else { continue }
+            unsafe table(ofSlot: key.slot, in: database).pointee.prefetchEntry(key.hash)
+            if !areHeld { locks.unlock(.only(partition(ofSlot: key.slot))) }
         }
+    }
+
+    @inline(__always)
+    private func table(ofSlot slot: Int, in database: Int) -> UnsafePointer<Table> {
+        unsafe keyspaces[partition(ofSlot: slot)]._withUnsafeGuaranteedRef { unsafe $0[database].address(ofSlot: slot) }
     }
 }
