@@ -149,8 +149,9 @@ extension Executor {
             default: .none
             }
         guard tryLock(needed, mode) else {
-            session.busyCount += 1
-            failedLockCount += 1
+            // Attempts for one partition must not add up, because `moveHold` does not reset the count.
+            session.busyCount = needed.count > 1 ? session.busyCount + 1 : 1
+            if mode == .short { failedLockCount += 1 }
             return false
         }
         (session.busyCount, failedLockCount) = (0, 0)

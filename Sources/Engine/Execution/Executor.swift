@@ -167,8 +167,8 @@ public final class Executor {
     var seesExpiredKeys: Bool { isFollowing || importMap != nil }
     /// Whether commands must lock partitions or check the owners of slots.
     let mustTake: Bool
-    /// The number of commands in a row that have found a partition busy. After a few, the next ones do not spin: the
-    /// other worker runs a slow command, or has lost its core.
+    /// How often in a row `takeOnSlowPath` has spun for a partition in vain. It then stops spinning until a lock
+    /// succeeds, because the other worker runs a slow command or has lost its core.
     var failedLockCount = 0
     /// How many bytes the keys of the locked partitions may use before memory must be reclaimed.
     var allowance = Int.max

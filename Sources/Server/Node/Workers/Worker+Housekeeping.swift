@@ -78,7 +78,7 @@ extension Worker {
 
     // MARK: Partitions
 
-    // These budgets keep a slice below 50 µs.
+    // These budgets keep most slices below 50 µs.
     private static let expiredBuckets = 32
     private static let expiredFields = 400
     private static let movedEntries = 500
