@@ -74,7 +74,7 @@ def test_a_paused_client_is_not_closed_as_idle(start):
 def test_a_replica_confirms_changes_during_a_pause_of_all_commands(start):
     node = start("apus", "--repl-diskless-sync-delay", 0)
     with node.wire() as replica, node.wire() as writer:
-        replica.call("PSYNC", "?", -1)
+        replica.send(b"PSYNC ? -1\r\n")
         wait_for(lambda: b"state=online" in node.call("INFO", "replication"))
         writer.call("SET", "k", "x")
         writer.send(b"WAIT 1 2000\r\n")
