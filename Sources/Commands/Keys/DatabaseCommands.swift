@@ -144,6 +144,7 @@ extension KeyCommands {
         // key exists.
         call.didChangeDatabase(call.database, count: count(call))
         for keyspace in call.keyspaces { keyspace.flush(call.database, lazily: isLazy) }
+        call.host.didFlush(call.database)
         call.reply.ok()
     }
 
@@ -165,6 +166,7 @@ extension KeyCommands {
         call.host.willFlushAll()
         call.didChangeDatabase(nil, count: call.keyspaces.reduce(0) { $0 + $1.totalCount })
         for keyspace in call.keyspaces { keyspace.flushAll(lazily: isLazy) }
+        call.host.didFlush(nil)
         call.reply.ok()
     }
 

@@ -16,6 +16,8 @@ public protocol CallHost: AnyObject {
     func databaseDidChange(_ database: Int?)
     /// FLUSHALL is about to remove all keys.
     func willFlushAll()
+    /// FLUSHDB has removed all keys of a database; FLUSHALL those of all databases if `database` is nil.
+    func didFlush(_ database: Int?)
     /// Whether the node runs in cluster mode.
     var isClusterEnabled: Bool { get }
     /// Whether the user's ACL rules let the command read every key, as SORT with BY or GET requires.
@@ -391,4 +393,5 @@ private final class UnconnectedHost: CallHost, Sendable {
 
 extension CallHost {
     public func willFlushAll() {}
+    public func didFlush(_ database: Int?) {}
 }

@@ -63,6 +63,12 @@ extension Executor: CallHost {
         host.willFlushAll()
     }
 
+    public func didFlush(_ database: Int?) {
+        guard database == nil else { return }
+        publishChanges()  // The host may save now, and its file then contains these changes.
+        host.didFlushAll()
+    }
+
     /// Removes all keys of a slot in all databases. Its partition must be locked. Transactions that watch one of the
     /// keys fail.
     ///

@@ -57,6 +57,8 @@ public protocol ExecutorHost: AnyObject {
     func startThread(_ body: @escaping @Sendable () -> Void)
     /// FLUSHALL is about to remove all keys.
     func willFlushAll()
+    /// FLUSHALL has removed all keys. All partitions are still locked.
+    func didFlushAll()
     /// Writes a line to the log.
     func log(_ text: String, isWarning: Bool)
     /// - Parameter level: from 0 for debug to 3 for warning.
@@ -523,6 +525,7 @@ private final class NoHost: ExecutorHost, Sendable {
     func log(_ text: String, isWarning: Bool) {}
     func logForScript(_ text: String, level: Int) {}
     func willFlushAll() {}
+    func didFlushAll() {}
     func serveWhileStalled(includingClients: Bool, sleeps: Bool) {}
 }
 

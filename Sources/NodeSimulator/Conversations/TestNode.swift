@@ -45,6 +45,7 @@ public final class TestNode {
         var whileStalled: () -> Void = {}
 
         func willFlushAll() {}
+        func didFlushAll() {}
         func serveWhileStalled(includingClients: Bool, sleeps: Bool) { whileStalled() }
     }
 

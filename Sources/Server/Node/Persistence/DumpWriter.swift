@@ -24,7 +24,7 @@ struct DumpHeader: Sendable {
     let libraries: [[UInt8]]
 
     /// - Parameter call: a call that has locked all partitions.
-    init(_ call: Call, _ configuration: Configuration, isBase: Bool = false) {
+    init(_ call: Call, _ configuration: Configuration, isBase: Bool = false, hasPosition: Bool = true) {
         let keyspaces = call.keyspaces
         let used = keyspaces.reduce(0) { $0 + $1.usedBytes }
         var facts = [
@@ -33,7 +33,7 @@ struct DumpHeader: Sendable {
         ]
         // After a restart, replicas can continue from here.
         let log = call.node.changeLog
-        if let history = log.resumePosition.history, !isBase, call.worker.seesExactOffset {
+        if let history = log.resumePosition.history, hasPosition, !isBase, call.worker.seesExactOffset {
             facts += [
                 ("repl-stream-db", "\(log.selectedDatabase)"), ("repl-id", history),
                 ("repl-offset", "\(log.endOffset)"),

@@ -152,13 +152,20 @@ final class Saver: Sendable {
     }
 
     /// Saves the data on this thread. All partitions must be locked, so other commands on keys wait.
-    func saveNow(_ node: Node, _ configuration: Configuration, _ executor: Executor) throws(SystemError) {
+    ///
+    /// - Parameter hasPosition: whether the file gets the replication ID and offset.
+    func saveNow(
+        _ node: Node,
+        _ configuration: Configuration,
+        _ executor: Executor,
+        hasPosition: Bool = true
+    ) throws(SystemError) {
         discardRunningSave()
         // Like a snapshot, the file also gets the keys that have expired. A primary skips them when it loads the file.
-        for keyspace in executor.call.keyspaces { keyspace.lazyExpiry = .ignore }
-        defer { node.applyExpiryMode(executor.call.keyspaces) }
+        let modes = executor.call.keyspaces.map { exchange(&$0.lazyExpiry, with: .ignore) }
+        defer { for (keyspace, mode) in zip(executor.call.keyspaces, modes) { keyspace.lazyExpiry = mode } }
         let file = ReplacementFile(configuration.dumpPath, temporaryName: "temp-\(getpid())-now.rdb")
-        var writer = DumpWriter(DumpHeader(executor.call, configuration), file.write)
+        var writer = DumpWriter(DumpHeader(executor.call, configuration, hasPosition: hasPosition), file.write)
         writer.writeEverything(executor.call)
         writer.finish()
         try file.complete()
@@ -166,6 +173,19 @@ final class Saver: Sendable {
         state.withLock { state in
             (state.hasFailed, state.lastSaveTime) = (false, Clock.unixMilliseconds())
             state.savedChangeCount = node.core.changeCount
+        }
+    }
+
+    /// Saves the empty databases if there are `save` points, so that the old keys do not return after a crash. All
+    /// partitions must be locked.
+    func saveAfterFlush(_ node: Node, _ configuration: Configuration, _ executor: Executor) {
+        guard !configuration.savePoints.isEmpty, !node.isLoading else { return }
+        do throws(SystemError) {
+            // The replication offset does not include FLUSHALL yet, so it does not describe this file.
+            try saveNow(node, configuration, executor, hasPosition: false)
+            node.updateWriteRefusal(configuration)
+        } catch {
+            node.log.warning("The RDB file could not be replaced after FLUSHALL: \(error)")
         }
     }
 

@@ -264,6 +264,7 @@ extension Worker: ExecutorHost {
     }
 
     func willFlushAll() { node.saver.discardRunningSave() }
+    func didFlushAll() { node.saver.saveAfterFlush(node, configuration, executor) }
 
     func logForScript(_ text: String, level: Int) { node.log.write(Log.Level(rawValue: level) ?? .warning) { text } }
 
