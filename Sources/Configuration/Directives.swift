@@ -176,7 +176,7 @@ extension Directive {
         Directive("commandlog-large-reply-max-len", \.largeReplyLogLength, .integer(0...Int.max)),
         Directive("hotkeys-top-k", \.hotKeyCount, .integer(0...1000)),
         Directive("hotkeys-sampling-percentage", \.hotKeySamplingPercent, .integer(1...100)),
-        Directive("hotkeys-window-seconds", \.hotKeyWindowSeconds, .integer(1...3600)),
+        Directive("hotkeys-window-seconds", \.hotKeyWindowSeconds, .integer(1...300)),
         Directive("watchdog-period", \.watchdogMilliseconds, .integer(int32), .hidden),
     ]
 

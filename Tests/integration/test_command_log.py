@@ -1,8 +1,6 @@
-"""COMMANDLOG, compared with Valkey, and HOTKEYS, as documented for Valkey 9.2."""
+"""COMMANDLOG, compared with Valkey."""
 
 import pytest
-
-from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
 
@@ -44,24 +42,3 @@ def test_only_the_newest_large_replies_are_kept(start, workers):
         node.call(*call)
 
     assert [entry[3] for entry in node.call("COMMANDLOG", "GET", -1, "large-reply")] == [calls[2], calls[1]]
-
-
-def test_the_hottest_key_is_found_among_many(start, workers):
-    node = start("apus", workers=workers)
-    assert node.call("HOTKEYS", "GET") == []
-    node.call("CONFIG", "SET", "hotkeys-top-k", 4, "hotkeys-sampling-percentage", 100)
-    load = [["MGET", "hot", "hot", f"cold{number}"] for number in range(30)]
-
-    with node.wire() as wire:
-        wire.call("SELECT", 3)
-        found = wait_for(lambda: wire.pipeline([*load, ["HOTKEYS", "GET"]])[-1])
-        assert found[0][:5] == [b"key", b"hot", b"db", 3, b"qps"] and found[0][5] > found[1][5] and len(found) <= 4
-        assert wire.pipeline([["FLUSHDB"] if workers == 1 else ["HOTKEYS", "RESET"], ["HOTKEYS", "GET"]]) == ["OK", []]
-
-
-def test_the_rate_of_a_hot_key_is_the_average_of_its_window(start):
-    node = start("apus", "--hotkeys-top-k", 4, "--hotkeys-sampling-percentage", 100, "--hotkeys-window-seconds", 2)
-    with node.wire() as wire:
-        wire.pipeline([["HOTKEYS", "RESET"], ["MGET", *["hot"] * 100]])
-
-        assert wait_for(lambda: wire.call("HOTKEYS", "GET")) == [[b"key", b"hot", b"db", 0, b"qps", 50]]

@@ -64,7 +64,8 @@ extension Executor: CallHost {
     }
 
     public func didFlush(_ database: Int?) {
-        guard database == nil else { return }
+        if let database { return core.hotKeys.remove { $0.database == database } }
+        core.hotKeys.reset(at: call.now)
         publishChanges()  // The host may save now, and its file then contains these changes.
         host.didFlushAll()
     }

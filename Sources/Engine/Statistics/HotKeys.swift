@@ -106,13 +106,9 @@ public final class HotKeys: Sendable {
 }
 
 extension Executor {
-    /// Counts some of the keys of a client's command that has run. A flush deletes the counts of its keys.
+    /// Counts some of the keys of a client's command that has run.
     func sampleKeys(of command: Command, _ arguments: Arguments, _ session: Session) {
-        guard settings.hotKeyPercent > 0 else { return }
-        if case .allValues = command.scope, command.flags.contains(.write) {
-            core.hotKeys.remove { command.name == "flushall" || $0.database == session.database }
-        }
-        guard !isReplaying else { return }
+        guard settings.hotKeyPercent > 0, !isReplaying else { return }
         command.forEachKey(in: arguments) { index in
             guard Int.random(in: 0..<100, using: &sampler) < settings.hotKeyPercent, command.accessesKeys else {
                 return
@@ -126,10 +122,10 @@ extension Executor {
 }
 
 extension Command {
-    /// Whether HOTKEYS counts the command's keys. False for OBJECT and server commands, and if the keys are channels or
-    /// cursors. The commands of a script are counted in its place.
+    /// Whether HOTKEYS counts the command's keys. False for OBJECT, WATCH and server commands, and if the keys are
+    /// channels or cursors. The commands of a script are counted in its place.
     fileprivate var accessesKeys: Bool {
-        group != .server && group != .scripting && containerName != "object"
+        group != .server && group != .scripting && group != .transactions && containerName != "object"
             && !keys.contains { $0.access.contains(.notKey) }
     }
 }

@@ -19,7 +19,7 @@ enum HotKeysCommands {
         "hotkeys|get",
         "Returns the most used keys of the last complete window of time.",
         arity: .exactly(2),
-        flags: [.admin, .noscript, .loading, .stale],
+        flags: [.admin, .loading, .stale],
         group: .server,
         since: "9.2.0",
         complexity: "O(N) where N is the number of keys returned",
@@ -42,9 +42,10 @@ enum HotKeysCommands {
         "hotkeys|reset",
         "Deletes the counts of all keys.",
         arity: .exactly(2),
-        flags: [.admin, .noscript, .loading, .stale],
+        flags: [.admin, .loading, .stale],
         group: .server,
         since: "9.2.0",
+        complexity: "O(N) where N is the number of counted keys",
         scope: .nothing
     ) { call throws(CommandError) in
         call.node.core.hotKeys.reset(at: call.now)

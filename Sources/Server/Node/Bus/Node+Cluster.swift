@@ -63,6 +63,7 @@ extension Node {
                     executor.abortSnapshot()
                     executor.databaseDidChange(nil)
                     for keyspace in executor.call.keyspaces { keyspace.flushAll(lazily: true) }
+                    executor.core.hotKeys.reset(at: executor.now)
                     // Otherwise, the append-only file and the replication offset would still stand for the old keys.
                     executor.call.propagate("FLUSHALL", "ASYNC")
                 }

@@ -54,6 +54,7 @@ extension Node {
     func beginLoading(_ executor: Executor, servesPresentData: Bool = false) {
         let now = Clock.unixMilliseconds()  // The worker may not run yet.
         loading.withLock { $0 = LoadingStatus(startTime: now) }
+        if !servesPresentData { core.hotKeys.reset(at: now) }
         core.conditions.change { conditions in
             (conditions.isLoading, conditions.isStaging) = (!servesPresentData, servesPresentData)
             // Without this delay, replicas with few data would reply with errors for a moment.
