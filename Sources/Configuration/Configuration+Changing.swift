@@ -52,13 +52,17 @@ extension Configuration {
             for name in [directive.name] + directive.aliases {
                 if let asked = spelling[name] {
                     found.append((asked, directive.shown(self)))
-                } else if !directive.traits.contains(.hidden), globs.contains(where: { matches(Array(name.utf8), $0) })
-                {
+                } else if isListed(name, of: directive), globs.contains(where: { matches(Array(name.utf8), $0) }) {
                     found.append((Array(name.utf8), directive.shown(self)))
                 }
             }
         }
         return found
+    }
+
+    /// Whether a pattern can match this name or alias.
+    private func isListed(_ name: String, of directive: Directive) -> Bool {
+        compatibleVersion == .redis70 ? Directive.namesInRedis70.contains(name) : !directive.traits.contains(.hidden)
     }
 
     /// Returns the value of the directive called `name` as CONFIG GET shows it; nil if there is no such directive.

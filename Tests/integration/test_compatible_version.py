@@ -33,3 +33,11 @@ def test_replies_are_those_of_the_chosen_version(start, kind, options):
 @pytest.mark.parametrize("line", ["DEBUG nosuch", "CLIENT nosuch", "MEMORY PURGE", "CLIENT TRACKINGINFO"])
 def test_replies_on_which_both_versions_agree(compare, line):
     compare(*line.split())
+
+
+@pytest.mark.apus_only
+def test_patterns_match_only_the_directives_of_redis_70(start):
+    node = start("apus", "--compatible-version", "7.0")
+
+    assert sorted(node.call("CONFIG", "GET", "*")[::2]) == sorted(start("redis").call("CONFIG", "GET", "*")[::2])
+    assert node.call("CONFIG", "GET", "compatible-version") == [b"compatible-version", b"7.0"]
