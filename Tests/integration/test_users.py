@@ -244,3 +244,22 @@ def test_the_log_keeps_only_the_newest_denials(start):
         wire.pipeline([["GET", key] for key in "abc"])
 
     assert [entry[7] for entry in node.call("ACL", "LOG")] == [b"c", b"b"]
+
+
+@pytest.mark.parametrize("kind", ["apus", "valkey"])
+def test_a_client_without_a_password_cannot_fill_the_memory_with_replies(start, workers, kind):
+    node = start(kind, "--requirepass", "p", workers=workers)
+    with node.wire() as wire, pytest.raises(ConnectionError):
+        for _ in range(300):
+            wire.send((b"x" * 100 + b" y" * 30 + b"\n") * 1000)
+
+    assert node.client(password="p").info()["client_output_buffer_limit_disconnections"] == 1
+
+
+@pytest.mark.parametrize("kind", ["apus", "valkey"])
+def test_a_client_gets_its_large_replies_after_reset(start, kind):
+    node, value = start(kind, "--requirepass", "p"), b"x" * 20_000_000
+    with node.wire() as wire:
+        wire.pipeline([["AUTH", "p"], ["SET", "k", value]])
+
+        assert wire.pipeline([["GET", "k"], ["RESET"], ["PING"]]) == [value, "RESET", "NOAUTH Authentication required."]

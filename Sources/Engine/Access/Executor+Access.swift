@@ -120,7 +120,7 @@ extension Session {
     public final func setUser(_ user: User, isAuthenticated: Bool) {
         (self.user, self.isAuthenticated) = (user, isAuthenticated)
         obstacles.subtract([.unauthenticated, .restricted])
-        if !isAuthenticated, !user.isOpen { obstacles.insert(.unauthenticated) }
+        if isAuthenticated || user.isOpen { hasHadAccess = true } else { obstacles.insert(.unauthenticated) }
         if !user.selectors.contains(where: \.allowsEverything) { obstacles.insert(.restricted) }
     }
 }

@@ -24,6 +24,8 @@ open class Session {
     public final var partial = PartialRequest()
     public final var name: [UInt8] = []
     public internal(set) final var isAuthenticated = false
+    /// Whether the client could run commands at some time. RESET does not change this.
+    public internal(set) final var hasHadAccess: Bool
     /// A copy of the client's user; nil for the primary and for files, which have all rights.
     public internal(set) final var user: User?
     /// Whether the client sent READONLY.
@@ -148,7 +150,7 @@ open class Session {
         self.worker = worker
         self.view = view
         createdAt = now
-        self.isAuthenticated = isAuthenticated
+        (self.isAuthenticated, hasHadAccess) = (isAuthenticated, isAuthenticated)
         if !isAuthenticated { obstacles.insert(.unauthenticated) }
     }
 

@@ -91,12 +91,13 @@ extension Worker {
             || client.pendingByteCount + executor.reply.unsent.count > executor.settings.outputByteLimit
     }
 
-    /// Closes a client whose pending output exceeds `client-output-buffer-limit`.
+    /// Closes a client whose pending output exceeds `client-output-buffer-limit`. A client that has never logged in may
+    /// only have the minimum, so that it cannot fill the memory with errors that it does not read.
     func checkOutputLimit(_ client: Client) {
         let limit = configuration.clientOutputBufferLimits[client.isSubscriber ? .pubsub : .normal]
         let size = client.pendingByteCount
         guard size > ExecutionSettings.minimumOutputByteLimit else { return }
-        var isOver = limit.hardBytes > 0 && size > limit.hardBytes
+        var isOver = !client.hasHadAccess || limit.hardBytes > 0 && size > limit.hardBytes
         if limit.softBytes > 0, size > limit.softBytes {
             let since = client.softLimitSince ?? executor.now
             client.softLimitSince = since
