@@ -263,3 +263,14 @@ def test_a_client_gets_its_large_replies_after_reset(start, kind):
         wire.pipeline([["AUTH", "p"], ["SET", "k", value]])
 
         assert wire.pipeline([["GET", "k"], ["RESET"], ["PING"]]) == [value, "RESET", "NOAUTH Authentication required."]
+
+
+@pytest.mark.parametrize("kind", ["apus", "valkey"])
+def test_an_open_connection_may_send_long_commands_when_the_password_is_removed(start, workers, kind):
+    node = start(kind, "--requirepass", "p", workers=workers)
+    with node.wire() as wire:
+        assert wire.call("PING").startswith("NOAUTH")
+
+        node.client(password="p").config_set("requirepass", "")
+
+        assert wire.call("EXISTS", *range(20)) == 0

@@ -311,7 +311,7 @@ public final class Executor {
         RequestLimits(
             // A primary, or the server that wrote a file, may have had a higher limit.
             bulkByteCount: isReplaying ? max(settings.bulkByteCount, 512 << 20) : settings.bulkByteCount,
-            isAuthenticated: session.isAuthenticated,
+            isAuthenticated: !session.obstacles.contains(.unauthenticated),
             checksLineEnds: !settings.followsRedis70
         )
     }
