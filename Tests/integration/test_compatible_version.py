@@ -1,6 +1,10 @@
 """Replies that depend on `compatible-version`: by default those of Valkey 9.1, and with 7.0 those of Redis 7.0."""
 
+import contextlib
+
 import pytest
+
+from wire import Closed
 
 LINES = [
     "SCAN -1", "SSCAN none -1", "RPUSH l a", "OBJECT ENCODING l", "RPUSH l " + "x" * 9000, "OBJECT ENCODING l", "SET s abc",
@@ -41,3 +45,16 @@ def test_patterns_match_only_the_directives_of_redis_70(start):
 
     assert sorted(node.call("CONFIG", "GET", "*")[::2]) == sorted(start("redis").call("CONFIG", "GET", "*")[::2])
     assert node.call("CONFIG", "GET", "compatible-version") == [b"compatible-version", b"7.0"]
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind, options, is_limited", [
+    ("apus", [], True), ("valkey", [], True), ("apus", ["--compatible-version", "7.0"], False), ("redis", [], False),
+])
+def test_queued_commands_count_for_the_query_buffer_limit(start, kind, options, is_limited):
+    node = start(kind, "--client-query-buffer-limit", "1mb", *options)
+    with node.wire() as wire, contextlib.suppress(Closed, ConnectionError):
+        for words in [["MULTI"], *[["SET", "k", "x" * 100_000]] * 20, ["EXEC"]]:
+            wire.call(*words)
+
+    assert node.call("EXISTS", "k") == (not is_limited)

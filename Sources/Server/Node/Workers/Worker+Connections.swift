@@ -246,7 +246,10 @@ extension Worker {
     }
 
     private func checkQueryLimit(_ client: Client) {
-        guard client.input.count > executor.settings.queryBufferByteCount, !client.sendsChanges else { return }
+        // As in Redis 8 and Valkey, the commands of a transaction count, too.
+        let queued = client.obstacles.contains(.transaction) && !executor.followsRedis70 ? client.transaction : nil
+        let byteCount = client.input.count + (queued?.byteCount ?? 0)
+        guard byteCount > executor.settings.queryBufferByteCount, !client.sendsChanges else { return }
         counters.queryLimitDisconnections += 1
         node.log.warning(
             "Closing client that reached max query buffer length: \(client.description(for: node.log)) (qbuf initial bytes: "
