@@ -78,3 +78,15 @@ def test_the_latency_monitor_records_commands_above_its_threshold(start, kind, t
     node.call("DEBUG", "SLEEP", 0.02)
 
     assert bool(node.call("LATENCY", "HISTORY", "command")) == is_recorded
+
+
+@pytest.mark.apus_only
+def test_a_refused_directory_is_not_used_for_relative_paths(start, tmp_path):
+    node = start("apus", "--appendonly", "yes", "--enable-protected-configs", "yes", "--aclfile", "users.acl", start=False)
+    (node.folder / "users.acl").touch()
+    node.start()
+
+    assert "Switch appendonly off" in node.call("CONFIG", "SET", "dir", tmp_path)
+
+    assert node.call("ACL", "SAVE") == "OK"
+    assert "user default" in (node.folder / "users.acl").read_text()

@@ -167,11 +167,13 @@ extension Node {
         for name in changed {
             switch name {
             case "dir":
+                // When a refused change is undone, `old` has the refused directory, which the process is not in.
+                let present = Files.workingDirectory() ?? old.directory
                 guard unsafe chdir(new.directory) == 0, let path = Files.workingDirectory() else {
                     throw ApplyError(directive: name, reason: unsafe String(cString: strerror(errno)))
                 }
-                guard path == old.directory || !old.isAppendOnly || !new.isAppendOnly else {
-                    unsafe chdir(old.directory)
+                guard path == present || !old.isAppendOnly || !new.isAppendOnly else {
+                    unsafe chdir(present)
                     throw ApplyError(
                         directive: name,
                         reason: "The append-only file is in the present directory. Switch appendonly off first."
