@@ -1,5 +1,7 @@
 """Apus knows all directives of Redis and Valkey. The other tests show effects that are the same as in Valkey."""
 
+import concurrent.futures
+
 import pytest
 
 from test_lazy_freeing import lazyfree
@@ -90,3 +92,21 @@ def test_a_refused_directory_is_not_used_for_relative_paths(start, tmp_path):
 
     assert node.call("ACL", "SAVE") == "OK"
     assert "user default" in (node.folder / "users.acl").read_text()
+
+
+@pytest.mark.apus_only
+def test_a_rewrite_on_another_worker_does_not_undo_a_newer_one(start, tmp_path):
+    def rewrite_users(name):
+        with node.wire(timeout=60) as wire:
+            for number in range(60):
+                assert wire.pipeline([["ACL", "SETUSER", name, "resetkeys", f"~{name}{number}"], ["CONFIG", "REWRITE"]]) == ["OK", "OK"]
+                assert f" ~{name}{number} " in file.read_text()
+
+    file = tmp_path / "redis.conf"
+    file.touch()
+    node = start("apus", workers=4, start=False)
+    node.options.insert(0, str(file))
+    node.start()
+
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        list(pool.map(rewrite_users, "abcd"))
