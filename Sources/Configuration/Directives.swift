@@ -232,7 +232,7 @@ extension Directive {
         Directive("cluster-databases", \.clusterDatabases, .integer(1...1024), .immutable),
         Directive("cluster-slot-migration-log-max-len", \.slotMigrationLogLength, .integer(0...Int.max)),
         Directive("slot-migration-bandwidth", \.slotMigrationBytesPerSecond, .memory(0...Int.max)),
-        Directive("slot-migration-max-failover-repl-bytes", \.slotMigrationPauseByteCount, .integer(-1...Int.max)),
+        Directive("slot-migration-max-failover-repl-bytes", \.slotMigrationPauseByteCount, .memoryOrNoLimit),
         Directive(
             "cluster-ping-interval",
             \.clusterPingIntervalMilliseconds,

@@ -123,6 +123,19 @@ extension Kind where Value == Int {
         )
     }
 
+    /// A number of bytes, or -1 for no limit.
+    static var memoryOrNoLimit: Kind {
+        Kind(
+            { text throws(Refusal) in
+                guard let number = canonicalInteger(text) ?? memorySize(text).flatMap({ Int(exactly: $0) }) else {
+                    throw Refusal("argument must be a memory value")
+                }
+                return try number.checked(in: -1...Int.max)
+            },
+            show: { Array(String($0).utf8) }
+        )
+    }
+
     /// The access rights of a file as octal digits.
     static var fileMode: Kind {
         Kind(

@@ -99,6 +99,8 @@ public enum SnapshotLoading: String, Choice {
     case withoutFileIfEmpty = "on-empty-db"
     /// The snapshot is loaded beside the present data, and then replaces them in one step.
     case besideOldData = "swapdb"
+    /// The present data are removed, and the snapshot is loaded while it arrives. After a failure, the replica is empty.
+    case withoutFile = "flush-before-load"
 }
 
 public enum PreferredEndpointType: String, Choice {

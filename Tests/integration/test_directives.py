@@ -1,6 +1,7 @@
 """Apus knows all directives of Redis and Valkey. The other tests show effects that are the same as in Valkey."""
 
 import concurrent.futures
+import re
 
 import pytest
 
@@ -110,3 +111,33 @@ def test_a_rewrite_on_another_worker_does_not_undo_a_newer_one(start, tmp_path):
 
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         list(pool.map(rewrite_users, "abcd"))
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind", ["redis", "valkey"])
+def test_no_choice_or_unit_is_missing(start, kind):
+    """The error of a directive lists its choices, or tells that it takes a size."""
+    with start("apus").wire() as ours, start(kind).wire() as theirs:
+        settings = theirs.call("CONFIG", "GET", "*")
+        for name, value in zip(settings[::2], settings[1::2]):
+            if not re.fullmatch(rb"-?\d+|[a-z-]+", value):
+                continue
+            error = theirs.call("CONFIG", "SET", name, "?")
+            choices = error.partition("one of the following: ")[2].split(", ") if "following" in error else []
+            for text in choices + ["100mb"] * ("memory" in error.partition(" - ")[2]):
+                if not name.startswith(b"oom-score"):  # The system may refuse to undo this change.
+                    assert ours.pipeline([["CONFIG", "SET", name, text], ["CONFIG", "SET", name, value]]) == ["OK", "OK"], name
+
+
+@kinds
+@pytest.mark.parametrize("mode, has_file", [("disabled", True), ("flush-before-load", False)])
+def test_a_replica_with_data_can_load_a_snapshot_without_a_file(start, kind, mode, has_file):
+    primary, replica = start(kind, "--repl-diskless-sync-delay", 0), start(kind, "--repl-diskless-load", mode)
+    primary.call("SET", "new", "v")
+    replica.call("SET", "old", "v")
+
+    replica.call("REPLICAOF", *primary.address)
+
+    replica.wait_for_link()
+    assert replica.call("KEYS", "*") == [b"new"]
+    wait_for_value(has_file, (replica.folder / "dump.rdb").exists)

@@ -23,7 +23,7 @@ def follow(start, primary, *options):
     return start("apus", "--replicaof", "127.0.0.1", primary.port, *options)
 
 
-@pytest.mark.parametrize("mode", ["swapdb", "on-empty-db"])
+@pytest.mark.parametrize("mode", ["swapdb", "on-empty-db", "flush-before-load"])
 def test_diskless_loading_needs_no_file_and_keeps_nothing_of_a_broken_transfer(start, primary, mode):
     replica = follow(start, primary, "--repl-diskless-load", mode)
     persistence = lambda: replica.client().info("persistence")
