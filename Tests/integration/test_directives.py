@@ -1,12 +1,11 @@
 """Apus knows all directives of Redis and Valkey. The other tests show effects that are the same as in Valkey."""
 
-import concurrent.futures
 import re
 
 import pytest
 
 from test_lazy_freeing import lazyfree
-from wire import wait_for_value
+from wire import command, wait_for, wait_for_value
 
 kinds = pytest.mark.parametrize("kind", ["apus", "valkey"])
 
@@ -96,21 +95,23 @@ def test_a_refused_directory_is_not_used_for_relative_paths(start, tmp_path):
 
 
 @pytest.mark.apus_only
-def test_a_rewrite_on_another_worker_does_not_undo_a_newer_one(start, tmp_path):
-    def rewrite_users(name):
-        with node.wire(timeout=60) as wire:
-            for number in range(60):
-                assert wire.pipeline([["ACL", "SETUSER", name, "resetkeys", f"~{name}{number}"], ["CONFIG", "REWRITE"]]) == ["OK", "OK"]
-                assert f" ~{name}{number} " in file.read_text()
-
+def test_a_slow_rewrite_on_another_worker_does_not_undo_a_newer_one(start, tmp_path):
     file = tmp_path / "redis.conf"
     file.touch()
-    node = start("apus", workers=4, start=False)
+    node = start("apus", workers=2, start=False)
     node.options.insert(0, str(file))
     node.start()
+    with node.wire(timeout=60) as slow, node.wire(timeout=60) as quick:
+        slow.call("ACL", "SETUSER", "deleted", "~" + "x" * 10_000_000)
+        slow.send(command("CONFIG", "REWRITE"))
+        # The next commands must come while the large file is being written.
+        wait_for(lambda: len(list(tmp_path.iterdir())) > 1 or file.stat().st_size, 60, every=0)
 
-    with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        list(pool.map(rewrite_users, "abcd"))
+        # Without the transaction, the deletion would wait for the other worker.
+        assert quick.pipeline([["MULTI"], ["ACL", "DELUSER", "deleted"], ["CONFIG", "REWRITE"], ["EXEC"]])[-1] == [1, "OK"]
+
+        assert slow.read() == "OK"
+    assert file.stat().st_size < 100_000
 
 
 @pytest.mark.apus_only
