@@ -25,6 +25,9 @@ CONVERSATION = """
     ACL SETUSER u on >p +@all -echo ~a* &c
     AUTH u wrong
     AUTH nosuch p
+    HELLO 2 AUTH u wrong NOSUCH
+    HELLO 2 AUTH u p SETNAME "a b"
+    ACL WHOAMI
     AUTH u p
     ACL WHOAMI
     ECHO x

@@ -135,11 +135,18 @@ enum ConnectionCommands {
             guard version == 2 || version == 3 else { throw .text("NOPROTO unsupported protocol version") }
         }
         var name: Bytes?
+        var login: (user: [UInt8], password: Bytes)?
         var index = 2
         while index < arguments.count {
             let left = arguments.count - 1 - index
             if arguments[index].isWord("AUTH"), left >= 2 {
-                try authenticate(call, user: arguments[index + 1].array, password: arguments[index + 2])
+                let (user, password) = (arguments[index + 1].array, arguments[index + 2])
+                // Redis 7.0 changes the user even if a later option is invalid.
+                if call.followsRedis70 {
+                    try authenticate(call, user: user, password: password)
+                } else {
+                    login = (user, password)
+                }
                 index += 3
             } else if arguments[index].isWord("SETNAME"), left >= 1 {
                 name = arguments[index + 1]
@@ -149,6 +156,7 @@ enum ConnectionCommands {
                 return call.reply.error("ERR Syntax error in HELLO option '\(arguments[index].text)'")
             }
         }
+        if let login { try authenticate(call, user: login.user, password: login.password) }
         guard client.isAuthenticated else {
             throw .text(
                 """
