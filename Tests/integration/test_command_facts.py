@@ -11,12 +11,12 @@ SAMPLES = [
     "GET k", "SET k v", "SET k v GET", "SET k v EX 10 get", "SETEX k 1 v", "GETEX k PERSIST", "MGET a b c", "MSET a 1 b 2",
     "MSET a 1 b", "MSETNX a 1", "LCS a b LEN", "BITOP AND dest a b", "BITOP NOT dest", "BITFIELD k GET u8 0",
     "BITFIELD k GET u8 0 SET u8 0 1", "BITFIELD k INCRBY u8 0 1", "BITFIELD_RO k GET u8 0", "BITFIELD k", "COPY a b DB 1",
-    "RENAME a b", "DEL a b c", "OBJECT ENCODING k", "OBJECT HELP", "OBJECT", "RESTORE k 0 x", "TOUCH a b", "KEYS *",
-    "DBSIZE", "GET", "NOSUCH a", "GET a b", "EXISTS a", "MEMORY USAGE k", "WATCH a b", "GETDEL k", "APPEND k v",
+    "RENAME a b", "DEL a b c", "OBJECT ENCODING k", "OBJECT HELP", "RESTORE k 0 x", "TOUCH a b", "KEYS *",
+    "NOSUCH a", "CONFIG NOSUCH a", "SPUBLISH c m", "GET a b", "EXISTS a", "MEMORY USAGE k", "WATCH a b", "GETDEL k", "APPEND k v",
     "ZADD k 1 a", "ZUNIONSTORE d 2 a b", "ZUNION 2 a b", "ZUNION 3 a b", "ZDIFFSTORE d 1 a WEIGHTS 1", "ZINTERCARD 2 a b LIMIT 1",
     "ZMPOP 2 a b MIN", "ZRANGESTORE d a 0 -1", "ZRANDMEMBER a", "ZSCAN a 0",
     "XADD k * f v", "XREAD STREAMS a b 0 0", "XREAD COUNT 1 BLOCK 1 STREAMS a $", "XREADGROUP GROUP streams c STREAMS a b > >", "XREAD STREAMS a",
-    "XREADGROUP GROUP g c COUNT 1 STREAMS a", "XGROUP CREATE k g 0", "XINFO STREAM k", "XPENDING k g", "XGROUP", "XAUTOCLAIM k g c 0 0",
+    "XREADGROUP GROUP g c COUNT 1 STREAMS a", "XGROUP CREATE k g 0", "XINFO STREAM k", "XPENDING k g", "XAUTOCLAIM k g c 0 0",
     "GEORADIUS k 0 0 1 m", "GEORADIUS k 0 0 1 m STORE d", "GEORADIUSBYMEMBER k a 1 m STOREDIST d", "GEOSEARCHSTORE d k BYRADIUS 1 m",
 ]
 #: Commands that only Apus has.
@@ -28,6 +28,7 @@ NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}
 #: Facts that may differ from those of the server that the command is compared with.
 DIFFERENT = {
     "cluster|forget": {"arity"},  # Apus accepts more arguments.
+    "client|setname": {"flags"},  # As in Redis, it is refused while a script is slow.
     "hgetex": {"key specifications"},  # Valkey 9.1.2 has one more flag, and so has Apus.
     # They work during loading, as in Valkey.
     **{f"cluster|{name}": {"flags"} for name in ("info", "myid", "nodes", "shards", "slots")},
@@ -35,12 +36,18 @@ DIFFERENT = {
 
 VALKEY_SAMPLES = [
     "MSETEX 2 a 1 b 2", "MSETEX 2 a 1", "MSETEX x a 1", "MSETEX 0 a 1", "MSETEX -1 a 1", "MSETEX 1 a 1 EX 10", "DELIFEQ k v",
-    "SET k v IFEQ x", "SET k v IFEQ get",
+    "SET k v IFEQ x", "SET k v IFEQ get", "DBSIZE", "GET", "OBJECT", "XGROUP",
 ]
 
 
 #: Commands that have fewer forms in Redis 7.0 than in Valkey and Apus.
 WIDER_IN_VALKEY = {"cluster|replicate", "script|debug", "script|exists", "script|flush", "zrank", "zrevrank"}
+#: Commands whose facts have changed since Redis 7.0, in the same way in Redis 8.8 and in Valkey.
+CHANGED_IN_BOTH = {
+    "acl|deluser", "acl|save", "acl|setuser", "blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "client|setname",
+    "command|getkeys", "command|getkeysandflags", "config|resetstat", "config|rewrite", "latency|reset", "msetnx", "randomkey", "scan",
+    "sinterstore", "wait",
+}
 
 
 @pytest.fixture(scope="module")
@@ -88,7 +95,7 @@ def test_facts_are_the_same_as_in_the_real_servers(server, peer, valkey):
         for name in sorted(name.decode() for info in ours.call("COMMAND") for name in names_of(info)):
             if name in OWN | NEWER_IN_REDIS | NEWER_IN_VALKEY:
                 continue
-            our, their = all_facts(ours, name), None if name in WIDER_IN_VALKEY else all_facts(redis, name)
+            our, their = all_facts(ours, name), None if name in WIDER_IN_VALKEY | CHANGED_IN_BOTH else all_facts(redis, name)
             forgiven = set()
             if their is None:
                 # Redis is no reference here. Valkey uses another RESP type for an empty list of subcommands.

@@ -10,7 +10,8 @@ LINES = [
     "SCAN -1", "SSCAN none -1", "RPUSH l a", "OBJECT ENCODING l", "RPUSH l " + "x" * 9000, "OBJECT ENCODING l", "SET s abc",
     "BITCOUNT s 1", "ZADD z 3.1 a inf b 2 c", "ZRANGE z 0 -1 WITHSCORES", "MULTI", "SAVE", "CONFIG NOSUCH", "EXEC", "MULTI",
     "EXEC x", "DEBUG ERROR TEXT", "XGROUP CREATE x g 0 MKSTREAM ENTRIESREAD 5", "XINFO GROUPS x",
-    "EVAL return(redis.REDIS_VERSION) 0",
+    "EVAL return(redis.REDIS_VERSION) 0", "COMMAND GETKEYS GET", "COMMAND GETKEYSANDFLAGS PING",
+    *(f"EVAL return(redis.pcall({words})) 0" for words in ("'blpop','none',0", "'wait',0,0", "'blmpop',0,1,'none','left'")),
 ]
 WRONG_LINE_ENDS = [
     b"*2\r\n$4\r\nECHO\r\n$2\r\nhiXX", b"*1\rX$4\r\nPING\r\n", b"*1\r\n$4\rXPING\r\n",

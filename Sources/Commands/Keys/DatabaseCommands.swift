@@ -41,7 +41,7 @@ extension KeyCommands {
         since: "2.8.0",
         history: ["6.0.0": "Takes `TYPE`."],
         complexity: "O(1) for a step; O(N) for all, where N is the number of keys in the database",
-        tips: ["nondeterministic_output", "request_policy:special"],
+        tips: ["nondeterministic_output", "request_policy:special", "response_policy:special"],
         scope: .cursor(at: 1) { ScanOptions.count(in: $0) },
         syntax: "<cursor:integer> [MATCH <pattern:pattern>] [COUNT <count:integer>] [TYPE <type@6.0.0>]"
     ) { call throws(CommandError) in
@@ -77,7 +77,7 @@ extension KeyCommands {
         flags: .readonly,
         group: .generic,
         since: "1.0.0",
-        tips: ["request_policy:all_shards", "nondeterministic_output"],
+        tips: ["request_policy:all_shards", "response_policy:special", "nondeterministic_output"],
         scope: .everything
     ) { call throws(CommandError) in
         // Partitions are weighted by their number of keys. If all keys of the chosen one have expired, a primary

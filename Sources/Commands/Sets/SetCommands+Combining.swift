@@ -117,7 +117,7 @@ extension SetCommands {
         "sinterstore",
         "Stores the intersection of sets.",
         arity: .atLeast(3),
-        keys: .one(at: 1, [.readWrite, .update]),
+        keys: .one(at: 1, [.overwrite, .update]),
         .all(from: 2, [.readOnly, .access]),
         flags: [.write, .denyoom],
         group: .set,

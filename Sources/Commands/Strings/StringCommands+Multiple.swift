@@ -53,7 +53,6 @@ extension StringCommands {
         group: .string,
         since: "1.0.1",
         complexity: "O(N) where N is the number of keys",
-        tips: ["request_policy:multi_shard", "response_policy:agg_min"],
         syntax: "data{<key:key> <value>}..."
     ) { call throws(CommandError) in
         guard call.arguments.count % 2 == 1 else { throw .wrongArity }

@@ -79,12 +79,16 @@ extension ScriptRunner: ScriptHost {
             ? CommandError.outOfMemory.message?.description : nil
     }
 
+    private static let forbiddenInRedis70: Set = [
+        "blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax", "wait",
+    ]
+
     private func isAllowed(_ command: Command) -> Bool {
         // MIGRATE completes after its partitions were unlocked.
         if command.flags.contains(.movableKeys), command.name == "migrate" { return false }
-        guard command.flags.contains(.noscript) else { return true }
         // Since Redis 7.2, commands that could wait are allowed, and reply at once.
-        if command.flags.contains(.blocking) || command.name.hasPrefix("wait") { return !executor.followsRedis70 }
+        if executor.followsRedis70, Self.forbiddenInRedis70.contains(command.name) { return false }
+        guard command.flags.contains(.noscript) else { return true }
         return executor.core.scripts.allowsDebugging && session.mayDebug && command.isForDebuggingScripts
     }
 

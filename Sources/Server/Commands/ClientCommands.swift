@@ -71,6 +71,7 @@ enum ClientCommands {
         flags: ordinary,
         group: .connection,
         since: "2.6.9",
+        tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
         scope: .nothing,
         syntax: "<connection-name>"
     ) { call throws(CommandError) in

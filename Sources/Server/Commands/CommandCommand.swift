@@ -119,7 +119,7 @@ enum CommandCommand {
     static let getKeys = Command(
         "command|getkeys",
         "Returns the keys in a full command.",
-        arity: .atLeast(4),
+        arity: .atLeast(3),
         flags: flags,
         group: .server,
         since: "2.8.13",
@@ -140,7 +140,7 @@ enum CommandCommand {
     static let getKeysAndFlags = Command(
         "command|getkeysandflags",
         "Returns the keys in a full command, and how the command uses them.",
-        arity: .atLeast(4),
+        arity: .atLeast(3),
         flags: flags,
         group: .server,
         since: "7.0.0",
@@ -173,10 +173,13 @@ enum CommandCommand {
 
     private static func lookedUp(_ call: Call) throws(CommandError) -> (Command, Arguments) {
         let line = call.arguments.from(2)
-        guard let command = call.executor.core.table.command(for: line) else {
-            throw .text("ERR Invalid command specified")
+        guard line.count > 1 || !call.followsRedis70 else { throw .wrongArity }
+        guard let command = call.executor.core.table.command(for: line),
+            line.count == 1 || command.shownSubcommands.isEmpty
+        else { throw .text("ERR Invalid command specified") }
+        guard command.keys.contains(where: { !$0.access.contains(.notKey) }) else {
+            throw .text("ERR The command has no key arguments")
         }
-        guard !command.keys.isEmpty else { throw .text("ERR The command has no key arguments") }
         guard command.arity.allows(line.count) else {
             throw .text("ERR Invalid number of arguments specified for command")
         }

@@ -91,6 +91,7 @@ enum ConfigCommands {
         flags: flags,
         group: .server,
         since: "2.8.0",
+        tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
         scope: .nothing
     ) { call throws(CommandError) in
         try rewrite(call, everything: false)
@@ -118,6 +119,7 @@ enum ConfigCommands {
         flags: flags,
         group: .server,
         since: "2.0.0",
+        tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
         scope: .everything
     ) { call throws(CommandError) in
         for keyspace in call.keyspaces { keyspace.resetStatistics() }

@@ -161,7 +161,7 @@ enum ObservationCommands {
         "latency|reset",
         "Removes the recorded delays of some events, or of all.",
         arity: .atLeast(2),
-        tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
+        tips: ["request_policy:all_nodes", "response_policy:agg_sum"],
         syntax: "[<event>...]"
     ) { call throws(CommandError) in
         let names = call.arguments.from(2).arrays.map(\.text)

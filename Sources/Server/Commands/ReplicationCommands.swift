@@ -99,7 +99,7 @@ enum ReplicationCommands {
         "wait",
         "Waits until replicas have all changes of this client.",
         arity: .exactly(3),
-        flags: .noscript,
+        flags: .blocking,
         group: .generic,
         since: "3.0.0",
         categories: ["connection"],

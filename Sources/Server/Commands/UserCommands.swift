@@ -34,6 +34,7 @@ enum UserCommands {
             "9.1.0": "Takes rules for databases.",
         ],
         complexity: "O(N) where N is the number of rules",
+        tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
         scope: .nothing,
         syntax: "<username> [<rule>...]",
         secrets: .from(2)
@@ -55,6 +56,7 @@ enum UserCommands {
         flags: administrative,
         group: .server,
         since: "6.0.0",
+        tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
         scope: .nothing,
         syntax: "<username>...",
         secrets: .from(2)
@@ -92,6 +94,7 @@ enum UserCommands {
         group: .server,
         since: "6.0.0",
         complexity: "O(N) where N is the number of users",
+        tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
         scope: .nothing
     ) { call throws(CommandError) in
         try requireFile(call)

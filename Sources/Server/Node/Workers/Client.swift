@@ -128,8 +128,8 @@ final class Client: Session {
     /// Whether the client waits in WAIT, WAITAOF or SHUTDOWN.
     var waitsForConfirmation: Bool {
         guard case .parts = suspension, let command = lastCommand else { return false }
-        // As in Redis, WAIT and SHUTDOWN lack the flag `blocking`.
-        return command.flags.contains(.blocking) || ["wait", "shutdown"].contains(command.name)
+        // As in Redis, SHUTDOWN lacks the flag `blocking`.
+        return command.flags.contains(.blocking) || command.name == "shutdown"
     }
 
     var file: Int32 { transport.file }
