@@ -4,13 +4,15 @@ import contextlib
 
 import pytest
 
-from wire import Closed
+from wire import Closed, wait_for
 
 LINES = [
     "SCAN -1", "SSCAN none -1", "RPUSH l a", "OBJECT ENCODING l", "RPUSH l " + "x" * 9000, "OBJECT ENCODING l", "SET s abc",
     "BITCOUNT s 1", "ZADD z 3.1 a inf b 2 c", "ZRANGE z 0 -1 WITHSCORES", "MULTI", "SAVE", "CONFIG NOSUCH", "EXEC", "MULTI",
     "EXEC x", "DEBUG ERROR TEXT", "XGROUP CREATE x g 0 MKSTREAM ENTRIESREAD 5", "XINFO GROUPS x",
     "EVAL return(redis.REDIS_VERSION) 0", "COMMAND GETKEYS GET", "COMMAND GETKEYSANDFLAGS PING",
+    "GEOSEARCH g FROMLONLAT 0 0 ASC COUNT 1", "GEOSEARCHSTORE d g FROMLONLAT 0 0 ASC COUNT 1",
+    "EVAL return(redis.pcall('xread','block',0,'streams','none','$')) 0",
     *(f"EVAL return(redis.pcall({words})) 0" for words in ("'blpop','none',0", "'wait',0,0", "'blmpop',0,1,'none','left'")),
 ]
 WRONG_LINE_ENDS = [
@@ -28,6 +30,8 @@ def test_replies_are_those_of_the_chosen_version(start, kind, options):
     with node.wire() as ours, peer.wire() as theirs:
         for line in LINES:
             assert ours.call(*line.split()) == theirs.call(*line.split()), line[:50]
+        for words in ["SSCAN", "none", " 0"], ["SSCAN", "none", " "], ["SSCAN", "none", "0 "]:
+            assert ours.call(*words) == theirs.call(*words), words
     for request in WRONG_LINE_ENDS:
         with node.wire() as ours, peer.wire() as theirs:
             for wire in (ours, theirs):
@@ -35,9 +39,25 @@ def test_replies_are_those_of_the_chosen_version(start, kind, options):
             assert ours.until_closed() == theirs.until_closed(), request[:30]
 
 
-@pytest.mark.parametrize("line", ["DEBUG nosuch", "CLIENT nosuch", "MEMORY PURGE", "CLIENT TRACKINGINFO"])
+@pytest.mark.parametrize("line", [
+    "DEBUG nosuch", "CLIENT nosuch", "MEMORY PURGE", "CLIENT TRACKINGINFO", "CONFIG SET hz 10 maxmemory", "SLOWLOG GET x",
+    "REPLICAOF host x", "CLIENT TRACKING ON REDIRECT 0",
+])
 def test_replies_on_which_both_versions_agree(compare, line):
     compare(*line.split())
+
+
+@pytest.mark.parametrize("kind", ["apus", "redis", "valkey"])
+@pytest.mark.parametrize("name, reply, file", [
+    ("MONITOR", "ERR MONITOR isn't allowed for DENY BLOCKING client", ""), ("BGSAVE", "Background saving scheduled", "dump.rdb"),
+    ("BGREWRITEAOF", "Background append only file rewriting scheduled", "appendonlydir"),
+])
+def test_some_commands_do_not_start_inside_a_transaction(start, kind, name, reply, file):
+    node = start(kind)
+    with node.wire() as wire:
+        assert wire.pipeline([["MULTI"], [name], ["EXEC"]])[-1] == [reply]
+
+    wait_for((node.folder / file).exists)
 
 
 @pytest.mark.apus_only

@@ -86,7 +86,7 @@ struct GeoSearch {
             value = try call.read(call.key(2), as: SortedSetValue.self)
             try readWords(call, from: 3, form)
         }
-        try check(form)
+        try check(form, followsRedis70: call.followsRedis70)
         if case .polygon(let corners) = outline {
             shape = GeoShape(polygon: corners)
         } else if let outline, let center {
@@ -216,7 +216,7 @@ struct GeoSearch {
         return nil
     }
 
-    private func check(_ form: Form) throws(CommandError) {
+    private func check(_ form: Form, followsRedis70: Bool) throws(CommandError) {
         let isPolygon = if case .polygon = outline { true } else { false }
         let wantsMore = withDistance || withHash || withPosition
         switch form {
@@ -231,7 +231,11 @@ struct GeoSearch {
                 throw .text("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for GEOSEARCH")
             }
             guard outline != nil else {
-                throw .text("ERR exactly one of BYRADIUS, BYBOX and BYPOLYGON can be specified for GEOSEARCH")
+                throw .text(
+                    followsRedis70
+                        ? "ERR exactly one of BYRADIUS and BYBOX can be specified for GEOSEARCH"
+                        : "ERR exactly one of BYRADIUS, BYBOX and BYPOLYGON can be specified for GEOSEARCH"
+                )
             }
         case .searchStore:
             guard !wantsMore else {
@@ -241,7 +245,11 @@ struct GeoSearch {
                 throw .text("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for GEOSEARCHSTORE")
             }
             guard outline != nil else {
-                throw .text("ERR exactly one of BYRADIUS, BYBOX and BYPOLYGON can be specified for GEOSEARCHSTORE")
+                throw .text(
+                    followsRedis70
+                        ? "ERR exactly one of BYRADIUS and BYBOX can be specified for GEOSEARCHSTORE"
+                        : "ERR exactly one of BYRADIUS, BYBOX and BYPOLYGON can be specified for GEOSEARCHSTORE"
+                )
             }
         }
         guard !takesAny || count > 0 else { throw .text("ERR the ANY argument requires COUNT argument") }

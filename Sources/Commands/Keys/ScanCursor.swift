@@ -49,9 +49,12 @@ public struct ScanCursor: Equatable, Sendable {
 
 extension Call {
     /// Returns the argument at `index` as a cursor. An empty text and negative 64-bit integers are accepted only with
-    /// `compatible-version 7.0`.
+    /// `compatible-version 7.0`, and leading white space only without it.
     func scanCursor(_ index: Int) throws(CommandError) -> ScanCursor {
-        let text = arguments[index]
+        var text = arguments[index]
+        while !followsRedis70, !text.isEmpty, text[0] == UInt8(ascii: " ") || (0x09...0x0d).contains(text[0]) {
+            text = text[1..<text.count]
+        }
         guard let cursor = ScanCursor(text), followsRedis70 || !text.isEmpty && (parseInteger(text) ?? 0) >= 0 else {
             throw .text("ERR invalid cursor")
         }

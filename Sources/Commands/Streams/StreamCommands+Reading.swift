@@ -150,6 +150,13 @@ private struct ReadRequest {
         let word = call.arguments[index]
         let wordCount = call.arguments.count - index - 1
         if word.isWord("BLOCK"), wordCount > 0 {
+            if call.followsRedis70, call.host.isInScript {
+                throw .text(
+                    isOfGroup
+                        ? "ERR xreadgroup command is not allowed with BLOCK option from scripts"
+                        : "ERR xread command is not allowed with BLOCK option from scripts"
+                )
+            }
             (deadline, mayWait) = (try call.deadline(milliseconds: index + 1), true)
             return index + 2
         }

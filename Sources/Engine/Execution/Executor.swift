@@ -179,7 +179,7 @@ public final class Executor {
     /// Whether the last attempt to reclaim memory before a command has failed.
     var isMemoryExhausted = false
     /// Whether the commands of a transaction or of a script are running.
-    var isInTransaction = false
+    public internal(set) var isInTransaction = false
     /// The replies of paused transactions that must not continue during a pause of writes.
     var heldTransactions: [LateReply] = []
     /// Whether the running transaction must pause until another thread has written a part of its reply.

@@ -110,9 +110,7 @@ enum ClientCommands {
             return call.reply.error("ERR Unrecognized option '\(field.text)'")
         }
         guard isPrintable(value) else {
-            return call.reply.error(
-                "ERR \(isName ? "lib-name" : "lib-ver") cannot contain spaces, newlines or special characters."
-            )
+            return call.reply.error("ERR \(field.text) cannot contain spaces, newlines or special characters.")
         }
         if isName { call.client.libraryName = value.array } else { call.client.libraryVersion = value.array }
         call.reply.ok()

@@ -58,7 +58,7 @@ enum ConfigCommands {
         syntax: "data{<parameter> <value>}...",
         secrets: .values(from: 2) { Directive.named($0.text.lowercased())?.traits.contains(.sensitive) ?? false }
     ) { call throws(CommandError) in
-        guard call.arguments.count % 2 == 0 else { throw .wrongArity }
+        guard call.arguments.count % 2 == 0 else { throw .syntax }
         let words = call.arguments.from(2).arrays
         let pairs = stride(from: 0, to: words.count, by: 2).map { (name: words[$0], value: words[$0 + 1]) }
         let isAnyFixed = pairs.contains {

@@ -21,6 +21,8 @@ enum ObservationCommands {
         complexity: "",
         scope: .nothing
     ) { call throws(CommandError) in
+        // The monitor's lines would be mixed into the reply of EXEC.
+        guard !call.executor.isInTransaction else { throw .text("ERR MONITOR isn't allowed for DENY BLOCKING client") }
         call.worker.addMonitor(call.client)
         call.executor.learnConditions()
         call.reply.ok()
@@ -53,8 +55,10 @@ enum ObservationCommands {
         guard call.arguments.count <= 3 else { return call.replySubcommandSyntax() }
         var limit = Int64(10)
         if call.arguments.count == 3 {
-            limit = try call.integer(2)
-            guard limit >= -1 else { throw .text("ERR count should be greater than or equal to -1") }
+            guard let count = parseInteger(call.arguments[2]), count >= -1 else {
+                throw .text("ERR count should be greater than or equal to -1")
+            }
+            limit = count
         }
         CommandLogCommands.show(.slow, limit: limit, call)
     }

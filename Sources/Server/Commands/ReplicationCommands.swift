@@ -47,8 +47,10 @@ enum ReplicationCommands {
             return answer(call) { node.follow(nil, then: $0) }
         }
         guard !call.client.isReplica else { throw .text("ERR Command is not valid when client is a replica.") }
-        let port = try call.integer(2, in: 0...65535, orThrow: .text("ERR Invalid master port"))
-        let address = SocketAddress(host: arguments[1].text, port: port)
+        guard let port = parseInteger(arguments[2]), (0...65535).contains(port) else {
+            throw .text("ERR Invalid master port")
+        }
+        let address = SocketAddress(host: arguments[1].text, port: Int(port))
         guard node.replication.primary != address else {
             return call.reply.simple("OK Already connected to specified master")
         }

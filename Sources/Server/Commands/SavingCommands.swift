@@ -42,7 +42,10 @@ enum SavingCommands {
         if call.arguments.count == 2, call.arguments[1].isWord("CANCEL") { return try cancel(call) }
         let schedules = call.arguments.count == 2 && call.arguments[1].isWord("SCHEDULE")
         guard schedules || call.arguments.count == 1 else { throw .syntax }
-        if call.node.saver.start(call.node, call.configuration, now: call.now) {
+        if call.executor.isInTransaction, call.node.saver.status.startTime == nil {
+            call.node.saver.schedule()
+            call.reply.simple("Background saving scheduled")
+        } else if call.node.saver.start(call.node, call.configuration, now: call.now) {
             call.reply.simple("Background saving started")
         } else if call.node.saver.status.startTime != nil || call.node.replication.isSendingSnapshot && !schedules {
             throw .text("ERR Background save already in progress")
@@ -91,7 +94,7 @@ enum SavingCommands {
         guard log.status.withLock({ $0.rewriteStart }) == nil else {
             throw .text("ERR Background append only file rewriting already in progress")
         }
-        if log.startRewrite(call.configuration) {
+        if !call.executor.isInTransaction, log.startRewrite(call.configuration) {
             call.reply.simple("Background append only file rewriting started")
         } else {
             log.status.withLock { $0.isRewriteScheduled = true }

@@ -154,8 +154,7 @@ private struct TrackingRequest: Sendable {
             if words[index].isWord("REDIRECT"), hasValue {
                 guard targetID == nil else { throw .text("ERR A client can only redirect to a single other client") }
                 index += 1
-                let id = try call.integer(index)
-                targetID = id == 0 ? nil : id
+                targetID = try call.integer(index)
             } else if words[index].isWord("PREFIX"), hasValue {
                 index += 1
                 prefixes.append(words[index].array)
