@@ -1,5 +1,6 @@
 // Tests when a worker defragments, how much of its time it uses, and how it divides this time into slices.
 
+import Configuration
 import Testing
 
 @testable import Server
@@ -35,6 +36,21 @@ private final class Subject {
     ])
     func `increases with the wasted memory`(unused: Int, used: Int, expected: Int) {
         #expect(policy().effort(unused: unused, used: used) == expected)
+    }
+
+    /// As redis.conf describes it, the effort reaches `active-defrag-cycle-max` at the upper threshold.
+    @Test(arguments: [("5", 25), ("40", 25), ("70", 13), ("130", 7)])
+    func `at 40 percent of waste depends on the upper threshold`(upper: String, expected: Int) throws {
+        var configuration = Configuration()
+        let settings = [
+            "activedefrag": "yes", "active-defrag-ignore-bytes": "1", "active-defrag-threshold-upper": upper,
+        ]
+        try configuration.change(settings.map { (Array($0.utf8), Array($1.utf8)) }, allowsProtected: false) { _, _, _ in
+        }
+
+        let policy = DefragmentationPolicy(configuration, workerCount: 1)
+
+        #expect(policy.effort(unused: 4000, used: 10_000) == expected)
     }
 
     @Test func `is zero if defragmentation is off`() {

@@ -6,6 +6,7 @@ The keys that end in {user1000} are in slot 3443, which the first of three nodes
 
 import itertools
 import re
+import socket
 import threading
 import time
 
@@ -14,7 +15,7 @@ import redis
 
 from cluster_load import Load, Writer
 from nodes import commands_of, join, slot_owners, wait_for_cluster
-from wire import wait_for
+from wire import command, wait_for
 
 pytestmark = pytest.mark.apus_only
 WORKERS = [1, 4]
@@ -468,6 +469,45 @@ def test_the_bandwidth_is_limited(start, workers):
 
     assert wait_for_end(source, target) == ["success", "success"]
     assert time.monotonic() - began > 1.5 and target.call("DBSIZE") == 400
+
+
+@pytest.mark.parametrize("limit, pauses_at_once", [(0, False), ("1mb", False), ("100mb", True), (-1, True)])
+def test_writes_are_paused_only_when_few_changes_are_unsent(start, limit, pauses_at_once):
+    """The test plays the target, and leaves 20 MB of changes unread when it asks for the pause."""
+    def read_until(word):
+        last = b""
+        while word not in last:
+            received = connection.recv(1 << 16)
+            assert received, f"the source has closed the connection before {word}"
+            last = last[-len(word):] + received
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
+        listener.settimeout(30)
+        options = ("--cluster-node-timeout", 60_000, "--cluster-require-full-coverage", "no")
+        source = start("apus", *options, "--slot-migration-max-failover-repl-bytes", limit, cluster=True)
+        target = start("apus", *options, "--cluster-announce-port", listener.getsockname()[1], cluster=True)
+        source.add_slots(0, 16383)
+        source.meet(target)
+        wait_for(lambda: f":{listener.getsockname()[1]}@" in source.nodes().get(target.id, "??")[1])
+        wait_for(lambda: source.info()["cluster_state"] == "ok")
+        migrate(source, target, 3443, 3443)
+        connection = listener.accept()[0]
+    with connection:
+        connection.settimeout(30)
+        read_until(b"ESTABLISH")
+        connection.sendall(b"+OK\r\n")
+        read_until(b"SNAPSHOT-EOF")
+        fill(source, 20, 1_000_000)
+        wait_for(lambda: migrations(source)[0]["remaining_repl_size"] > 10_000_000)
+
+        connection.sendall(command("CLUSTER", "SYNCSLOTS", "REQUEST-PAUSE"))
+
+        wait_for(lambda: state(source) == ("failover-paused" if pauses_at_once else "waiting-to-pause"))
+        if not pauses_at_once:
+            for _ in range(20):
+                assert (source.call("SET", "other", 1), state(source)) == ("OK", "waiting-to-pause")
+        read_until(b"PAUSED")
 
 
 def test_a_target_takes_no_slots_without_its_write_quorum(start):

@@ -1,6 +1,7 @@
 """TLS for clients: data, protocols, ciphers, sessions, certificates, reloading, and hostile peers."""
 
 import contextlib
+import os
 import random
 import shutil
 import ssl
@@ -9,7 +10,7 @@ import subprocess
 import pytest
 
 from certificates import Authority, openssl, secure_wire
-from nodes import free_port
+from nodes import ROOT, free_port
 from wire import Closed, Wire, command, wait_for, wait_for_value
 
 TLS12, TLS13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
@@ -39,6 +40,19 @@ def is_served(node, context):
             return wire.call("PING") == "PONG"
     except (ssl.SSLError, ConnectionError, Closed):
         return False
+
+
+def openssl_with_diffie_hellman():
+    """Returns an `openssl` with DHE ciphers, and the environment in which a server uses its libraries.
+
+    Some builds of OpenSSL lack these ciphers. The one that is installed with Valkey has them.
+    """
+    if subprocess.run(["openssl", "ciphers", "DHE"], capture_output=True).returncode == 0:
+        return "openssl", None
+    folder = ROOT / ".cache/valkey"
+    if not (folder / "bin/openssl").exists():
+        pytest.skip("OpenSSL has no DHE ciphers")
+    return folder / "bin/openssl", os.environ | {"LD_PRELOAD": f"{folder}/lib/libcrypto.so.3 {folder}/lib/libssl.so.3"}
 
 
 class Records:
@@ -158,6 +172,21 @@ class TestNegotiation:
 
         assert node.call("CONFIG", "SET", "tls-dh-params-file", str(authority.file)).startswith("ERR")
         assert node.call("CONFIG", "SET", "tls-dh-params-file", str(tmp_path / "dh.pem")) == "OK"
+
+    @pytest.mark.parametrize("bits", [3072, 4096])
+    def test_the_key_exchange_uses_the_configured_parameters(self, node, authority, tmp_path, bits):
+        program, environment = openssl_with_diffie_hellman()
+        node.restart(env=environment)
+        # Ciphers with Diffie-Hellman parameters need an RSA key. Without the file, this key would select 2048 bits.
+        certificate, key, file = tmp_path / "rsa.crt", tmp_path / "rsa.key", tmp_path / "dh.pem"
+        openssl("req", "-x509", "-newkey", "rsa:2048", "-noenc", "-subj", "/CN=rsa", "-out", certificate, "-keyout", key)
+        openssl("genpkey", "-genparam", "-algorithm", "DH", "-pkeyopt", f"group:ffdhe{bits}", "-out", file)
+        node.call("CONFIG", "SET", "tls-cert-file", certificate, "tls-key-file", key, "tls-auth-clients", "no", "tls-dh-params-file", file)
+
+        words = [program, "s_client", "-tls1_2", "-cipher", "DHE", "-connect", f"127.0.0.1:{node.port}"]
+        report = subprocess.run(words, input="", capture_output=True, text=True, timeout=60).stdout
+
+        assert f"Temp Key: DH, {bits} bits" in report
 
     def test_renegotiation_is_refused(self, secure, authority):
         certificate, key = authority.files("client")
