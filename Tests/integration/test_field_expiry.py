@@ -94,7 +94,7 @@ def depends_on_time(words):
     if name in TAKING_ANY_WORD and words[2:3] != ["FIELDS"]:
         return True
     if words[1:2] == ["FIELDS"]:
-        return True  # Valkey reads the key as the option, see compatibility.md.
+        return True  # Valkey reads the key as the option. Redis 8 and Apus do not.
     if draws_too_much(words) or relative and len(words) > 2 and words[2].isascii() and words[2].isdigit() and int(words[2]) > 0:
         return True
     lives = [word for option, word in zip(words, words[1:]) if option in ("EX", "PX")]
