@@ -474,6 +474,7 @@ def test_swapdb_during_a_save(start):
         wire.pipeline([("SELECT", 0), ("SET", "marker", 0), ("BGSAVE",)])
         time.sleep(0.1)
         wire.pipeline([("SWAPDB", 0, 1), ("SET", "key1", "changed"), ("SELECT", 1), ("SET", "key2", "changed")])
+    node.call("CONFIG", "SET", "rdb-key-save-delay", 0)  # On busy cores, each pause of the saving thread takes much longer.
     wait_for(lambda: node.client().info("persistence")["rdb_bgsave_in_progress"] == 0, what="the save ends")
     assert node.client().info("persistence")["rdb_last_bgsave_status"] == "ok"
     node.kill()
