@@ -142,3 +142,13 @@ def test_a_replica_with_data_can_load_a_snapshot_without_a_file(start, kind, mod
     replica.wait_for_link()
     assert replica.call("KEYS", "*") == [b"new"]
     wait_for_value(has_file, (replica.folder / "dump.rdb").exists)
+
+
+@kinds
+def test_a_short_ping_interval_sends_more_heartbeats(start, kind):
+    """Without the directive, a node with this timeout sends one PING per second."""
+    first, second = (start(kind, "--cluster-node-timeout", 60_000, "--cluster-ping-interval", 10, cluster=True) for _ in range(2))
+
+    first.meet(second)
+
+    wait_for(lambda: int(first.info().get("cluster_stats_messages_ping_sent", 0)) >= 20, seconds=15)
