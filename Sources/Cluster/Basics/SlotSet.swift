@@ -40,11 +40,8 @@ public struct SlotSet: Sendable {
             while end > first, word(end - 1) == 0 { end -= 1 }
             guard first < end else { return }
             start = first
-            words.reserveCapacity(end - first)
-            for index in first..<end {
-                words.append(word(index))
-                count += word(index).nonzeroBitCount
-            }
+            words = (first..<end).map(word)
+            count = words.reduce(0) { $0 + $1.nonzeroBitCount }
         }
     }
 
@@ -118,9 +115,7 @@ public struct SlotSet: Sendable {
     /// Appends the 2048 bytes of the bitmap to `bytes`.
     public func appendBitmap(to bytes: inout [UInt8]) {
         bytes.append(contentsOf: repeatElement(0, count: start * 8))
-        for word in words {
-            unsafe withUnsafeBytes(of: word.littleEndian) { unsafe bytes.append(contentsOf: $0) }
-        }
+        unsafe words.map { $0.littleEndian }.withUnsafeBytes { unsafe bytes.append(contentsOf: $0) }
         bytes.append(contentsOf: repeatElement(0, count: (SlotSet.wordCount - end) * 8))
     }
 
@@ -137,14 +132,8 @@ public struct SlotSet: Sendable {
         to end: Int,
         by operation: (UInt64, UInt64) -> UInt64
     ) {
-        var result: [UInt64] = []
-        var resultCount = 0
-        for index in first..<Swift.max(first, end) {
-            let word = operation(word(index), other.word(index))
-            result.append(word)
-            resultCount += word.nonzeroBitCount
-        }
-        (words, start, count) = (result, first, resultCount)
+        words = (first..<Swift.max(first, end)).map { operation(word($0), other.word($0)) }
+        (start, count) = (first, words.reduce(0) { $0 + $1.nonzeroBitCount })
         trim()
     }
 

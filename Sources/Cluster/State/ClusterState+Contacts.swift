@@ -11,26 +11,18 @@ extension ClusterState {
     /// Heartbeats alone are not enough, because a node is not pinged while gossip says that it is alive. The nodes that
     /// answered last are asked first.
     mutating func requestContacts(among voters: [NodeIndex], needed: Int) {
-        let timeout = configuration.nodeTimeout
+        let contactLimit = now - configuration.nodeTimeout / 2
         // A query without an answer for an eighth of the node timeout does not count any more: another node is asked.
-        var missing =
-            needed
-            - voters.count {
-                isRecent(nodes[$0].contactedAt, within: timeout / 2)
-                    || isRecent(nodes[$0].pingSent, within: timeout / 8)
-                    || isRecent(nodes[$0].contactAsked, within: timeout / 8)
-            }
-        guard missing > 0 else { return }
-        let latestFirst = voters.enumerated().sorted { one, other in
-            let (left, right) = (nodes[one.element].contactedAt, nodes[other.element].contactedAt)
-            guard left != right else { return one.offset < other.offset }
-            return left.map { left in right.map { left > $0 } ?? true } ?? false
+        let queryLimit = now - configuration.nodeTimeout / 8
+        let silent = voters.filter {
+            !nodes[$0].contactedAt.isAfter(contactLimit) && !nodes[$0].contactAsked.isAfter(queryLimit)
         }
-        for (_, voter) in latestFirst where missing > 0 {
-            guard !isRecent(nodes[voter].contactedAt, within: timeout / 2),
-                !isRecent(nodes[voter].contactAsked, within: timeout / 8),
-                let link = nodes[voter].outbound, links[link].isConnected
-            else { continue }
+        var missing = needed - voters.count + silent.count { !nodes[$0].pingSent.isAfter(queryLimit) }
+        guard missing > 0 else { return }
+        let never = Instant(milliseconds: .min)
+        let latestFirst = silent.sorted { nodes[$0].contactedAt ?? never > nodes[$1].contactedAt ?? never }
+        for voter in latestFirst where missing > 0 {
+            guard let link = nodes[voter].outbound, links[link].isConnected else { continue }
             guard !queryContact(voter, on: link) else {
                 missing -= 1
                 continue
@@ -43,10 +35,6 @@ extension ClusterState {
             sendHeartbeat(.ping, on: link, withGossip: false)
             missing -= 1
         }
-    }
-
-    private func isRecent(_ instant: Instant?, within limit: Duration) -> Bool {
-        instant.map { now - $0 < limit } ?? false
     }
 
     /// Sends `voter` a query if it is known to answer queries, or once per link to find that out.
@@ -89,4 +77,8 @@ extension ClusterState {
     mutating func noteContact(with node: NodeIndex, at time: Instant) {
         nodes[node].contactedAt = max(time, nodes[node].contactedAt ?? time)
     }
+}
+
+extension Instant? {
+    fileprivate func isAfter(_ limit: Instant) -> Bool { map { $0 > limit } ?? false }
 }

@@ -39,8 +39,8 @@ extension ClusterState {
 
     /// Suspects a node that has not answered for the node timeout.
     mutating func suspectIfSilent(_ index: NodeIndex) {
-        guard let since = silentSince(index), since < now - configuration.nodeTimeout,
-            nodes[index].flags.isDisjoint(with: [.suspected, .failed])
+        guard nodes[index].flags.isDisjoint(with: [.suspected, .failed]), let since = silentSince(index),
+            since < now - configuration.nodeTimeout
         else { return }
         suspect(index)
     }

@@ -95,7 +95,7 @@ public struct ClusterState: Sendable {
         applyConfiguration()
     }
 
-    public var myself: ClusterNode { nodes[.myself] }
+    public var myself: ClusterNode { _read { yield nodes[.myself] } }
 
     /// Whether this node sends packets. If it sends none, the other nodes declare it dead.
     var takesPart: Bool { workersRespond && yieldsUntil == nil }

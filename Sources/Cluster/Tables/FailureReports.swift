@@ -25,6 +25,7 @@ struct FailureReports: Sendable {
 
     /// Removes the reports that were not repeated for longer than `validity`.
     mutating func removeExpired(after validity: Duration, at now: Instant) {
-        reports.removeAll { now - $0.time > validity }
+        let limit = now - validity
+        reports.removeAll { $0.time < limit }
     }
 }
