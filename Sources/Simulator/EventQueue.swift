@@ -37,14 +37,11 @@ struct EventQueue<Event> {
     private mutating func siftDown() {
         var parent = 0
         while true {
-            var least = parent
-            for child in [2 * parent + 1, 2 * parent + 2]
-            where child < items.count && items[child].precedes(items[least]) {
-                least = child
-            }
-            guard least != parent else { return }
-            items.swapAt(parent, least)
-            parent = least
+            var child = 2 * parent + 1
+            if child + 1 < items.count, items[child + 1].precedes(items[child]) { child += 1 }
+            guard child < items.count, items[child].precedes(items[parent]) else { return }
+            items.swapAt(parent, child)
+            parent = child
         }
     }
 }

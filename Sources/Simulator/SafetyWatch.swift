@@ -83,15 +83,14 @@ public struct SafetyWatch {
         }
         let record = records[number]
         // A node without slots claims nothing, and a replica has the epoch of its primary.
-        let myself = state.nodes[.myself]
-        let configEpoch = myself.isVotingPrimary ? myself.configEpoch : record.claimedEpoch
-        for (name, before, after) in [
-            ("currentEpoch", record.currentEpoch, state.currentEpoch),
-            ("lastVoteEpoch", record.lastVoteEpoch, state.lastVoteEpoch),
-            ("configEpoch", record.claimedEpoch, configEpoch),
-        ] where after < before {
+        let configEpoch = state.myself.isVotingPrimary ? state.myself.configEpoch : record.claimedEpoch
+        func check(_ name: String, _ before: UInt64, _ after: UInt64) {
+            guard after < before else { return }
             report(.epochsAscend, number, "\(name) decreased from \(before) to \(after)", at: now)
         }
+        check("currentEpoch", record.currentEpoch, state.currentEpoch)
+        check("lastVoteEpoch", record.lastVoteEpoch, state.lastVoteEpoch)
+        check("configEpoch", record.claimedEpoch, configEpoch)
         records[number].currentEpoch = state.currentEpoch
         records[number].lastVoteEpoch = state.lastVoteEpoch
         records[number].claimedEpoch = max(record.claimedEpoch, configEpoch)
@@ -101,8 +100,8 @@ public struct SafetyWatch {
     /// lets two nodes take the same epoch without a vote (after a collision, by BUMPEPOCH or by an import) while they
     /// cannot reach each other.
     private mutating func checkClaim(of state: ClusterState, _ number: Int, at now: Moment) {
-        let myself = state.nodes[.myself]
-        let claim = myself.isVotingPrimary ? Claim(epoch: myself.configEpoch, slots: myself.slots) : nil
+        let claim =
+            state.myself.isVotingPrimary ? Claim(epoch: state.myself.configEpoch, slots: state.myself.slots) : nil
         guard claim != records[number].claim else { return }
         records[number].claim = claim
         let former = contests.filter { $0.one == number || $0.other == number }

@@ -47,9 +47,7 @@ extension Simulation {
 
     mutating func open(_ link: LinkID, of number: Int, to ip: String, port: UInt16) {
         let client = End(node: number, incarnation: nodes[number].incarnation, link: link)
-        let target = Simulation.number(at: ip).flatMap { candidate in
-            nodes.indices.contains(candidate) && configurations[candidate].listeningBusPort == port ? candidate : nil
-        }
+        let target = numbersByIP[ip].flatMap { configurations[$0].listeningBusPort == port ? $0 : nil }
         let connection = Connection(client: client, target: target, lastToServer: now, lastToClient: now)
         let place = network.vacancies.popLast() ?? network.connections.count
         if place == network.connections.count {

@@ -53,6 +53,8 @@ public struct Simulation {
     public internal(set) var now = Moment.start
     var nodes: [Node] = []
     var configurations: [ClusterConfiguration]
+    /// The number of the node with each address. Do not iterate over it: its random order would make runs unrepeatable.
+    let numbersByIP: [String: Int]
     var network = Network()
     var queue = EventQueue<Event>()
     var random: SeededGenerator
@@ -91,6 +93,7 @@ public struct Simulation {
             configure(number, &configuration)
             return configuration
         }
+        numbersByIP = Dictionary(uniqueKeysWithValues: (0..<nodeCount).map { (Simulation.ip(of: $0), $0) })
         nodes = Array(repeating: Node(), count: nodeCount)
         let former = FormedCluster(nodeCount: formed, replicaCount: replicas, using: &random)
         for number in 0..<formed { nodes[number].disk.written = former.nodesConfiguration(of: number) }
@@ -103,17 +106,9 @@ public struct Simulation {
 
     public static func ip(of number: Int) -> String { "10.0.\(number / 250).\(number % 250 + 1)" }
 
-    /// The node with this address.
-    static func number(at ip: String) -> Int? {
-        let fields = ip.split(separator: ".").compactMap { Int($0) }
-        guard fields.count == 4, fields[0] == 10, fields[1] == 0, (1...250).contains(fields[3]) else { return nil }
-        return fields[2] * 250 + fields[3] - 1
-    }
-
-    /// The state of a node, which must be running.
+    /// The state of a node, which must be running. It is read in place, because a copy is slow.
     public subscript(number: Int) -> ClusterState {
-        guard let state = nodes[number].state else { preconditionFailure("node \(number) does not run") }
-        return state
+        _read { yield nodes[number].state! }
     }
 
     public func effects(of number: Int) -> [ClusterEffect] { nodes[number].effects }
@@ -158,9 +153,11 @@ public struct Simulation {
         }
     }
 
-    /// Distributes all other nodes as replicas among the first `count` nodes.
-    public mutating func addReplicas(ofFirst count: Int) {
-        for number in count..<nodeCount {
+    /// Distributes replicas among the first `count` nodes.
+    ///
+    /// - Parameter first: the first node that becomes a replica. By default, all other nodes do.
+    public mutating func addReplicas(ofFirst count: Int, from first: Int? = nil) {
+        for number in (first ?? count)..<nodeCount {
             let primary = self[number % count].myself.id.description
             administer(number) { state, now in try? state.replicate(primary, hasKeys: false, at: now) }
         }
@@ -235,8 +232,8 @@ public struct Simulation {
     }
 
     private mutating func checkAtTick(of number: Int) {
-        guard let state = nodes[number].state else { return }
-        watch.checkFootprint(of: state, number, at: now)
+        guard nodes[number].state != nil else { return }
+        watch.checkFootprint(of: nodes[number].state!, number, at: now)
         guard !watch.contests.isEmpty else { return }
         var watch = watch
         // Two nodes need time to resolve conflicting slot claims: half a node timeout can pass before the next PING,
@@ -262,7 +259,7 @@ public struct Simulation {
         settled = []
         let time = time(of: number)
         nodes[number].state?.settle(at: time, into: &effects)
-        if keepsHistory, let state = nodes[number].state { watch.check(state, number, at: now) }
+        if keepsHistory, nodes[number].state != nil { watch.check(nodes[number].state!, number, at: now) }
         for effect in effects {
             if nodes[number].effectsBeforePowerLoss == 0 {
                 losePower(number)

@@ -16,12 +16,19 @@ struct SeedsTool: AsyncParsableCommand {
     @Option(help: "The number of nodes in a cluster, by default 3 to 24, depending on the seed.") var nodes: Int?
     @Option(help: "The number of virtual minutes per seed.") var minutes: Int = 10
     @Option(help: "The number of seeds that run at the same time.") var jobs: Int = 2
+    @Flag(help: "Runs only a cluster of five nodes with data and one failure, for very many seeds.") var small = false
 
     struct Outcome: Sendable {
         let seed: UInt64
         let failure: FaultRun.Failure?
         let fingerprint: UInt64
         let eventCount: UInt64
+
+        init(_ seed: UInt64, _ failure: FaultRun.Failure?, of clusters: [Simulation]) {
+            (self.seed, self.failure) = (seed, failure)
+            fingerprint = clusters.reduce(0) { $0 &+ $1.fingerprint }
+            eventCount = clusters.reduce(0) { $0 + $1.eventCount }
+        }
     }
 
     func run() async throws {
@@ -52,23 +59,22 @@ struct SeedsTool: AsyncParsableCommand {
     }
 
     private func add(_ seed: UInt64, to group: inout TaskGroup<Outcome>) {
-        let (nodes, minutes) = (nodes, minutes)
+        let (nodes, minutes, isSmall) = (nodes, minutes, small)
         group.addTask {
+            if isSmall {
+                var data = DataRun(seed: seed, size: .small)
+                return Outcome(seed, data.run(), of: [data.cluster])
+            }
             var faults = FaultRun(seed: seed, nodeCount: nodes, duration: .seconds(60 * minutes))
             var failovers = FailoverRun(seed: seed)
             var data = DataRun(seed: seed)
             let failure = faults.run() ?? failovers.run() ?? data.run()
-            return Outcome(
-                seed: seed,
-                failure: failure,
-                fingerprint: faults.cluster.fingerprint &+ failovers.cluster.fingerprint &+ data.cluster.fingerprint,
-                eventCount: faults.cluster.eventCount + failovers.cluster.eventCount + data.cluster.eventCount
-            )
+            return Outcome(seed, failure, of: [faults.cluster, failovers.cluster, data.cluster])
         }
     }
 
     private func replay(_ seed: UInt64) -> String {
-        var command = "./test simulate --first \(seed) --seeds 1 --minutes \(minutes)"
+        var command = "./test simulate --first \(seed) --seeds 1 " + (small ? "--small" : "--minutes \(minutes)")
         if let nodes { command += " --nodes \(nodes)" }
         return command
     }

@@ -49,14 +49,22 @@ public final class TestNode {
     }
 
     /// - Parameter others: additional commands that the engine does not have.
-    public init(workers: Int = 1, cluster: Bool = false, seed: UInt64 = 4711, others: [Command] = []) {
+    public convenience init(workers: Int = 1, cluster: Bool = false, seed: UInt64 = 4711, others: [Command] = []) {
+        self.init(Self.table(adding: others), workers: workers, cluster: cluster, seed: seed)
+    }
+
+    static func table(adding others: [Command] = []) -> CommandTable {
+        CommandTable(families: [
+            StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
+            HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
+            SortCommands.all, TransactionCommands.all, PubSubCommands.all,
+            others,
+        ])
+    }
+
+    init(_ table: CommandTable, workers: Int, cluster: Bool, seed: UInt64) {
         core = Core(
-            table: CommandTable(families: [
-                StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
-                HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
-                SortCommands.all, TransactionCommands.all, PubSubCommands.all,
-                others,
-            ]),
+            table: table,
             ticks: Ticks(perMicrosecond: 1000),
             databaseCount: 2,
             isClusterEnabled: cluster,

@@ -16,7 +16,9 @@ final class DataNode: ChangeRecorder, @unchecked Sendable {
         let hash: UInt64
     }
 
-    private let engine = TestNode(cluster: true)
+    private static let table = TestNode.table()
+
+    private let engine = TestNode(table, workers: 1, cluster: true, seed: 1)
     private var client: TestClient
     private(set) var log: [Change] = []
     private var isFollowing = false
@@ -36,11 +38,11 @@ final class DataNode: ChangeRecorder, @unchecked Sendable {
 
     // MARK: Commands
 
-    /// Runs a command of a client, and returns the reply. It is empty if the command would have to wait.
-    func run(_ command: String) -> String {
-        let reply = client.say(command)
+    /// Runs a client's command whose reply is an integer. Returns false if it is refused, or would have to wait.
+    func accepts(_ command: String) -> Bool {
+        let reply = Array((command + "\r\n").utf8).withBytes { client.send($0) }
         dropWaitingCommand()
-        return reply
+        return reply.first == UInt8(ascii: ":")
     }
 
     /// Replaces the client if its command has not run yet. Returns whether a command was dropped.

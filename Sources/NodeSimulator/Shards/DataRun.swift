@@ -4,13 +4,23 @@ internal import Cluster
 internal import Protocol
 public import Simulator
 
-/// Three shards of three nodes. Each node has the real state machine of the cluster and a real engine. Replication is
-/// simulated: each replica gets random parts of the changes that it lacks.
+/// Three shards, whose nodes have the real state machine of the cluster and a real engine. Replication is simulated:
+/// each replica gets random parts of the changes that it lacks.
 ///
 /// Clients append numbers to lists. With `replica-write-quorum 1`, a write is acknowledged when one replica has it, and
 /// no acknowledged write may be lost. Without a quorum, only writes around a failure may be lost. After each failure,
 /// all nodes of a shard must converge to the same data.
 public struct DataRun {
+    public struct Size: Sendable {
+        /// The number of shards that have keys and two replicas. The other primaries only vote.
+        let dataShardCount: Int
+        let failureCount: Int
+
+        public static let full = Size(dataShardCount: 3, failureCount: 5)
+        /// For very many seeds.
+        public static let small = Size(dataShardCount: 1, failureCount: 1)
+    }
+
     private struct Write {
         let key: String
         let number: Int
@@ -20,6 +30,8 @@ public struct DataRun {
     }
 
     public private(set) var cluster: Simulation
+    private let size: Size
+    private let keys: [String]
     private let quorum: Int
     private let nodeTimeout: Duration
     private var random: SeededGenerator
@@ -37,32 +49,35 @@ public struct DataRun {
     private var writeCount = 0
 
     private static let shardCount = 3
-    private static let nodeCount = 9
-    private static let keys = (0..<12).map { "key:\($0)" }
-    private static let failureCount = 5
     /// Without a quorum, a write may be lost if it came at most this long before a failure began, or later.
     private static let longestLag = Duration.seconds(1)
 
-    public init(seed: UInt64) {
+    public init(seed: UInt64, size: Size = .full) {
+        self.size = size
+        keys = (0..<12).map { "key:\($0)" }.filter { key in
+            Array(key.utf8).withBytes { hashSlot(of: $0) } < slotCount * size.dataShardCount / Self.shardCount
+        }
+        let nodeCount = Self.shardCount + 2 * size.dataShardCount
         random = SeededGenerator(seed: seed)
         let quorum = seed % 4 == 0 ? 0 : 1
         let nodeTimeout = Duration.seconds(Int.random(in: 1...3, using: &random))
         (self.quorum, self.nodeTimeout) = (quorum, nodeTimeout)
-        cluster = Simulation(seed: seed, nodeCount: Self.nodeCount, nodeTimeout: nodeTimeout) { _, configuration in
+        cluster = Simulation(seed: seed, nodeCount: nodeCount, nodeTimeout: nodeTimeout) { _, configuration in
             configuration.replicaWriteQuorum = quorum
         }
-        data = (0..<Self.nodeCount).map { _ in DataNode() }
-        effectCounts = Array(repeating: 0, count: Self.nodeCount)
-        sources = Array(repeating: nil, count: Self.nodeCount)
+        data = (0..<nodeCount).map { _ in DataNode() }
+        effectCounts = Array(repeating: 0, count: nodeCount)
+        sources = Array(repeating: nil, count: nodeCount)
         confirmed = effectCounts
-        pending = Array(repeating: [], count: Self.nodeCount)
+        pending = Array(repeating: [], count: nodeCount)
     }
 
     /// Returns the first failure; nil if there was none.
     public mutating func run() -> FaultRun.Failure? {
         guard form() else { return failure("the cluster did not form") }
-        for _ in 0..<Self.failureCount {
-            run(for: nodeTimeout * 2 + .milliseconds(Int64.random(in: 0...2000, using: &random)))
+        for _ in 0..<size.failureCount {
+            cluster.run(for: nodeTimeout * 2)  // The lease needs this time between two failures.
+            run(for: .milliseconds(Int64.random(in: 200...1000, using: &random)))
             let start = cluster.now
             let victim = fail()
             run(for: nodeTimeout * Int.random(in: 1...5, using: &random))
@@ -79,15 +94,15 @@ public struct DataRun {
 
     private mutating func form() -> Bool {
         cluster.shareSlots(amongFirst: Self.shardCount)
-        for number in 1..<Self.nodeCount { try? cluster.meet(0, number) }
-        run(for: .seconds(60)) { $0.cluster.allKnow(Self.nodeCount) && $0.cluster.allNodesAgree }
-        cluster.addReplicas(ofFirst: Self.shardCount)
+        for number in 1..<cluster.nodeCount { try? cluster.meet(0, number) }
+        _ = cluster.run(within: .seconds(60)) { $0.isServing && $0.allKnow($0.nodeCount) && $0.allNodesAgree }
+        cluster.addReplicas(ofFirst: size.dataShardCount, from: Self.shardCount)
         run(for: .seconds(60)) { $0.isWell }
         return isWell
     }
 
     private var isWell: Bool {
-        cluster.allKnow(Self.nodeCount) && cluster.allNodesAgree && cluster.isServing
+        cluster.isServing && cluster.allKnow(cluster.nodeCount) && cluster.allNodesAgree
             && cluster.running.allSatisfy { number in
                 guard cluster[number].myself.isReplica else { return true }
                 return sources[number].map { data[$0].continues(data[number].log) } ?? false
@@ -96,9 +111,9 @@ public struct DataRun {
 
     // MARK: Failures
 
-    /// Pauses, isolates, fails over or crashes one node, usually a primary. Returns the node if it has crashed.
+    /// Pauses, isolates, fails over or crashes one node, usually a primary with replicas. Returns the node if it has crashed.
     private mutating func fail() -> Int? {
-        let primaries = cluster.running.filter { cluster[$0].myself.isVotingPrimary }
+        let primaries = cluster.running.filter { sources.contains($0) }
         let candidates = Int.random(in: 0..<4, using: &random) == 0 ? cluster.running : primaries
         guard let number = candidates.randomElement(using: &random) else { return nil }
         switch Int.random(in: 0..<5, using: &random) {
@@ -137,22 +152,22 @@ public struct DataRun {
 
     private mutating func run(for limit: Duration, until isDone: (DataRun) -> Bool = { _ in false }) {
         let end = cluster.now + limit
+        let longestStep = Int64(nodeTimeout / .milliseconds(50))
+        let awake = cluster.running.filter { !cluster.isPaused($0) }
         var steps = 0
         while cluster.now < end, cluster.violation == nil {
-            cluster.run(for: .milliseconds(Int64.random(in: 1...20, using: &random)))
+            cluster.run(for: .milliseconds(Int64.random(in: 1...longestStep, using: &random)))
             for number in awake {
                 data[number].advance(to: cluster.time(of: number))
                 carryOutEffects(of: number)
             }
-            for number in awake { replicate(number) }
+            for number in awake { replicate(number, among: awake) }
             for number in awake { release(number) }
-            write()
+            write(to: awake)
             steps += 1
             if steps % 10 == 0, isDone(self) { return }
         }
     }
-
-    private var awake: [Int] { cluster.running.filter { !cluster.isPaused($0) } }
 
     private mutating func carryOutEffects(of number: Int) {
         while effectCounts[number] < cluster.effects(of: number).count {
@@ -169,8 +184,8 @@ public struct DataRun {
     // MARK: Replication
 
     /// Gives a replica a part of the changes that it lacks, and its primary a confirmation.
-    private mutating func replicate(_ number: Int) {
-        guard let source = source(of: number) else { return sources[number] = nil }
+    private mutating func replicate(_ number: Int, among awake: [Int]) {
+        guard let source = source(of: number, among: awake) else { return sources[number] = nil }
         if sources[number] != source { (sources[number], confirmed[number]) = (source, 0) }
         if !data[source].continues(data[number].log) {
             confirmed[number] = 0
@@ -188,7 +203,7 @@ public struct DataRun {
     }
 
     /// Returns the primary that a replica can copy from.
-    private func source(of number: Int) -> Int? {
+    private func source(of number: Int, among awake: [Int]) -> Int? {
         guard let index = cluster[number].myself.replicaOf else { return nil }
         let id = cluster[number].nodes[index].id
         let source = awake.first { cluster[$0].myself.id == id }
@@ -198,11 +213,12 @@ public struct DataRun {
     // MARK: Clients
 
     /// Appends the next number to a list, on the first node that accepts it.
-    private mutating func write() {
-        guard let key = Self.keys.randomElement(using: &random) else { return }
+    private mutating func write(to awake: [Int]) {
+        guard let key = keys.randomElement(using: &random) else { return }
         writeCount += 1
+        let command = "RPUSH \(key) \(writeCount)"
         for number in awake.shuffled(using: &random) {
-            guard data[number].run("RPUSH \(key) \(writeCount)").hasPrefix(":") else { continue }
+            guard data[number].accepts(command) else { continue }
             let position = data[number].log.count
             pending[number].append(Write(key: key, number: writeCount, position: position, time: cluster.now))
             return release(number)
@@ -231,8 +247,8 @@ public struct DataRun {
             guard let source else { continue }
             for change in data[source].log[data[replica].log.count...] { data[replica].apply(change) }
         }
-        for key in Self.keys {
-            guard let owner = cluster.running.first(where: { data[$0].run("EXISTS \(key)").hasPrefix(":") }) else {
+        for key in keys {
+            guard let owner = cluster.running.first(where: { data[$0].accepts("EXISTS \(key)") }) else {
                 return "no node serves \(key)"
             }
             let list = data[owner].list(key)
