@@ -79,7 +79,14 @@ size_t apus_allocated_bytes(void) {
 
 int apus_allocator_act(const char *name) { return mallctl(name, NULL, NULL, NULL, 0); }
 
-void apus_purge_allocator(void) { mallctl("arena.4096.purge", NULL, NULL, NULL, 0); }
+void apus_purge_allocator(void) {
+    // jemalloc skips an arena that its background thread is purging. So that thread is stopped first.
+    bool has_thread = false, off = false;
+    size_t size = sizeof has_thread;
+    mallctl("background_thread", &has_thread, &size, &off, size);
+    mallctl("arena.4096.purge", NULL, NULL, NULL, 0);
+    if (has_thread) apus_allocate_in_background(true);
+}
 
 void apus_allocate_in_background(bool wanted) {
 #if defined(__has_feature)
