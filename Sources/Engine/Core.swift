@@ -4,12 +4,16 @@ public import Commands
 public import Keyspace
 public import Synchronization
 
-/// The frequency of the processor's counter, which measures how long commands take. Reading the counter is faster than
-/// reading the system's clock.
+/// A counter that measures how long commands and maintenance take. A server uses the processor's counter, which is
+/// faster to read than the system's clock.
 public struct Ticks: Sendable {
     public let perMicrosecond: Double
+    /// Reads the counter. Unlike a closure, a C function needs no reference counting.
+    let now: @Sendable @convention(c) () -> UInt64
 
-    public init(perMicrosecond: Double) { self.perMicrosecond = perMicrosecond }
+    public init(perMicrosecond: Double, now: @escaping @Sendable @convention(c) () -> UInt64) {
+        (self.perMicrosecond, self.now) = (perMicrosecond, now)
+    }
 
     public func microseconds(_ ticks: UInt64) -> Double { Double(ticks) / perMicrosecond }
 

@@ -171,7 +171,7 @@ public final class Keyspace {
 
     /// Returns unused memory to the kernel.
     ///
-    /// - Parameter budget: the maximum number of regions whose pages are released.
+    /// - Parameter budget: the maximum number of pieces of about 64 KiB.
     /// - Parameter keepsSome: whether to keep some free memory for later requests.
     /// - Returns: whether there is more memory to release.
     public func releaseMemory(budget: Int, keepsSome: Bool = true) -> Bool {

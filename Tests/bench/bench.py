@@ -16,6 +16,7 @@ from cpu import CPU
 from delays import Delays
 from durability import Durability
 from encryption import Encryption
+from maintenance import Maintenance
 from messages import Messages
 from nodes import commands_of
 from replication import Replication
@@ -32,6 +33,7 @@ PARTS = {
     "latency": lambda *setting: Delays(*setting).latency(),
     "pauses": lambda *setting: Delays(*setting).pauses(),
     "long": lambda *setting: Delays(*setting).long_commands(),
+    "maintenance": lambda *setting: Maintenance(*setting).maintenance(),
     "saving": lambda *setting: Delays(*setting).saving(),
     "memory": lambda *setting: Space(*setting).memory(),
     "types": lambda *setting: CPU(*setting).types(),

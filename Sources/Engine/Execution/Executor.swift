@@ -11,7 +11,6 @@
 //     serve      run blocked commands that wait for the changed keys (`Executor+Waiting`)
 //     release    unlock, at the end of the run or before other partitions are locked
 
-internal import CSystem
 public import Cluster
 public import Commands
 internal import Keyspace
@@ -99,6 +98,8 @@ public final class Executor {
     /// Chooses the accesses that HOTKEYS counts.
     var sampler: SeededGenerator
     public var latency = LatencyMonitor()
+    /// How long the slices of maintenance have locked a partition.
+    public private(set) var maintenanceSlices = LatencyHistogram()
     /// Nil while `cluster-slot-stats-enabled` is off.
     public internal(set) var slotStatistics: SlotStatistics?
 
@@ -244,6 +245,7 @@ public final class Executor {
     /// Resets the counters of INFO.
     public func resetStatistics() {
         statistics.reset()
+        maintenanceSlices = LatencyHistogram()
         slotStatistics?.reset()
         call.resetStatistics()
         core.scripts.resetStatistics()
@@ -479,7 +481,7 @@ public final class Executor {
 
     /// Reads the counter, so that the next command's duration does not include the work before this call.
     @inline(__always)
-    func readCounter() { lastEnd = apus_ticks() }
+    func readCounter() { lastEnd = core.ticks.now() }
 
     /// Counts and logs a call that has failed or was slow.
     @inline(never)

@@ -47,7 +47,7 @@ extension Executor {
         session.suspension = .longCommand(long)
         let (worker, wasSlotMine) = (session.worker, ownsSlot(of: long))
         host.startThread { [core] in
-            long.run()
+            long.run(timedBy: core.ticks)
             core.post(.perform { $0.finish(long, wasSlotMine: wasSlotMine) }, to: worker)
         }
         return .suspended

@@ -1,7 +1,6 @@
 // A command that would block its worker for more than about a millisecond. It runs on a thread of its own, which
 // borrows the values of its keys.
 
-internal import CSystem
 public import Commands
 public import Keyspace
 internal import Protocol
@@ -80,14 +79,14 @@ public final class LongCommand: CallHost, @unchecked Sendable {
     }
 
     /// Runs the command. Thread: any, but only one.
-    func run() {
-        let start = apus_ticks()
+    func run(timedBy counter: Ticks) {
+        let start = counter.now()
         if let snapshot {
             for key in keys { snapshot.advance(call.keyspace.gradualCopy(of: key, in: database), in: call.keyspace) }
         }
         call.run(command, arguments)
         call.concludeEffects()
-        ticks = apus_ticks() &- start
+        ticks = counter.now() &- start
     }
 
     /// Moves the values of the command's keys back to their partitions, which must be locked.

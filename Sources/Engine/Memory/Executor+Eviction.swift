@@ -1,6 +1,5 @@
 // Evicts keys when the process exceeds `maxmemory`: before a command runs, and in idle time.
 
-internal import CSystem
 internal import Commands
 internal import Keyspace
 internal import Protocol
@@ -88,7 +87,7 @@ extension Executor {
     func makeRoom(for command: Command, _ session: Session) -> Bool {
         release()
         defer { readCounter() }
-        isMemoryExhausted = reclaim(until: apus_ticks() &+ settings.evictionTicks) == .exhausted
+        isMemoryExhausted = reclaim(until: core.ticks.now() &+ settings.evictionTicks) == .exhausted
         return !isMemoryExhausted || !session.flags(of: command).contains(.denyoom)
     }
 
@@ -113,7 +112,7 @@ extension Executor {
     public func reclaimInIdleTime() -> Bool {
         guard settings.isMemoryLimited, core.memory.room < 0 else { return false }
         call.now = now
-        return reclaim(until: apus_ticks() &+ settings.evictionTicks) == .working
+        return reclaim(until: core.ticks.now() &+ settings.evictionTicks) == .working
     }
 
     // MARK: Reclaiming
@@ -145,7 +144,7 @@ extension Executor {
                 room = .exhausted
                 break
             }
-            if steps % 8 == 0 || !isFree, apus_ticks() >= deadline {
+            if steps % 8 == 0 || !isFree, core.ticks.now() >= deadline {
                 room = settings.mayEvict ? .working : .exhausted
                 break
             }

@@ -1,6 +1,5 @@
 // Admits and runs the commands of a script.
 
-internal import CSystem
 internal import Cluster
 internal import Commands
 internal import Keyspace
@@ -175,7 +174,7 @@ extension ScriptRunner: ScriptHost {
         defer { executor.core.scripts.stalledCount.subtract(1, ordering: .relaxed) }
         let end = ticks(inMilliseconds: Self.waitMilliseconds)
         while !isDone() {
-            guard apus_ticks() < end, pollScript() == nil else { return false }
+            guard executor.core.ticks.now() < end, pollScript() == nil else { return false }
             executor.serveOthers(sleeps: true)
         }
         return true

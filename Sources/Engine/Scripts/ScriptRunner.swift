@@ -3,7 +3,6 @@
 // A script is like a transaction: its partitions stay locked, its commands take the usual steps, and their changes are
 // recorded together at the end. `ScriptRunner+Commands` has the rules for these commands.
 
-internal import CSystem
 internal import Commands
 internal import Keyspace
 internal import Protocol
@@ -140,7 +139,7 @@ final class ScriptRunner {
     static let killedText = "Script killed by user with SCRIPT KILL..."
 
     func pollScript() -> String? {
-        guard apus_ticks() >= deadline else { return nil }
+        guard executor.core.ticks.now() >= deadline else { return nil }
         guard let run, let script else { return "FUNCTION LOAD timeout" }
         let slow = slow ?? announce(script, run)
         self.slow = slow
@@ -151,7 +150,7 @@ final class ScriptRunner {
     }
 
     func ticks(inMilliseconds milliseconds: Int64) -> UInt64 {
-        apus_ticks() &+ executor.core.ticks.ticks(microseconds: milliseconds * 1000)
+        executor.core.ticks.now() &+ executor.core.ticks.ticks(microseconds: milliseconds * 1000)
     }
 
     /// Tells all workers that the script is slow.

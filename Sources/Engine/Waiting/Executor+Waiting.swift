@@ -5,7 +5,6 @@
 // for these keys are served in the order in which they came, before the partitions are unlocked. A client whose command
 // uses keys in transit is served later.
 
-internal import CSystem
 internal import Cluster
 public import Commands
 public import Keyspace
@@ -122,14 +121,14 @@ extension Executor {
         guard wait.beginTrying() else { return false }
         (call.notesAccess, retriedSessionID) = (wait.notesAccess, wait.session.id)
         defer { retriedSessionID = nil }
-        let start = apus_ticks()
+        let start = core.ticks.now()
         let bytes = writingApart(version: wait.version) { () -> [UInt8]? in
             if isGone, followsRedis70 { return Array("-UNBLOCKED the stream key no longer exists\r\n".utf8) }
             call.run(wait.command, wait.arguments)
             log()
             return reply.hasOverflowed ? nil : reply.unsent.array
         }
-        let ticks = apus_ticks() &- start
+        let ticks = core.ticks.now() &- start
 
         if let request = call.waitRequest {
             call.waitRequest = nil

@@ -57,13 +57,13 @@ struct Memory {
 
     /// Returns pages without blocks to the kernel.
     ///
-    /// - Parameter budget: the maximum number of regions whose pages are released.
+    /// - Parameter budget: the maximum number of pieces of about 64 KiB.
     /// - Parameter keepsSome: whether to keep some free pages for later requests.
     /// - Returns: whether there are more pages to release.
     func releasePages(budget: Int, keepsSome: Bool = true) -> Bool {
         if !keepsSome { _ = collectReturnedBlocks(atMost: .max) }
         for index in 0..<SizeClass.count { returnFreeBlocks(index) }
-        return unsafe parts.pointee.pool.releasePages(ofRegions: budget, keepsSome: keepsSome)
+        return unsafe parts.pointee.pool.releasePages(atMost: budget, keepsSome: keepsSome)
     }
 
     /// The bytes in use, counted in whole blocks and pages.

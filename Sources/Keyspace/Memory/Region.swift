@@ -34,12 +34,13 @@ private struct Region {
 
     func index(of chunk: UnsafeMutableRawPointer) -> Int { unsafe (chunk - base) >> chunkSize.shift }
 
-    /// Returns the pages of all free chunks to the kernel.
-    mutating func releaseTouched() {
-        while let index = touched.first {
-            touched.remove(index)
-            unsafe Pages.release(self[index], chunkSize.byteCount)
-        }
+    /// Returns the pages of some adjacent free chunks to the kernel: about 64 KiB, which takes 10 µs.
+    mutating func releasePiece() {
+        guard let first = touched.first else { return }
+        let limit = min(Self.byteCount >> chunkSize.shift, first + max(1, (64 << 10) >> chunkSize.shift))
+        let piece = (first..<limit).prefix { touched.contains($0) }
+        for index in piece { touched.remove(index) }
+        unsafe Pages.release(self[first], piece.count << chunkSize.shift)
     }
 
     func unmap() { unsafe Pages.unmap(base, Self.byteCount) }
@@ -138,30 +139,32 @@ struct RegionPool {
 
     /// Returns pages of free chunks to the kernel if more are free than will probably be needed soon.
     ///
-    /// - Parameter limit: the maximum number of regions whose pages are released.
+    /// - Parameter limit: the maximum number of pieces of about 64 KiB.
     /// - Parameter keepsSome: whether to keep some free pages for later requests.
     /// - Returns: whether there are more pages to release.
-    mutating func releasePages(ofRegions limit: Int, keepsSome: Bool) -> Bool {
+    mutating func releasePages(atMost limit: Int, keepsSome: Bool) -> Bool {
         let kept = keepsSome ? max(leastKept, chunkBytes / 8) : 0
-        var (left, seen) = (limit, 0)
-        while touchedBytes > kept, left > 0, seen < regions.count {
-            if nextRegionToRelease >= regions.count { nextRegionToRelease = 0 }
-            if let region = regions[nextRegionToRelease], !region.touched.isEmpty {
-                releasePages(of: region, nextRegionToRelease)
+        var left = limit
+        while touchedBytes > kept, left > 0 {
+            if regions[nextRegionToRelease]?.touched.isEmpty == false {
+                releasePiece(ofRegion: nextRegionToRelease)
                 left -= 1
+            } else {
+                nextRegionToRelease = (nextRegionToRelease + 1) % regions.count
             }
-            nextRegionToRelease += 1
-            seen += 1
         }
-        return touchedBytes > kept && left == 0
+        return touchedBytes > kept
     }
 
-    private mutating func releasePages(of region: Region, _ number: Int) {
+    /// Also unmaps the region if nothing is left in it.
+    private mutating func releasePiece(ofRegion number: Int) {
+        guard var region = regions[number] else { preconditionFailure("the region does not exist") }
         touchedBytes -= region.touchedBytes
-        guard region.isUnused else {
-            regions[number]?.releaseTouched()
-            return
-        }
+        // A huge page is freed quickly, but splitting it is slow.
+        if hugePages, region.isUnused { region.touched = ChunkSet() } else { region.releasePiece() }
+        touchedBytes += region.touchedBytes
+        regions[number] = region
+        guard region.isUnused, region.touched.isEmpty else { return }
         unlist(number)
         region.unmap()
         regions[number] = nil

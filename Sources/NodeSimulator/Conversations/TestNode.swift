@@ -7,6 +7,10 @@ public import Configuration
 public import Engine
 public import Keyspace
 internal import Protocol
+internal import Synchronization
+
+/// Each reading advances this counter by a microsecond, so time limits end at the same point when a seed is repeated.
+private let tickCounter = Atomic<UInt64>(0)
 
 /// A node with a simulated clock and seeded random numbers, so that tests can be repeated.
 public final class TestNode {
@@ -65,7 +69,7 @@ public final class TestNode {
     init(_ table: CommandTable, workers: Int, cluster: Bool, seed: UInt64) {
         core = Core(
             table: table,
-            ticks: Ticks(perMicrosecond: 1000),
+            ticks: Ticks(perMicrosecond: 1000) { tickCounter.add(1000, ordering: .relaxed).newValue },
             databaseCount: 2,
             isClusterEnabled: cluster,
             seed: seed,

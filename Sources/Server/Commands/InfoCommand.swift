@@ -331,6 +331,7 @@ struct InfoReport {
             ("active_defrag_key_misses", "\(moved.keyMisses)"),
             ("total_active_defrag_time", "\((workers.map(\.totalDefragmentation).max() ?? 0) / 1_000_000)"),
             ("current_active_defrag_time", "\((workers.map(\.currentDefragmentation).max() ?? 0) / 1_000_000)"),
+            ("maintenance_slice_usec", percentiles(of: LatencyHistogram(sumOf: workers.map(\.maintenanceSlices)))),
             ("tracking_total_keys", "\(node.core.trackingTotals.keyCount)"),
             ("tracking_total_items", "\(node.core.trackingTotals.itemCount)"),
             ("tracking_total_prefixes", "\(node.core.broadcasts.prefixCount)"),
@@ -385,12 +386,16 @@ struct InfoReport {
         node.core.table.all.compactMap { command in
             let histograms = workers.map { $0.histograms.isEmpty ? nil : $0.histograms[command.index] }
             guard let histogram = LatencyHistogram(sumOf: histograms) else { return nil }
-            let percentiles = configuration.latencyPercentiles.map { percent in
-                let time = histogram.percentile(percent) / node.core.ticks.perMicrosecond
-                return "p\(trimmed(percent))=\(decimal(time, 3))"
-            }
-            return ("latency_percentiles_usec_\(command.name)", percentiles.joined(separator: ","))
+            return ("latency_percentiles_usec_\(command.name)", percentiles(of: histogram))
         }
+    }
+
+    /// Returns the `latency-tracking-info-percentiles` in microseconds.
+    private func percentiles(of histogram: LatencyHistogram?) -> String {
+        configuration.latencyPercentiles.map { percent in
+            let time = (histogram?.percentile(percent) ?? 0) / node.core.ticks.perMicrosecond
+            return "p\(trimmed(percent))=\(decimal(time, 3))"
+        }.joined(separator: ",")
     }
 
     private func keyspace() -> Fields {

@@ -20,6 +20,7 @@ struct WorkerReport: Sendable {
     let statistics: CommandStatistics.Snapshot
     /// The latency histograms by `Command.index`; empty if the client has not asked for them.
     let histograms: [LatencyHistogram?]
+    let maintenanceSlices: LatencyHistogram
     let counters: ConnectionCounters
     let rates: Rates
     let defragmentationEffort: Int
@@ -42,6 +43,7 @@ struct WorkerReport: Sendable {
         histograms =
             withHistograms
             ? executor.core.table.all.map { executor.statistics.histogram($0.index)?.copy } : []
+        maintenanceSlices = executor.maintenanceSlices.copy
         (counters, rates) = (worker.counters, worker.rates)
         defragmentationEffort = worker.housekeeping.defragmenter.effortShown(at: clock)
         currentDefragmentation = worker.housekeeping.defragmenter.currentNanoseconds(at: clock)

@@ -10,7 +10,7 @@ extension Ticks {
         let (startTime, start) = (Clock.monotonicNanoseconds(), apus_ticks())
         var now = startTime
         while now - startTime < 2_000_000 { now = Clock.monotonicNanoseconds() }
-        return Ticks(perMicrosecond: Double(apus_ticks() - start) * 1000 / Double(now - startTime))
+        return Ticks(perMicrosecond: Double(apus_ticks() - start) * 1000 / Double(now - startTime)) { apus_ticks() }
     }
 }
 

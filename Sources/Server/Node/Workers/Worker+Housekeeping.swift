@@ -78,43 +78,19 @@ extension Worker {
 
     // MARK: Partitions
 
-    // These budgets keep most slices below 50 µs.
-    private static let expiredBuckets = 32
-    private static let expiredFields = 400
-    private static let movedEntries = 500
-    private static let freedBlocks = 1000
-
     /// Does a slice of each kind of work on a partition, and notes whether more is left.
     ///
     /// - Returns: false if the partition was busy.
     @discardableResult
     private func maintain(_ partition: Int) -> Bool {
-        let (tolerance, moves) = (11 - configuration.activeExpireEffort, configuration.isActiveRehashingOn)
-        var (isLeft, isFree) = (false, true)
-        func slice(_ work: (Keyspace) -> Bool) {
-            guard isFree else { return }
-            isFree = executor.tryWithPartitions(.only(partition)) {
-                if work(executor.call.keyspace(ofSlot: partition)) { isLeft = true }
-            }
+        let (tolerance, resizes) = (11 - configuration.activeExpireEffort, configuration.isActiveRehashingOn)
+        let result = executor.maintain(partition, tolerating: tolerance, resizesTables: resizes)
+        if result == .done {
+            housekeeping.unfinished.remove(partition)
+        } else {
+            housekeeping.unfinished.insert(partition)
         }
-        slice { $0.expireSlice(budget: Self.expiredBuckets, tolerating: tolerance) }
-        slice { $0.expireFieldsSlice(budget: Self.expiredFields) }
-        slice { moves && $0.rehashSlice(budget: Self.movedEntries) }
-        slice { $0.collectGarbage(budget: Self.freedBlocks) }
-        slice { $0.collectReturnedBlocks(atMost: Self.freedBlocks) }
-        slice { keyspace in
-            _ = keyspace.releaseMemory(budget: 1)
-            return false
-        }
-        isLeft = isLeft || !isFree
-        if executor.remembersTooManyKeys {
-            slice { _ in
-                executor.limitTracking(in: partition)
-                return false
-            }
-        }
-        if isLeft { housekeeping.unfinished.insert(partition) } else { housekeeping.unfinished.remove(partition) }
-        return isFree
+        return result != .busy
     }
 
     /// Does unfinished work in an idle turn. Returns whether more can be done at once.
@@ -135,14 +111,7 @@ extension Worker {
         return executor.continueSnapshot(of: housekeeping.partitions, budget: isBusy ? 256 : 32)
     }
 
-    /// Frees memory of the partitions that long commands have used.
-    private func maintainWorkspaces() {
-        housekeeping.areWorkspacesUnfinished = false
-        core.forEachIdleWorkspace { keyspace in
-            if keyspace.collectReturnedBlocks(atMost: Self.freedBlocks) { housekeeping.areWorkspacesUnfinished = true }
-            _ = keyspace.releaseMemory(budget: 1)
-        }
-    }
+    private func maintainWorkspaces() { housekeeping.areWorkspacesUnfinished = executor.maintainWorkspaces() }
 
     // MARK: Clients
 
@@ -222,13 +191,10 @@ extension Worker {
             let limit = max(1, housekeeping.defragmenter.policy.sliceNanoseconds)
             var now = start
             while now - start < limit, let partition = housekeeping.defragmenting.first {
-                var hasMore = true
-                let isFree = executor.tryWithPartitions(.only(partition)) {
-                    hasMore = executor.call.keyspace(ofSlot: partition).defragmentSlice(budget: Self.movedBlocks)
-                }
-                if !hasMore { housekeeping.defragmenting.remove(partition) }
+                let result = executor.defragment(partition)
+                if result == .done { housekeeping.defragmenting.remove(partition) }
                 now = Clock.monotonicNanoseconds()
-                if !isFree { break }
+                if result == .busy { break }
             }
             housekeeping.defragmenter.noteSpent(now - start)
             executor.noteStall("active-defrag-cycle", microseconds: (now - start) / 1000)
@@ -249,9 +215,6 @@ extension Worker {
         }
         housekeeping.defragmenter.passEnded(unused: unused, at: now)
     }
-
-    /// The number of blocks that are examined between two checks of the clock.
-    private static let movedBlocks = 100
 
     // MARK: Configuration
 

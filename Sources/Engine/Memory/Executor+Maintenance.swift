@@ -1,0 +1,92 @@
+// Maintains a partition between commands: expires keys, resizes tables, frees removed values, and defragments.
+//
+// The work is done in slices. A slice locks the partition for at most 50 µs, so commands hardly wait for it. It repeats
+// a small step, and reads the clock after each one.
+
+internal import Commands
+internal import Keyspace
+
+/// How a slice of maintenance has ended.
+public enum MaintenanceResult {
+    case done
+    /// The time was over, and more work is left.
+    case unfinished
+    /// Another worker has locked the partition.
+    case busy
+}
+
+extension Executor {
+    // Each of these budgets takes about 5 µs, or 15 µs if the memory is not in the caches.
+    private static let expiredBuckets = 4
+    private static let expiredFields = 50
+    private static let movedEntries = 32
+    private static let freedBlocks = 100
+    private static let examinedBlocks = 20
+
+    /// The number of slices that look for expired keys. A slice that finds few ends after one step.
+    private static let samplingSlices = 8
+    /// No step begins if it would probably end later than this. The margin is for steps that are slower than the last.
+    private static let sliceMicroseconds: Int64 = 25
+
+    /// Does a slice of each kind of work, except for defragmentation.
+    ///
+    /// - Parameters:
+    ///   - expiredPercent: the tolerated percentage of expired keys among all keys with an expiry.
+    ///   - resizesTables: whether tables are resized here, and not only by commands.
+    public func maintain(_ partition: Int, tolerating expiredPercent: Int, resizesTables: Bool) -> MaintenanceResult {
+        var result = MaintenanceResult.done
+        func run(_ step: (Keyspace) -> Bool) {
+            guard result != .busy else { return }
+            let ending = slice(of: partition, step)
+            if ending != .done { result = ending }
+        }
+        for _ in 0..<Self.samplingSlices where result == .done {
+            run { $0.expireSlice(budget: Self.expiredBuckets, tolerating: expiredPercent) }
+        }
+        run { $0.expireFieldsSlice(budget: Self.expiredFields) }
+        if resizesTables { run { $0.rehashSlice(budget: Self.movedEntries) } }
+        run { $0.collectGarbage(budget: Self.freedBlocks) }
+        run { $0.collectReturnedBlocks(atMost: Self.freedBlocks) }
+        run { $0.releaseMemory(budget: 1) }
+        if remembersTooManyKeys, result != .busy {
+            _ = tryWithPartitions(.only(partition)) { limitTracking(in: partition) }
+        }
+        return result
+    }
+
+    /// Does a slice of the partition's defragmentation pass.
+    public func defragment(_ partition: Int) -> MaintenanceResult {
+        slice(of: partition) { $0.defragmentSlice(budget: Self.examinedBlocks) }
+    }
+
+    /// Frees memory of the partitions that long commands have used. Returns whether more is left.
+    public func maintainWorkspaces() -> Bool {
+        var isUnfinished = false
+        core.forEachIdleWorkspace { keyspace in
+            if keyspace.collectReturnedBlocks(atMost: 10 * Self.freedBlocks) || keyspace.releaseMemory(budget: 4) {
+                isUnfinished = true
+            }
+        }
+        return isUnfinished
+    }
+
+    /// Locks a partition, and repeats `step` until it returns false or the time is over.
+    private func slice(of partition: Int, _ step: (Keyspace) -> Bool) -> MaintenanceResult {
+        let start = core.ticks.now()
+        let end = start &+ core.ticks.ticks(microseconds: Self.sliceMicroseconds)
+        var (hasMore, hadMore) = (false, false)
+        let isFree = tryWithPartitions(.only(partition)) {
+            let keyspace = call.keyspace(ofSlot: partition)
+            var (before, after) = (start, start)
+            repeat {
+                hadMore = hasMore
+                hasMore = step(keyspace)
+                (before, after) = (after, core.ticks.now())
+            } while hasMore && after &+ (after &- before) < end
+        }
+        guard isFree else { return .busy }
+        // Most slices find nothing to do. They would hide the others.
+        if hasMore || hadMore { maintenanceSlices.record(core.ticks.now() &- start) }
+        return hasMore ? .unfinished : .done
+    }
+}
