@@ -21,7 +21,7 @@ private final class Chain {
         log.addReader(1, from: 100, worker: 0)
     }
 
-    var log: ChangeLog { node.changeLog }
+    var log: ChangeLog { node.storage.changeLog }
 
     func follow(_ id: String, snapshotDatabase: Int? = nil) {
         let executor = node.workers[0].executor

@@ -1,4 +1,4 @@
-// Decides which slots may move atomically, and changes their owner at the end. `Server/Node/Migration` moves the keys.
+// Decides which slots may move atomically, and changes their owner at the end. `Server/Migration` moves the keys.
 //
 // The target takes the slots with the greatest epoch that it knows or a new one, without a vote. The source has allowed
 // this before (`grant`), and therefore accepts the target's claim even if the source's epoch has become greater in the

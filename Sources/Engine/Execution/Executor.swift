@@ -103,6 +103,9 @@ public final class Executor {
     /// Nil while `cluster-slot-stats-enabled` is off.
     public internal(set) var slotStatistics: SlotStatistics?
 
+    /// Work that waits for the worker's next tick.
+    var workOfTick: [@Sendable (Executor) -> Void] = []
+
     /// The session whose commands are running.
     public internal(set) var session: Session?
     /// Reasons why all commands of this worker must take the slow path (`executeWithObstacles`).

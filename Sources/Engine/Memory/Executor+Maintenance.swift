@@ -70,6 +70,13 @@ extension Executor {
         return isUnfinished
     }
 
+    /// Runs `body` at the worker's next tick.
+    public func afterNextTick(_ body: @escaping @Sendable (Executor) -> Void) { workOfTick.append(body) }
+
+    public func runWorkOfTick() {
+        for body in exchange(&workOfTick, with: []) { body(self) }
+    }
+
     /// Locks a partition, and repeats `step` until it returns false or the time is over.
     private func slice(of partition: Int, _ step: (Keyspace) -> Bool) -> MaintenanceResult {
         let start = core.ticks.now()

@@ -40,7 +40,14 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private static let firstLinkToken: UInt64 = 1 << 16
 
     /// - Parameter file: nodes.conf, locked for this process.
-    init(node: Node, file: NodesFile, state: ClusterState, clockOffset: Int64, _ configuration: Configuration) {
+    init(
+        node: Node,
+        port: ClusterPort,
+        file: NodesFile,
+        state: ClusterState,
+        clockOffset: Int64,
+        _ configuration: Configuration
+    ) {
         self.node = node
         self.file = file
         self.state = state
@@ -48,9 +55,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         self.configuration = configuration
         nextTick = Clock.monotonicNanoseconds() / 1_000_000
         watchdog = Watchdog(workers: node.workers.map(\.pulse))
-        let poller = Poller()
-        self.poller = poller
-        port = ClusterPort { poller.wake() }
+        (self.port, poller) = (port, port.poller)
     }
 
     var now: Instant { Instant(milliseconds: Clock.bootMilliseconds() + clockOffset) }
@@ -126,14 +131,14 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         }
         port.unsentByteCount = sockets.values.reduce(0) { $0 + $1.allocatedByteCount }
         state.handle(.tick, at: now)
-        node.writeQuorum.isYielding = state.isYielding
+        node.replication.writeQuorum.isYielding = state.isYielding
     }
 
     /// 0 while the node has no usable data, so that CLUSTER SLOTS sends no clients here. With `replica-write-quorum`, the
     /// other replicas need the true offset to tell whether they may be elected.
     private var announcedOffset: UInt64 {
-        let isEmpty = node.isLoading && !node.loading.withLock { $0.keepsOldData }
-        return isEmpty && configuration.replicaWriteQuorum == 0 ? 0 : UInt64(clamping: node.changeLog.endOffset)
+        let isEmpty = node.storage.isLoading && !node.storage.loading.withLock { $0.keepsOldData }
+        return isEmpty && configuration.replicaWriteQuorum == 0 ? 0 : UInt64(clamping: node.storage.changeLog.endOffset)
     }
 
     private func reportAgeOfData() {
@@ -180,13 +185,13 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .resolve(let seed): resolve(seed)
         case .closeLink(let link): sockets.removeValue(forKey: link)?.close(poller)
         case .send(let bytes, let link): send(bytes, on: link)
-        case .dropKeys(let slots): node.dropKeys(of: slots)
+        case .dropKeys(let slots): node.core.dropKeys(of: slots, node.log)
         case .dropAllKeys: node.dropAllKeys()
         case .deliver(let publication, let sharded): node.core.deliver(publication, sharded: sharded)
         case .becomeReplica(let source):
             let port = configuration.tls.encryptsReplication ? source.tlsPort : source.port
-            node.follow(SocketAddress(host: source.ip, port: Int(port)))
-        case .startPromotion: node.follow(nil)
+            node.replication.follow(SocketAddress(host: source.ip, port: Int(port)))
+        case .startPromotion: node.replication.follow(nil)
         case .pauseWrites(let until): node.pauseWrites(milliseconds: (until - now) / .milliseconds(1), port)
         case .resumeWrites: node.resumeWrites()
         case .renewLease(let end): node.core.conditions.leaseEnd = end.map { $0.milliseconds - clockOffset } ?? .max
@@ -206,7 +211,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
 
     private func open(_ link: LinkID, _ ip: String, _ port: Int) {
         do throws(SystemError) {
-            let transport = try node.clusterConnector(configuration).connect(host: ip, port: port)
+            let transport = try node.encryption.clusterConnector(configuration).connect(host: ip, port: port)
             sockets[link] = BusSocket(transport, isConnecting: true)
             _ = poller.watch(transport.file, token: link.rawValue + Self.firstLinkToken)
         } catch {
@@ -219,7 +224,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         do throws(SystemError) {
             while let file = try Socket.accept(listener) {
                 if configuration.tls.encryptsCluster {
-                    node.secureLink(file) { transport in self.port.tell { _ in self.adopt(transport) } }
+                    node.encryption.secureLink(file) { transport in self.port.tell { _ in self.adopt(transport) } }
                 } else {
                     adopt(Transport(file: file))
                 }

@@ -10,45 +10,22 @@ internal import Protocol
 internal import Synchronization
 
 extension Node {
-    /// Deletes the keys of slots that another node owns now, and then calls `next` on the first worker.
-    func dropKeys(of slots: SlotSet, then next: @escaping @Sendable (Executor) -> Void = { _ in }) {
-        dropKeys(ofSlots: Array(slots)[...], after: 0, then: next)
-    }
-
-    /// Empties slots until a millisecond has passed, and continues in the next turn of the worker.
-    ///
-    /// - Parameter deleted: the number of keys that were deleted in earlier turns.
-    private func dropKeys(
-        ofSlots slots: ArraySlice<Int>,
-        after deleted: Int,
-        then next: @escaping @Sendable (Executor) -> Void
-    ) {
-        core.post(
-            .perform { [self] executor in
-                // In the meantime, this node may have got a slot back, with new keys.
-                let slotMap = core.conditions.current.slotMap
-                var (rest, count) = (slots, deleted)
-                let start = Clock.monotonicNanoseconds()
-                while let slot = rest.popFirst() {
-                    guard slotMap?.holds(slot) != true else { continue }
-                    executor.withPartitions(.only(core.partitions.partition(ofSlot: slot))) {
-                        count += executor.flush(slot: slot, lazily: true)
-                    }
-                    if Clock.monotonicNanoseconds() - start > 1_000_000 { break }
-                }
-                if !rest.isEmpty { return dropKeys(ofSlots: rest, after: count, then: next) }
-                if count > 0 { log.notice("Deleted \(count) keys in slots that other nodes own") }
-                next(executor)
-            },
-            to: 0
-        )
+    /// Publishes `map` to the workers, which notify their subscribed clients of the differences. Thread: the cluster's.
+    func publish(_ map: SlotMap) {
+        let previous = core.conditions.change { conditions -> SlotMap? in
+            defer { conditions.slotMap = map }
+            return conditions.slotMap
+        }
+        slotMigrations.ownersDidChange(map)
+        guard let previous, previous.topologyHash != map.topologyHash else { return }
+        onAllWorkers { $0.tellTopology(map, since: previous) }
     }
 
     /// Tells the cluster's thread which slots have keys after loading. That thread may assign some of these slots to
     /// this node, and has the keys deleted in slots that other nodes own.
     func reportLoadedSlots() {
         guard let cluster else { return }
-        onFirstWorker { executor in
+        core.onFirstWorker { executor in
             executor.withPartitions(executor.core.partitions.all) {
                 let slots = SlotSet(executor.call.keyspaces.flatMap { $0.slotsWithKeys })
                 if !slots.isEmpty { cluster.tell { $0.state.keysWereLoaded(of: slots, at: $0.now) } }
@@ -79,7 +56,7 @@ extension Node {
             .perform { executor in
                 let node = executor.worker.node
                 executor.withPartitions(executor.core.partitions.all) {
-                    node.pause(.write, until: executor.now &+ milliseconds, for: .failover, executor)
+                    executor.pause(.write, until: executor.now &+ milliseconds, for: .failover)
                 }
                 node.reportPausedOffset(executor, port)
             },
@@ -92,19 +69,19 @@ extension Node {
     private func reportPausedOffset(_ executor: Executor, _ port: ClusterPort) {
         guard core.conditions.current.pauses[.failover] != nil else { return }
         var offset: Int64?
-        _ = executor.withAllValues { offset = changeLog.endOffset }
+        _ = executor.withAllValues { offset = storage.changeLog.endOffset }
         guard let offset else {
-            return executor.worker.afterNextTick { $0.worker.node.reportPausedOffset($0, port) }
+            return executor.afterNextTick { $0.worker.node.reportPausedOffset($0, port) }
         }
         port.tell { $0.state.handle(.writesPaused(at: UInt64(clamping: offset)), at: $0.now) }
     }
 
     /// Ends the pause that `pauseWrites` has begun, or is about to begin.
-    func resumeWrites() { core.post(.perform { $0.worker.node.endPause(for: .failover) }, to: 0) }
+    func resumeWrites() { core.post(.perform { $0.core.endPause(for: .failover) }, to: 0) }
 
     /// Restores the cluster's state from nodes.conf, or creates a new node if the file is empty. Ends the process if
     /// the file cannot be used.
-    func makeClusterThread(_ configuration: Configuration) -> ClusterThread {
+    func makeClusterThread(_ port: ClusterPort, _ configuration: Configuration) -> ClusterThread {
         let path = configuration.clusterConfigFile
         let clusterConfiguration = ClusterConfiguration(configuration)
         let seed = UInt64.random(in: .min ... .max)
@@ -128,12 +105,12 @@ extension Node {
                 state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
                 log.notice("Node configuration loaded, I'm \(state.myself.id)")
                 if !configuration.savesEachChange { state.yieldAfterRestart() }
-                writeQuorum.isYielding = state.isYielding
+                replication.writeQuorum.isYielding = state.isYielding
             } else {
                 state = ClusterState(configuration: clusterConfiguration, random: random, at: now)
                 log.notice("No cluster configuration found, I'm \(state.myself.id)")
             }
-            return ClusterThread(node: self, file: file, state: state, clockOffset: offset, configuration)
+            return ClusterThread(node: self, port: port, file: file, state: state, clockOffset: offset, configuration)
         } catch {
             log.warning("Unrecoverable error: corrupted or unreadable cluster config file \(path): \(error)")
             exit(1)

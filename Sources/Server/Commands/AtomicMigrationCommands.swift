@@ -41,7 +41,7 @@ enum AtomicMigrationCommands {
                     .connecting
                 )
                 migrations.add(migration, limit: limit)
-                migrations.add(migration, request, node)
+                migrations.add(migration, request)
             }
         }
     }
@@ -112,14 +112,17 @@ enum AtomicMigrationCommands {
         if word == "ESTABLISH", let request = try? SlotImportRequest(words) {
             let migration = SlotMigration(tracking: request.name, request.ranges)
             call.worker.importsOfPrimary.append(migration)
-            node.core.post(.perform { node.track(migration, $0) }, to: call.worker.index)
+            node.core.post(.perform { node.slotMigrations.track(migration, $0) }, to: call.worker.index)
         } else if word == "FINISH", let result = SlotMigrationResult(words) {
             // The stream waits until the keys of a failed import are deleted, because a new attempt may follow.
             let ticket = call.executor.mayWait ? call.leaveGap() : nil
             let resume: @Sendable () -> Void = {
                 if let ticket { node.core.post(.answer(ticket, []), to: ticket.worker) }
             }
-            node.core.post(.perform { node.endTracking(result, $0, then: resume) }, to: call.worker.index)
+            node.core.post(
+                .perform { node.slotMigrations.endTracking(result, $0, then: resume) },
+                to: call.worker.index
+            )
         }
     }
 

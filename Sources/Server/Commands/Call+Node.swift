@@ -14,7 +14,7 @@ extension Call {
     var configuration: Configuration { worker.configuration }
 
     /// An offset in the change log at or after the end of the client's last change.
-    var changeOffset: Int64 { executor.hasRecordedInRun ? node.changeLog.endOffset : client.changeOffset }
+    var changeOffset: Int64 { executor.hasRecordedInRun ? node.storage.changeLog.endOffset : client.changeOffset }
 
     // MARK: Workers
 

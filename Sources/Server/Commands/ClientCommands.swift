@@ -244,7 +244,7 @@ enum ClientCommands {
         guard time >= 0 else { throw .text("ERR timeout is negative") }
         let (until, overflows) = call.now.addingReportingOverflow(time)
         guard !overflows else { throw .text("ERR timeout is out of range") }
-        call.node.pause(mode, until: until, for: .client, call.executor)
+        call.executor.pause(mode, until: until, for: .client)
         call.executor.learnConditions()
         call.reply.ok()
     }
@@ -261,7 +261,7 @@ enum ClientCommands {
     ) { call throws(CommandError) in
         call.executor.core.conditions.change { $0.pauses[.client] = nil }
         call.executor.learnConditions()
-        call.node.applyExpiryMode(call.keyspaces)
+        call.executor.applyExpiryMode()
         call.reply.ok()
     }
 

@@ -36,7 +36,7 @@ enum ConfigCommands {
         scope: .nothing,
         syntax: "<parameter>..."
     ) { call throws(CommandError) in
-        let found = call.node.configuration.withLock { $0 }.values(matching: call.arguments.from(2).arrays)
+        let found = call.node.configuration.current.values(matching: call.arguments.from(2).arrays)
         call.reply.map(found.count)
         for (name, value) in found {
             name.withBytes { call.reply.bulk($0) }
@@ -64,7 +64,7 @@ enum ConfigCommands {
         let isAnyFixed = pairs.contains {
             Directive.named($0.name.text.lowercased())?.traits.contains(.fixedWhileLoading) ?? false
         }
-        guard !isAnyFixed || !call.node.isLoading && !call.node.isStaging else {
+        guard !isAnyFixed || !call.node.storage.isLoading && !call.node.storage.isStaging else {
             return call.reply.error(Executor.loadingText)
         }
         do throws(ChangeError) {
@@ -74,7 +74,7 @@ enum ConfigCommands {
             )
             // Each worker reads the node's current configuration, which may already include a later CONFIG SET.
             call.askWorkers { worker in
-                worker.configurationDidChange(worker.node.configuration.withLock { $0 })
+                worker.configurationDidChange(worker.node.configuration.current)
                 if setsPassword { worker.usersDidChange(by: caller) }
             } _: { _, reply in
                 reply.ok()
@@ -212,7 +212,7 @@ extension Node {
                 if Directive.named(name)?.isEffective == false { log.warning(Directive.warning(withoutEffect: name)) }
             }
         }
-        if let name = changed.first(where: { $0.hasPrefix("tls-") }), !configureTLS(new.tls) {
+        if let name = changed.first(where: { $0.hasPrefix("tls-") }), !encryption.configure(new.tls) {
             throw ApplyError(directive: name, reason: "Unable to update TLS configuration. Check server logs.")
         }
     }

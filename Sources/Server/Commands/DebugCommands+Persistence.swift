@@ -36,13 +36,13 @@ extension DebugCommands {
         }
         let (node, configuration) = (call.node, call.configuration)
         do throws(SystemError) {
-            if saves { try node.saver.saveNow(node, configuration, call.executor) }
+            if saves { try node.storage.saver.saveNow(configuration, call.executor) }
         } catch {
             node.log.warning("DEBUG RELOAD has failed: \(error)")
             throw .text("ERR Error trying to save the DB, check server logs.")
         }
         load(call, flushes: flushes, failure: "Error trying to load the RDB dump, check server logs.") {
-            (node) throws(LoadingFailure) in try node.loadDump(configuration)
+            (storage) throws(LoadingFailure) in try storage.loadDump(configuration)
         }
     }
 
@@ -57,9 +57,9 @@ extension DebugCommands {
     ) { call throws(CommandError) in
         let configuration = call.configuration
         // The replayed commands must not be appended to the append-only file again.
-        call.node.changeLog.recordToFile(false, call.executor)
+        call.node.storage.changeLog.recordToFile(false, call.executor)
         load(call, flushes: true, failure: "Error trying to load the AOF files, check server logs.") {
-            (node) throws(LoadingFailure) in try node.reloadAppendOnlyFile(configuration)
+            (storage) throws(LoadingFailure) in try storage.reloadAppendOnlyFile(configuration)
         }
     }
 
@@ -70,11 +70,11 @@ extension DebugCommands {
         _ call: Call,
         flushes: Bool,
         failure: String,
-        _ body: @escaping @Sendable (Node) throws(LoadingFailure) -> Void
+        _ body: @escaping @Sendable (Storage) throws(LoadingFailure) -> Void
     ) {
         let (node, ticket) = (call.node, call.leaveGap())
         call.executor.abortSnapshot()
-        node.beginLoading(call.executor)
+        node.storage.beginLoading(call.executor)
         if flushes {
             for keyspace in call.keyspaces { keyspace.flushAll(lazily: false) }
             node.core.scripts.removeLibraries()
@@ -82,12 +82,12 @@ extension DebugCommands {
         Thread.start("loading") {
             var reply = "+OK\r\n"
             do throws(LoadingFailure) {
-                try body(node)
+                try body(node.storage)
             } catch {
                 node.log.warning("\(error)")
                 reply = "-ERR \(failure)\r\n"
             }
-            node.endLoading()
+            node.storage.endLoading()
             node.core.post(.answer(ticket, Array(reply.utf8)), to: ticket.worker)
         }
     }
@@ -102,9 +102,9 @@ extension DebugCommands {
         scope: .nothing,
         syntax: "<flag:integer>"
     ) { call throws(CommandError) in
-        call.node.skipsChecksums.store(try call.integer(2) != 0, ordering: .relaxed)
+        call.node.storage.skipsChecksums.store(try call.integer(2) != 0, ordering: .relaxed)
         call.askWorkers {
-            $0.executor.payloadRules = $0.node.readingRules($0.configuration)
+            $0.executor.payloadRules = $0.node.storage.readingRules($0.configuration)
         } _: { _, reply in
             reply.ok()
         }
@@ -121,7 +121,7 @@ extension DebugCommands {
         syntax: "<microseconds:integer>"
     ) { call throws(CommandError) in
         let delay = try call.integer(2, in: 0...Int64(UInt32.max))
-        call.node.appendOnlyFile.flushDelay.store(delay, ordering: .relaxed)
+        call.node.storage.appendOnlyFile.flushDelay.store(delay, ordering: .relaxed)
         call.reply.ok()
     }
 }

@@ -77,8 +77,8 @@ enum DebugCommands {
         scope: .nothing,
         syntax: "<string>..."
     ) { call throws(CommandError) in
-        call.node.changeLog.append(words: call.arguments.from(2).arrays.map(\.text))
-        call.node.core.wake(workers: call.node.changeLog.readingWorkers)
+        call.node.storage.changeLog.append(words: call.arguments.from(2).arrays.map(\.text))
+        call.node.core.wake(workers: call.node.storage.changeLog.readingWorkers)
         call.reply.ok()
     }
 
@@ -348,7 +348,7 @@ enum DebugCommands {
         since: "4.0.0",
         scope: .everything
     ) { call throws(CommandError) in
-        call.node.changeLog.renameHistory()
+        call.node.storage.changeLog.renameHistory()
         call.reply.ok()
     }
 

@@ -22,7 +22,7 @@ extension ReplicationCommands {
         let (node, replication) = (call.node, call.node.replication)
         if call.arguments.count == 2, call.arguments[1].isWord("ABORT") {
             guard replication.failover != nil else { throw .text("ERR No failover in progress.") }
-            replication.endFailover(node, returnsToPrimary: true)
+            replication.endFailover(returnsToPrimary: true)
             return call.reply.ok()
         }
         let failover = try PlannedFailover(call)
@@ -37,10 +37,10 @@ extension ReplicationCommands {
             guard replica.phase == .online else { throw .text("ERR FAILOVER target replica is not online.") }
         }
         node.log.notice("FAILOVER requested.")
-        node.pause(.write, until: .max, for: .failover, call.executor)
+        call.executor.pause(.write, until: .max, for: .failover)
         call.executor.learnConditions()
         replication.begin(failover)
-        node.askForOffsets()
+        node.replication.askForOffsets()
         call.reply.ok()
     }
 }

@@ -103,7 +103,7 @@ struct InfoReport {
 
     private static let sections: [Section] = [
         Section(name: "Server", isDefault: true) { $0.server() },
-        Section(name: "TLS", isDefault: false) { $0.node.certificateFields($0.configuration.tls) },
+        Section(name: "TLS", isDefault: false) { $0.node.encryption.certificateFields($0.configuration.tls) },
         Section(name: "Clients", isDefault: true) { $0.clients() },
         Section(name: "Memory", isDefault: true) { $0.memory() },
         Section(name: "Persistence", isDefault: true) { $0.persistence() },
@@ -234,9 +234,11 @@ struct InfoReport {
     }
 
     private func persistence() -> Fields {
-        let (status, now) = (node.saver.status, Clock.unixMilliseconds())
-        let (loading, isLoading, isStaging) = (node.loading.withLock { $0 }, node.isLoading, node.isStaging)
-        let log = node.appendOnlyFile.status.withLock { $0 }
+        let (status, now) = (node.storage.saver.status, Clock.unixMilliseconds())
+        let (loading, isLoading, isStaging) = (
+            node.storage.loading.withLock { $0 }, node.storage.isLoading, node.storage.isStaging
+        )
+        let log = node.storage.appendOnlyFile.status.withLock { $0 }
         let isSaving = status.startTime != nil || node.replication.isSendingSnapshot
         // An append-only file that was just switched on is rewritten at the next tick, or after the running save.
         let startsSoon = log.needsFirstBase && now >= log.nextAutomaticRewrite
@@ -274,17 +276,17 @@ struct InfoReport {
         return fields + [
             ("aof_current_size", "\(log.size)"), ("aof_base_size", "\(log.baseSize)"),
             ("aof_pending_rewrite", log.isRewriteScheduled ? "1" : "0"),
-            ("aof_buffer_length", "\(node.appendOnlyFile.bufferedByteCount)"),
+            ("aof_buffer_length", "\(node.storage.appendOnlyFile.bufferedByteCount)"),
             ("aof_pending_bio_fsync", log.isSyncing ? "1" : "0"),
             ("aof_delayed_fsync", "\(log.slowSyncCount)"),
         ]
     }
 
     private func snapshots() -> Fields {
-        let (progress, waiting) = (node.saveProgress.withLock { $0 }, node.core.snapshotByteCount)
+        let (progress, waiting) = (node.storage.saveProgress.withLock { $0 }, node.core.snapshotByteCount)
         return [
             ("snapshot_waiting_bytes", "\(waiting)"),
-            ("snapshots_given_up", "\(node.givenUpSnapshots.load(ordering: .relaxed))"),
+            ("snapshots_given_up", "\(node.storage.givenUpSnapshots.load(ordering: .relaxed))"),
             ("current_cow_peak", "\(max(waiting, progress.peakByteCount))"), ("current_cow_size", "\(waiting)"),
             ("current_cow_size_age", "0"), ("current_fork_perc", decimal(progress.percent)),
             ("current_save_keys_processed", "\(progress.writtenKeyCount)"),
@@ -347,7 +349,7 @@ struct InfoReport {
 
     private func denials(_ reason: String) -> String { "\(node.core.denials.withLock { $0.counts[reason] ?? 0 })" }
 
-    private func replication() -> Fields { ReplicationReport(node, now: now).fields }
+    private func replication() -> Fields { ReplicationReport(node.replication, now: now).fields }
 
     private func cpu() -> Fields {
         func times(_ who: Int32) -> (system: Double, user: Double) {

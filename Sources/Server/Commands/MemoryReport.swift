@@ -58,8 +58,8 @@ struct MemoryReport {
         tables = keyspaces.reduce(0) { $0 + $1.tableBytes }
         clients = budget.clientBytes
         startup = budget.baseBytes
-        (backlog, slowReplicas) = call.node.changeLog.memory
-        unwrittenChanges = call.node.appendOnlyFile.bufferedByteCount
+        (backlog, slowReplicas) = call.node.storage.changeLog.memory
+        unwrittenChanges = call.node.storage.appendOnlyFile.bufferedByteCount
         busLinks = call.node.cluster?.unsentByteCount ?? 0
         used = startup + keyspace + clients + backlog + slowReplicas + unwrittenChanges
         resident = Self.residentByteCount()

@@ -74,7 +74,8 @@ enum MigrateCommand {
         let (core, worker, ticket) = (call.executor.core, call.worker.index, call.leaveGap(pausesTransaction: true))
         let (database, copies) = (call.database, options.copies)
         let departure = Departure(transfer: transfer, database: database, wasReplica: core.conditions.current.isReplica)
-        call.node.migrationThread.send(transfer, with: call.node.clusterConnector(call.worker.configuration)) {
+        call.node.migrationThread.send(transfer, with: call.node.encryption.clusterConnector(call.worker.configuration))
+        {
             core.post(
                 .perform { executor in
                     guard !copies else { return executor.handle(.answer(ticket, reply(transfer.result.failure))) }
@@ -113,7 +114,7 @@ enum MigrateCommand {
                 result = reply(departure.transfer.result.failure)
             }
         }
-        guard let result else { return executor.worker.afterNextTick { finish(departure, $0, answer: answer) } }
+        guard let result else { return executor.afterNextTick { finish(departure, $0, answer: answer) } }
         answer(executor, result)
     }
 

@@ -44,7 +44,7 @@ enum ReplicationCommands {
             guard node.replication.primary != nil else { return call.reply.ok() }
             node.log.notice("MASTER MODE enabled (user request from '\(call.client.description(for: node.log))')")
             node.replication.announce(nil)
-            return answer(call) { node.follow(nil, then: $0) }
+            return answer(call) { node.replication.follow(nil, then: $0) }
         }
         guard !call.client.isReplica else { throw .text("ERR Command is not valid when client is a replica.") }
         let port = try call.integer(2, in: 0...65535, orThrow: .text("ERR Invalid master port"))
@@ -55,7 +55,7 @@ enum ReplicationCommands {
         let client = call.client.description(for: node.log)
         node.log.notice("REPLICAOF \(address.description) enabled (user request from '\(client)')")
         node.replication.announce(address)
-        answer(call) { node.follow(address, then: $0) }
+        answer(call) { node.replication.follow(address, then: $0) }
     }
 
     /// Runs `body` at once, and replies OK when `body` calls the closure that it receives.
@@ -82,11 +82,11 @@ enum ReplicationCommands {
             reply.bulk(primary.host)
             reply.integer(primary.port)
             reply.bulk(status.phase.rawValue)
-            return reply.integer(status.phase == .connected ? call.node.changeLog.endOffset : -1)
+            return reply.integer(status.phase == .connected ? call.node.storage.changeLog.endOffset : -1)
         }
         reply.array(3)
         reply.bulk("master")
-        reply.integer(call.node.changeLog.endOffset)
+        reply.integer(call.node.storage.changeLog.endOffset)
         let replicas = replication.replicas.filter { $0.phase == .online }
         reply.array(replicas.count)
         for replica in replicas {
@@ -122,8 +122,8 @@ enum ReplicationCommands {
         let offset = call.changeOffset
         let count = node.replication.countConfirmed(offset)
         guard call.executor.mayWait, count < wanted else { return call.reply.integer(count) }
-        node.askForOffsets()
-        node.confirmationWaits.add(call, until: deadline) { isLate in
+        node.replication.askForOffsets()
+        node.storage.confirmationWaits.add(call, until: deadline) { isLate in
             guard node.replication.primary == nil else { return Array("-\(Executor.roleChangeText)\r\n".utf8) }
             let count = node.replication.countConfirmed(offset)
             return count >= wanted || isLate ? Array(":\(count)\r\n".utf8) : nil
@@ -149,7 +149,7 @@ enum ReplicationCommands {
         }
         if call.arguments.count > 3, call.arguments[3].isWord("FAILOVER") { return try promote(call, next: next) }
         guard try becomeReplica(call) else { return }
-        let (id, worker, log) = (call.client.id, call.worker.index, call.node.changeLog)
+        let (id, worker, log) = (call.client.id, call.worker.index, call.node.storage.changeLog)
         let name = call.arguments[1].text
         if next > 0, let history = log.addReader(id, continuing: name, from: next - 1, worker: worker) {
             call.node.replication.count(\.partial)
@@ -167,14 +167,15 @@ enum ReplicationCommands {
         guard node.replication.primary != nil else {
             throw .text("ERR PSYNC FAILOVER can't be sent to a master.")
         }
-        guard name == node.changeLog.history.id else {
+        guard name == node.storage.changeLog.history.id else {
             throw .text("ERR PSYNC FAILOVER replid must match my replid.")
         }
         guard try becomeReplica(call) else { return }
         node.log.notice("Failover request received for replid \(name).")
         let (id, worker, ticket) = (call.client.id, call.worker.index, call.leaveGap())
-        node.follow(nil) {
-            guard let history = node.changeLog.addReader(id, continuing: name, from: next - 1, worker: worker) else {
+        node.replication.follow(nil) {
+            guard let history = node.storage.changeLog.addReader(id, continuing: name, from: next - 1, worker: worker)
+            else {
                 // The change log cannot continue from the requested offset, so the former primary needs a snapshot.
                 node.core.post(.answer(ticket, []), to: worker)
                 return node.core.post(.perform { $0.worker.requestSnapshot(for: id, wantsPosition: true) }, to: worker)
@@ -213,7 +214,9 @@ enum ReplicationCommands {
     private static func becomeReplica(_ call: Call) throws(CommandError) -> Bool {
         let (client, replication) = (call.client, call.node.replication)
         guard !client.isSynchronized else { return false }
-        if replication.primary != nil && replication.status.phase != .connected || call.node.writeQuorum.isYielding {
+        if replication.primary != nil && replication.status.phase != .connected
+            || call.node.replication.writeQuorum.isYielding
+        {
             throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }
         guard client.pending == nil, call.reply.isEmpty else {

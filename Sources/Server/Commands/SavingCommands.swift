@@ -20,7 +20,7 @@ enum SavingCommands {
     ) { call throws(CommandError) in
         // Only this client waits for the end of the save.
         let (ticket, core) = (call.leaveGap(), call.executor.core)
-        let isStarted = call.node.saver.start(call.node, call.configuration, now: call.now) { isSaved in
+        let isStarted = call.node.storage.saver.start(call.configuration, now: call.now) { isSaved in
             core.post(.answer(ticket, Array((isSaved ? "+OK\r\n" : "-ERR\r\n").utf8)), to: ticket.worker)
         }
         if !isStarted {
@@ -42,12 +42,14 @@ enum SavingCommands {
         if call.arguments.count == 2, call.arguments[1].isWord("CANCEL") { return try cancel(call) }
         let schedules = call.arguments.count == 2 && call.arguments[1].isWord("SCHEDULE")
         guard schedules || call.arguments.count == 1 else { throw .syntax }
-        if call.node.saver.start(call.node, call.configuration, now: call.now) {
+        if call.node.storage.saver.start(call.configuration, now: call.now) {
             call.reply.simple("Background saving started")
-        } else if call.node.saver.status.startTime != nil || call.node.replication.isSendingSnapshot && !schedules {
+        } else if call.node.storage.saver.status.startTime != nil
+            || call.node.replication.isSendingSnapshot && !schedules
+        {
             throw .text("ERR Background save already in progress")
         } else if schedules {
-            call.node.saver.schedule()
+            call.node.storage.saver.schedule()
             call.reply.simple("Background saving scheduled")
         } else {
             throw .text(
@@ -57,7 +59,7 @@ enum SavingCommands {
     }
 
     private static func cancel(_ call: Call) throws(CommandError) {
-        switch call.node.saver.cancel() {
+        switch call.node.storage.saver.cancel() {
         case .running: call.reply.simple("Background saving cancelled")
         case .scheduled: call.reply.simple("Scheduled background saving cancelled")
         case nil: throw .text("ERR Background saving is currently not in progress or scheduled")
@@ -75,7 +77,7 @@ enum SavingCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        call.reply.integer(call.node.saver.status.lastSaveTime / 1000)
+        call.reply.integer(call.node.storage.saver.status.lastSaveTime / 1000)
     }
 
     static let bgrewriteaof = Command(
@@ -87,7 +89,7 @@ enum SavingCommands {
         since: "1.0.0",
         scope: .nothing
     ) { call throws(CommandError) in
-        let log = call.node.appendOnlyFile
+        let log = call.node.storage.appendOnlyFile
         guard log.status.withLock({ $0.rewriteStart }) == nil else {
             throw .text("ERR Background append only file rewriting already in progress")
         }
@@ -115,7 +117,7 @@ enum SavingCommands {
         let wantsLocal = try call.integer(1, in: 0...1, orThrow: outOfRange) == 1
         let replicaCount = try call.integer(2, in: 0...Int64(Int32.max), orThrow: .valueOutOfRange)
         let deadline = try call.deadline(milliseconds: 3)
-        let (node, log) = (call.node, call.node.appendOnlyFile)
+        let (node, log) = (call.node, call.node.storage.appendOnlyFile)
         guard node.replication.primary == nil else {
             throw .text(
                 """
@@ -137,7 +139,7 @@ enum SavingCommands {
             return Array("*2\r\n:\(isLocal ? 1 : 0)\r\n:\(count)\r\n".utf8)
         }
         if let reply = reply(!call.executor.mayWait) { return reply.withBytes { call.reply.append($0) } }
-        if replicaCount > 0 { node.askForOffsets() }
-        node.confirmationWaits.add(call, until: deadline, reply)
+        if replicaCount > 0 { node.replication.askForOffsets() }
+        node.storage.confirmationWaits.add(call, until: deadline, reply)
     }
 }

@@ -5,23 +5,31 @@ internal import Engine
 internal import Glibc
 internal import Synchronization
 
-/// The threads for the handshakes of incoming connections. The bus has its own, so that clients cannot delay it.
-struct HandshakeThreads: Sendable {
-    /// One for each worker; none before `tls-port` is set.
-    var clients: [HandshakeThread] = []
-    var bus: HandshakeThread?
-}
+/// Thread: any.
+final class Encryption: Sendable {
+    /// The threads for the handshakes of incoming connections. The bus has its own, so that clients cannot delay it.
+    private struct HandshakeThreads {
+        /// One for each worker; none before `tls-port` is set.
+        var clients: [HandshakeThread] = []
+        var bus: HandshakeThread?
+    }
 
-extension Node {
+    let credentials = CredentialStore()
+    private let handshakeThreads = Mutex(HandshakeThreads())
+    private let core: Core
+    private let log: Log
+
+    init(_ core: Core, _ log: Log) { (self.core, self.log) = (core, log) }
+
     /// Loads the certificates and starts the threads that `settings` need. Logs the reason if it returns false.
-    func configureTLS(_ settings: TLSSettings) -> Bool {
+    func configure(_ settings: TLSSettings) -> Bool {
         do throws(TLSError) { try credentials.load(settings) } catch {
             log.warning(error.description)
             return false
         }
         handshakeThreads.withLock { threads in
             if settings.port != 0, threads.clients.isEmpty {
-                threads.clients = workers.map { _ in HandshakeThread(credentials, log: log) }
+                threads.clients = (0..<core.workerCount).map { _ in HandshakeThread(credentials, log: log) }
             }
             if settings.encryptsCluster, core.isClusterEnabled, threads.bus == nil {
                 threads.bus = HandshakeThread(credentials, log: log)
@@ -33,11 +41,13 @@ extension Node {
     // MARK: Incoming connections
 
     /// Runs the handshake of a client of `worker`.
-    func secureClient(_ file: Int32, of worker: Int, maxClients: Int, done: @escaping @Sendable (Transport) -> Void) {
+    ///
+    /// - Parameter room: the unused part of `maxclients`.
+    func secureClient(_ file: Int32, of worker: Int, room: Int, done: @escaping @Sendable (Transport) -> Void) {
         let threads = handshakeThreads.withLock { $0.clients }
         guard let settings = credentials.current?.settings, !threads.isEmpty else { return _ = close(file) }
-        // Handshakes may use the unused part of `maxclients`. A few more let a full server send its error.
-        let limit = (max(0, maxClients - connectedClientCount) + 8) / threads.count + 1
+        // Handshakes may use this room. A few more let a full server send its error.
+        let limit = (max(0, room) + 8) / threads.count + 1
         threads[worker].accept(file, settings.clientAuthentication, limit: limit, done: done)
     }
 

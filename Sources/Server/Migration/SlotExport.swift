@@ -28,11 +28,11 @@ final class SlotExport: Sendable {
     /// Whether writes to the migrating slots are sent as events.
     let isRecording = Atomic<Bool>(false)
     private let request: SlotExportRequest
-    private let node: Node
+    private let migrations: SlotMigrations
     private let poller: Poller
 
-    init(_ migration: SlotMigration, _ request: SlotExportRequest, _ node: Node) {
-        (self.migration, self.request, self.node) = (migration, request, node)
+    init(_ migration: SlotMigration, _ request: SlotExportRequest, _ migrations: SlotMigrations) {
+        (self.migration, self.request, self.migrations) = (migration, request, migrations)
         let poller = Poller()
         self.poller = poller
         events = Mailbox { poller.wake() }
@@ -46,29 +46,29 @@ final class SlotExport: Sendable {
     }
 
     private func run() {
-        node.log.notice("\(migration.description): begins. The target is node \(request.target)")
+        migrations.log.notice("\(migration.description): begins. The target is node \(request.target)")
         do throws(SlotMigrationFailure) {
-            let conversation = SlotExportConversation(self, try connect(), node)
+            let conversation = SlotExportConversation(self, try connect(), migrations)
             defer { conversation.end() }
             try conversation.run(events, poller)
         } catch {
             migration.move(to: .failed, error.message)
         }
         let progress = migration.progress
-        node.log.notice("\(migration.description): \(progress.state.rawValue). \(progress.message)")
-        node.slotMigrations.didEnd(self, node)
+        migrations.log.notice("\(migration.description): \(progress.state.rawValue). \(progress.message)")
+        migrations.didEnd(self)
     }
 
     /// Connects to the target, authenticates if configured, and sends CLUSTER SYNCSLOTS ESTABLISH with the slot ranges.
     private func connect() throws(SlotMigrationFailure) -> SlotExportConnection {
-        let configuration = node.configuration.withLock { $0 }
+        let configuration = migrations.storage.configuration.current
         let port = configuration.tls.encryptsReplication ? request.tlsPort : request.port
         let address = SocketAddress(host: request.host, port: port)
         let connection: PrimaryConnection
         do throws(PrimaryLinkError) {
             connection = try PrimaryConnection(
                 address,
-                node.replicationConnector(configuration),
+                migrations.replication.encryption.replicationConnector(configuration),
                 timeoutSeconds: configuration.replicationTimeoutSeconds
             )
         } catch .tls(let error) {

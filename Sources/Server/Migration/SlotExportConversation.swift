@@ -12,7 +12,7 @@ internal import Synchronization
 final class SlotExportConversation {
     private let export: SlotExport
     private let connection: SlotExportConnection
-    private let node: Node
+    private let migrations: SlotMigrations
     private let configuration: Configuration
     private var snapshot: SnapshotThread?
     /// Whether changes are sent now. Until the snapshot ends, they are kept in `waitingChanges`.
@@ -31,9 +31,9 @@ final class SlotExportConversation {
 
     private var migration: SlotMigration { export.migration }
 
-    init(_ export: SlotExport, _ connection: SlotExportConnection, _ node: Node) {
-        (self.export, self.connection, self.node) = (export, connection, node)
-        configuration = node.configuration.withLock { $0 }
+    init(_ export: SlotExport, _ connection: SlotExportConnection, _ migrations: SlotMigrations) {
+        (self.export, self.connection, self.migrations) = (export, connection, migrations)
+        configuration = migrations.storage.configuration.current
     }
 
     /// Returns when the migration has succeeded or another thread has ended it. Throws if a step fails.
@@ -59,26 +59,26 @@ final class SlotExportConversation {
 
     /// Ends the write pause, the grant, the snapshot and the recording of changes, after success or failure.
     func end() {
-        let (export, node) = (export, node)
-        let resume: @Sendable () -> Void = { node.endPause(for: .migration(export.migration.name)) }
+        let (export, migrations) = (export, migrations)
+        let resume: @Sendable () -> Void = { migrations.core.endPause(for: .migration(export.migration.name)) }
         if migration.current == .succeeded { resume() }
-        node.cluster?.tell { context in
+        migrations.cluster?.tell { context in
             if let target = export.migration.target {
                 context.state.endGrant(of: export.migration.slots, to: target, at: context.now)
             }
             // If the slots stay here, writes go on when this node has its new epoch.
-            node.cluster?.tell { _ in resume() }
+            migrations.cluster?.tell { _ in resume() }
         }
         if pauseStart > 0 {
             let microseconds = (Clock.monotonicNanoseconds() - pauseStart) / 1000
-            node.log.notice("\(migration.description): writes were paused for \(microseconds) µs")
+            migrations.log.notice("\(migration.description): writes were paused for \(microseconds) µs")
         }
         snapshot?.cancel()
-        node.core.post(
+        migrations.core.post(
             .perform { executor in
                 guard export.isRecording.exchange(false, ordering: .relaxed) else { return }
-                let log = executor.worker.node.changeLog
-                log.slotChanges.remove(export)
+                let log = migrations.storage.changeLog
+                migrations.changes.remove(export)
                 executor.withPartitions(executor.core.partitions.all) { log.migrationsDidChange(by: -1, executor) }
             },
             to: 0
@@ -109,7 +109,8 @@ final class SlotExportConversation {
             if snapshot == nil { connection.queue(.acknowledgement) }
         }
         // While the snapshot's thread writes to the socket, this thread must not.
-        if progress.state == .waitsForSnapshot, snapshot == nil, connection.unsentByteCount == 0, node.reserveSnapshot()
+        if progress.state == .waitsForSnapshot, snapshot == nil, connection.unsentByteCount == 0,
+            migrations.storage.reserveSnapshot()
         {
             sendSnapshot()
         }
@@ -121,22 +122,22 @@ final class SlotExportConversation {
 
     /// Sends all keys in the migrating slots. From this moment on, their changes are kept.
     private func sendSnapshot() {
-        let (export, node, transport) = (export, node, connection.transport)
+        let (export, migrations, transport) = (export, migrations, connection.transport)
         let timeout = configuration.replicationTimeoutSeconds
         let output = SlotSnapshotOutput(transport, timeoutSeconds: timeout)
-        let thread = SnapshotThread(node, configuration, slots: migration.slots) { output }
+        let thread = SnapshotThread(migrations.storage, configuration, slots: migration.slots) { output }
         snapshot = thread
         thread.start(
             atStart: { executor in
                 export.migration.move(to: .sendsSnapshot)
                 export.isRecording.store(true, ordering: .relaxed)
-                node.changeLog.slotChanges.add(export)
-                node.changeLog.migrationsDidChange(by: 1, executor)
+                migrations.changes.add(export)
+                migrations.storage.changeLog.migrationsDidChange(by: 1, executor)
             },
             atEnd: { result in
                 let failure: SystemError? = if case .failure(let error) = result { error } else { nil }
                 export.events.post(.snapshotDidEnd(failure))
-                node.releaseSnapshot()
+                migrations.storage.releaseSnapshot()
             }
         )
     }
@@ -144,7 +145,7 @@ final class SlotExportConversation {
     private func pauseWrites() {
         hasAskedForPause = true
         let (export, pause) = (export, Int64(configuration.clusterManualFailoverTimeoutMilliseconds) * 2)
-        node.core.post(.perform { Self.pauseWrites(for: export, milliseconds: pause, $0) }, to: 0)
+        migrations.core.post(.perform { Self.pauseWrites(for: export, milliseconds: pause, $0) }, to: 0)
     }
 
     /// Pauses the writes of all clients. All changes before the pause arrive as events before `writesArePaused`.
@@ -153,10 +154,10 @@ final class SlotExportConversation {
         let end = executor.now + milliseconds
         // A long command would store its result after the pause has begun.
         let isPaused = executor.withAllValues {
-            executor.worker.node.pause(.write, until: end, for: .migration(export.migration.name), executor)
+            executor.pause(.write, until: end, for: .migration(export.migration.name))
         }
         guard isPaused else {
-            return executor.worker.afterNextTick { pauseWrites(for: export, milliseconds: milliseconds, $0) }
+            return executor.afterNextTick { pauseWrites(for: export, milliseconds: milliseconds, $0) }
         }
         export.events.post(.writesArePaused(until: end))
     }
@@ -166,7 +167,7 @@ final class SlotExportConversation {
 
     /// Allows the target to take the slots. The pause then lasts at least two more seconds.
     private func grantOwnership() {
-        let (export, cluster, least) = (export, node.cluster, Clock.unixMilliseconds() + 2000)
+        let (export, cluster, least) = (export, migrations.cluster, Clock.unixMilliseconds() + 2000)
         let grant: @Sendable () -> Void = {
             cluster?.tell { context in
                 if let target = export.migration.target { context.state.grant(export.migration.slots, to: target) }
@@ -175,10 +176,10 @@ final class SlotExportConversation {
         }
         guard pauseEnd < least else { return grant() }
         pauseEnd = least
-        node.core.post(
+        migrations.core.post(
             .perform { executor in
                 executor.withPartitions(executor.core.partitions.all) {
-                    executor.worker.node.pause(.write, until: least, for: .migration(export.migration.name), executor)
+                    executor.pause(.write, until: least, for: .migration(export.migration.name))
                 }
                 grant()
             },
@@ -232,7 +233,7 @@ final class SlotExportConversation {
     }
 
     private func noteUnsentChanges() {
-        let (unsent, copied) = (waitingByteCount + connection.unsentByteCount, node.core.snapshotByteCount)
+        let (unsent, copied) = (waitingByteCount + connection.unsentByteCount, migrations.core.snapshotByteCount)
         migration.update { progress in
             progress.unsentByteCount = unsent
             if progress.state == .sendsSnapshot { progress.copiedByteCount = max(progress.copiedByteCount, copied) }

@@ -12,7 +12,7 @@
 //
 // If the migration fails before step 5, the source keeps the slots, and the target deletes the keys that it has got.
 // After a restart it deletes them too, like all keys of slots that it does not own. Its replicas get the keys at once,
-// and hide them as well (`TrackedImports`).
+// and hide them as well (`SlotMigrations+Tracking`).
 
 internal import Cluster
 internal import Engine

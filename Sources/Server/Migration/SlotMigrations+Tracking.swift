@@ -9,18 +9,18 @@ internal import Keyspace
 internal import Protocol
 internal import Synchronization
 
-extension Node {
+extension SlotMigrations {
     /// Hides the keys of slots that the primary is importing. Some of them may have arrived already. Thread: the first
     /// worker's, while no command is running.
     func track(_ migration: SlotMigration, _ executor: Executor) {
-        slotMigrations.add(migration, limit: configuration.withLock { $0.slotMigrationLogLength })
+        add(migration, limit: storage.configuration.withLock { $0.slotMigrationLogLength })
         executor.withPartitions(core.partitions.all) {
             for slot in migration.slots { executor.call.keyspace(ofSlot: slot).hide(slot) }
         }
     }
 
     func endTracking(_ result: SlotMigrationResult, _ executor: Executor, then next: @escaping @Sendable () -> Void) {
-        guard let migration = slotMigrations.tracked(result.name) else { return next() }
+        guard let migration = tracked(result.name) else { return next() }
         endTracking(migration, result.state, result.message, executor, then: next)
     }
 
@@ -40,14 +40,14 @@ extension Node {
             next()
         }
         // `dropKeys` skips slots that this node or its primary owns.
-        if result == .succeeded { reveal(executor) } else { dropKeys(of: migration.slots, then: reveal) }
+        if result == .succeeded { reveal(executor) } else { core.dropKeys(of: migration.slots, log, then: reveal) }
     }
 
     /// Ends the migrations to the former primary, after this node has become a primary. Thread: the first worker's.
     func endTracking(_ executor: Executor) {
-        for migration in slotMigrations.all where migration.current == .followsPrimary {
+        for migration in all where migration.current == .followsPrimary {
             endTracking(migration, .failed, "The primary has failed", executor)
-            changeLog.append(words: migration.end)  // Other replicas of the former primary hide the slots, too.
+            storage.changeLog.append(words: migration.end)  // Other replicas of the former primary hide the slots, too.
         }
     }
 }

@@ -18,9 +18,24 @@ final class SlotMigrations: Sendable {
         var waiting: [(migration: SlotMigration, request: SlotExportRequest)] = []
     }
 
+    let replication: Replication
+    /// Passes the changes of slots that are being moved to their exports.
+    let changes: SlotChangeFeed
+    /// Closes the connection to the source of an import. Runs on the worker that has this connection.
+    let closeSource: @Sendable (SlotMigration, Executor) -> Void
     private let state = Mutex(State())
     /// The limit for concurrent exports. Each export needs a thread and several descriptors.
     private static let greatestExportCount = 8
+
+    init(_ replication: Replication, closeSource: @escaping @Sendable (SlotMigration, Executor) -> Void) {
+        (self.replication, self.closeSource) = (replication, closeSource)
+        changes = SlotChangeFeed(replication.core.table)
+    }
+
+    var storage: Storage { replication.storage }
+    var core: Core { replication.core }
+    var log: Log { replication.log }
+    var cluster: ClusterPort? { replication.cluster }
 
     /// All migrations, newest first.
     var all: [SlotMigration] { state.withLock { $0.log } }
@@ -67,22 +82,22 @@ final class SlotMigrations: Sendable {
 
     // MARK: Exports
 
-    func add(_ migration: SlotMigration, _ request: SlotExportRequest, _ node: Node) {
+    func add(_ migration: SlotMigration, _ request: SlotExportRequest) {
         state.withLock { $0.waiting.append((migration, request)) }
-        startExports(node)
+        startExports()
     }
 
-    func didEnd(_ export: SlotExport, _ node: Node) {
+    func didEnd(_ export: SlotExport) {
         state.withLock { $0.exports.removeAll { $0 === export } }
-        startExports(node)
+        startExports()
     }
 
-    private func startExports(_ node: Node) {
+    private func startExports() {
         state.withLock { state in
             while state.exports.count < Self.greatestExportCount, !state.waiting.isEmpty {
                 let (migration, request) = state.waiting.removeFirst()
                 guard !migration.current.isFinal else { continue }
-                let export = SlotExport(migration, request, node)
+                let export = SlotExport(migration, request, self)
                 if export.start() { state.exports.append(export) }
             }
         }
@@ -102,21 +117,23 @@ final class SlotMigrations: Sendable {
 
     // MARK: Events that end migrations
 
-    /// Called after a flush such as FLUSHALL or FLUSHDB. Partitions may be locked.
-    func dataWereFlushed(_ node: Node) {
+    /// Passes changes to the exports. A flush such as FLUSHALL ends all migrations. Partitions are locked.
+    func record(_ effects: Effects) {
+        let isFlush = changes.record(effects)
+        guard isFlush else { return }
         let message = "Data was flushed"
         for migration in all where migration.isExport { end(migration, .failed, message) }
-        for migration in imports { node.abandonImport(migration, SlotMigrationFailure(message), evenIfGranted: true) }
+        for migration in imports { abandonImport(migration, SlotMigrationFailure(message), evenIfGranted: true) }
     }
 
     /// Called when a new slot map is published. Thread: the cluster's.
-    func ownersDidChange(_ map: SlotMap, _ node: Node) {
+    func ownersDidChange(_ map: SlotMap) {
         for export in state.withLock({ $0.exports }) { export.events.post(.ownersDidChange(map)) }
         for migration in imports {
             guard let source = migration.source, !map.isPrimary || !map.isOwner(source, of: migration.slots) else {
                 continue
             }
-            node.abandonImport(migration, .lostSlots)
+            abandonImport(migration, .lostSlots)
         }
     }
 }

@@ -46,7 +46,7 @@ extension Node {
         // A failover needs the pause, too: nothing may change after the data are saved.
         guard waits || options.contains(.failover) else { return finish(new, executor) }
         if waits { log.notice("Waiting for replicas before shutting down.") }
-        pause(.write, until: .max, for: .shutdown, executor)
+        executor.pause(.write, until: .max, for: .shutdown)
         executor.learnConditions()
         waitForReplicas(new, executor)
     }
@@ -54,7 +54,7 @@ extension Node {
     /// Ends the process while a slow script runs. Its changes were not recorded, so the files have none of them.
     func shutDownBesideScript(_ configuration: Configuration) -> Never {
         log.warning("User requested shutdown...")
-        if let reason = appendOnlyFile.finish(seconds: 10) { log.warning(reason) }
+        if let reason = storage.appendOnlyFile.finish(seconds: 10) { log.warning(reason) }
         endProcess(configuration)
     }
 
@@ -75,8 +75,8 @@ extension Node {
         _ executor: Executor,
         then next: @escaping @Sendable (Node, Executor) -> Void
     ) {
-        askForOffsets()
-        confirmationWaits.add(Self.shutdownWait, until: deadline, now: executor.now) { [self] isLate in
+        replication.askForOffsets()
+        storage.confirmationWaits.add(Self.shutdownWait, until: deadline, now: executor.now) { [self] isLate in
             guard isLate || condition(self) else { return false }
             core.post(
                 .perform { executor in
@@ -104,20 +104,20 @@ extension Node {
 
     /// Whether all replicas have confirmed the last change, or this node is a replica itself.
     private var areReplicasCurrent: Bool {
-        let end = changeLog.lastChangeOffset
+        let end = storage.changeLog.lastChangeOffset
         return replication.primary != nil || replication.replicas.allSatisfy { $0.offset >= end }
     }
 
     /// Runs `body` with all partitions locked, as soon as no long command or MIGRATE is using keys.
     private func whenAllValuesAreHere(_ executor: Executor, _ body: @escaping @Sendable (Node, Executor) -> Void) {
         guard !executor.withAllValues({ body(self, executor) }) else { return }
-        executor.worker.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, body) }
+        executor.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, body) }
     }
 
     /// Saves the data, lets a replica take over if that is wanted, and ends the process. Without FORCE, the process
     /// goes on if saving fails, or with SAFE on a primary that has slots. All partitions must be locked.
     private func finish(_ plan: PlannedShutdown, _ executor: Executor) {
-        guard executor.worker.seesExactOffset else {
+        guard executor.seesExactOffset else {
             return wait(plan, until: executor.now, for: { _ in true }, executor) { $0.finish(plan, $1) }
         }
         reportReplicas(now: executor.now)
@@ -134,7 +134,7 @@ extension Node {
         }
         shutdown.withLock { $0?.isFinal = true }
         guard options.contains(.failover), let successor = appointSuccessor() else { endProcess(configuration) }
-        let position = changeLog.endOffset
+        let position = storage.changeLog.endOffset
         let hasHeard: @Sendable (Node) -> Bool = { node in
             node.replication.replicas.allSatisfy { $0.nodeID != successor || $0.offset >= position }
         }
@@ -144,7 +144,7 @@ extension Node {
     /// Asks a replica with all changes to take over this node's slots. Returns its node ID, or nil if none was asked.
     private func appointSuccessor() -> NodeID? {
         guard cluster != nil, replication.primary == nil else { return nil }
-        let (end, replicas) = (changeLog.lastChangeOffset, replication.replicas)
+        let (end, replicas) = (storage.changeLog.lastChangeOffset, replication.replicas)
         let successor = replicas.first { $0.nodeID != nil && $0.phase == .online && $0.offset >= end }
         // All replicas get the command, and a replica that has not sent its node ID would not understand the command.
         guard let id = successor?.nodeID, replicas.allSatisfy({ $0.nodeID != nil }) else {
@@ -152,7 +152,7 @@ extension Node {
             return nil
         }
         log.notice("Perform auto failover to replica \(id) on shutdown.")
-        changeLog.append(command: "CLUSTER", "FAILOVER", "FORCE", "REPLICAID", id.description)
+        storage.changeLog.append(command: "CLUSTER", "FAILOVER", "FORCE", "REPLICAID", id.description)
         return id
     }
 
@@ -171,7 +171,7 @@ extension Node {
     }
 
     private func reportReplicas(now: Int64) {
-        let (end, replicas) = (changeLog.lastChangeOffset, replication.replicas)
+        let (end, replicas) = (storage.changeLog.lastChangeOffset, replication.replicas)
         let lagging = replicas.filter { $0.offset < end }
         for replica in lagging {
             log.warning(
@@ -188,10 +188,10 @@ extension Node {
         var isSaved = true
         // Partly loaded data are not saved, because they would replace a complete file.
         let saves = options.contains(.save) || !options.contains(.noSave) && !configuration.savePoints.isEmpty
-        if saves, !isLoading || loading.withLock({ $0.keepsOldData }) {
+        if saves, !storage.isLoading || storage.loading.withLock({ $0.keepsOldData }) {
             log.notice("Saving the final RDB snapshot before exiting.")
             do throws(SystemError) {
-                try saver.saveNow(self, configuration, executor)
+                try storage.saver.saveNow(configuration, executor)
             } catch {
                 log.warning("Error trying to save the DB, can't exit. \(error)")
                 isSaved = false
@@ -199,7 +199,7 @@ extension Node {
         }
         guard isSaved || options.contains(.force) else { return false }
         executor.worker.markReceivedPosition()
-        if let reason = appendOnlyFile.finish(seconds: 10) {
+        if let reason = storage.appendOnlyFile.finish(seconds: 10) {
             log.warning("\(reason), can't exit.")
             isSaved = false
         }
@@ -211,9 +211,9 @@ extension Node {
             defer { shutdown = nil }
             return shutdown?.clients ?? []
         }
-        confirmationWaits.remove(Self.shutdownWait)
+        storage.confirmationWaits.remove(Self.shutdownWait)
         isEnding.store(false, ordering: .relaxed)
-        endPause(for: .shutdown)
+        core.endPause(for: .shutdown)
         let reply = Array("-ERR Errors trying to SHUTDOWN. Check logs.\r\n".utf8)
         for client in clients { core.post(.answer(client, reply), to: client.worker) }
     }

@@ -26,39 +26,19 @@ final class Node: @unchecked Sendable {
     let core: Core
     private(set) var workers: [Worker] = []
     let listeners: Listeners
-    let credentials = CredentialStore()
-    let handshakeThreads = Mutex(HandshakeThreads())
+    let encryption: Encryption
     let migrationThread = MigrationThread()
-    let saver = Saver(now: Clock.unixMilliseconds())
-    let isSnapshotRunning = Atomic<Bool>(false)
-    /// Wakes the thread that writes the running snapshot.
-    let snapshotPoller = Poller()
-    /// The pause after each key in a snapshot, in microseconds.
-    let saveDelay = Atomic<Int>(0)
-    /// The number of snapshots that were given up, because too many copies waited to be written.
-    let givenUpSnapshots = Atomic<Int>(0)
-    let saveProgress = Mutex(SaveProgress())
-    /// The pause after each key that is loaded, in microseconds.
-    let loadDelay = Atomic<Int>(0)
-    /// How far the current loading is, and the results of the last one.
-    let loading = Mutex(LoadingStatus())
     /// Whether the workers skip their ticks (DEBUG PAUSE-CRON).
     let areTicksPaused = Atomic<Bool>(false)
-    /// Whether checksums of payloads and files are ignored (DEBUG SET-SKIP-CHECKSUM-VALIDATION).
-    let skipsChecksums = Atomic<Bool>(false)
-    /// Created in `init`, because two threads could otherwise create it at the same time.
-    private(set) lazy var appendOnlyFile = AppendOnlyFile(self, configuration.withLock { $0 })
-    private(set) lazy var changeLog = ChangeLog(self)
-    let replication = Replication()
-    let confirmationWaits = ConfirmationWaits()
-    let writeQuorum = WriteQuorum()
-    let slotMigrations = SlotMigrations()
+    // These three are created in `init`, because two threads could otherwise create one at the same time.
+    private(set) lazy var storage = Storage(core, log, configuration, host: self)
+    private(set) lazy var replication = Replication(storage, encryption, cluster, host: self)
+    private(set) lazy var slotMigrations = SlotMigrations(replication) { $1.worker.closeSource(of: $0) }
     /// The channel for requests to the cluster's thread; nil without cluster mode.
-    var cluster: ClusterPort?
+    let cluster: ClusterPort?
     var nodesFile: NodesFile?
 
-    /// The configuration in force. Each worker has a copy.
-    let configuration: Mutex<Configuration>
+    let configuration: ConfigurationStore
     /// Each client has a copy of its user. Do not lock `configuration` while this is locked.
     let users: Mutex<UserTable>
     /// Held while the ACL file is written, so that an older state cannot replace a newer one.
@@ -70,8 +50,6 @@ final class Node: @unchecked Sendable {
     let isEnding = Atomic<Bool>(false)
     /// The shutdown that has begun; nil if there is none.
     let shutdown = Mutex<PlannedShutdown?>(nil)
-    /// The memory of all keys. The first worker tries to measure it every second.
-    let keyByteCount = Atomic<Int>(0)
     /// The highest used memory that a `MemoryReport` has seen.
     let peakMemory = Atomic<Int>(0)
 
@@ -89,7 +67,7 @@ final class Node: @unchecked Sendable {
         log: Log,
         title: ProcessTitle? = nil
     ) {
-        self.configuration = Mutex(configuration)
+        self.configuration = ConfigurationStore(configuration)
         configurationPath = path
         self.log = log
         supervisor = Supervisor(configuration.supervision)
@@ -110,6 +88,8 @@ final class Node: @unchecked Sendable {
             hugePages: !configuration.avoidsHugePages,
             wakeups: pollers.map { poller in { poller.wake() } }
         )
+        encryption = Encryption(core, log)
+        cluster = configuration.isClusterEnabled ? ClusterPort() : nil
         users = Mutex(UserTable(RuleContext(core.table, configuration)))
         core.conditions.change { $0.isLoading = true }
         listeners = Listeners(poller: pollers[0])
@@ -118,7 +98,7 @@ final class Node: @unchecked Sendable {
         }
         workers[0].executor.withPartitions(core.partitions.all) { apply(configuration, workers[0].executor) }
         for worker in workers { worker.configurationDidChange(configuration) }
-        _ = changeLog
+        _ = slotMigrations
     }
 
     /// Applies `configuration` to the keys and the process. The workers adopt it themselves. All partitions must be
@@ -129,10 +109,6 @@ final class Node: @unchecked Sendable {
         title?.show(
             configuration.processTitle(program: CommandLine.arguments[0], configurationPath: configurationPath)
         )
-        changeLog.setLimits(
-            backlogByteCount: configuration.backlogByteCount,
-            replicaLimit: configuration.clientOutputBufferLimits[.replica].hardBytes
-        )
         for keyspace in executor.call.keyspaces { keyspace.apply(configuration) }
         executor.setKeyEvents(configuration.keyspaceEvents)
         executor.setImportMode(configuration.isImportModeOn)
@@ -140,12 +116,9 @@ final class Node: @unchecked Sendable {
         executor.limitTracking(to: configuration.trackingTableMaxKeys)
         applyMemoryLimit(configuration, executor)
         cluster?.configurationDidChange(configuration)
-        saveDelay.store(configuration.saveDelayMicroseconds, ordering: .relaxed)
-        loadDelay.store(configuration.loadDelayMicroseconds, ordering: .relaxed)
-        // During loading, this call is left to `endLoading`.
-        if !isLoading { appendOnlyFile.adopt(configuration, executor) }
-        updateWriteRefusal(configuration)
-        updateRole(configuration)
+        storage.adopt(configuration, executor)
+        replication.updateWriteRefusal(configuration)
+        replication.updateRole(configuration)
     }
 
     /// Applies `maxmemory`. A replica ignores it by default, because the primary decides which keys are evicted.
@@ -153,6 +126,11 @@ final class Node: @unchecked Sendable {
         let ignoresLimit = configuration.replicaIgnoresMaxMemory && replication.primary != nil
         core.memory.setLimit(ignoresLimit ? 0 : configuration.maxMemory)
         executor.limitDidChange()
+    }
+
+    /// Lets each worker run `body` soon.
+    func onAllWorkers(_ body: @escaping @Sendable (Worker) -> Void) {
+        for worker in workers { core.post(.perform { body($0.worker) }, to: worker.index) }
     }
 
     // MARK: Clients
@@ -186,47 +164,4 @@ final class Node: @unchecked Sendable {
 
     func clientDidOpen() { clientCount.add(1, ordering: .relaxed) }
     func clientDidClose() { clientCount.subtract(1, ordering: .relaxed) }
-
-    // MARK: Pausing
-
-    /// Pauses commands until `end`. A pause for the same reason is never shortened or weakened. All partitions must be
-    /// locked, so that all later commands respect it.
-    func pause(_ mode: Pause.Mode, until end: Int64, for reason: PauseReason, _ executor: Executor) {
-        let (pause, now) = (Pause(mode: mode, end: end), executor.now)
-        core.conditions.change { conditions in
-            let present = conditions.pauses[reason].flatMap { $0.end > now ? $0 : nil }
-            conditions.pauses[reason] = present?.joined(with: pause) ?? pause
-        }
-        applyExpiryMode(executor.call.keyspaces)
-    }
-
-    /// Ends the pause for this reason. Those for other reasons go on.
-    func endPause(for reason: PauseReason) {
-        guard core.conditions.current.pauses[reason] != nil else { return }
-        core.conditions.change { $0.pauses[reason] = nil }
-        core.post(.perform { $0.worker.node.applyExpiryMode($0) }, to: 0)
-    }
-
-    /// Tells all keyspaces how to treat expired keys under the present conditions.
-    func applyExpiryMode(_ executor: Executor) {
-        for partition in 0..<core.partitions.count {
-            // A new pause needs all partitions, so none can begin while one is locked.
-            executor.withPartitions(.only(partition)) { applyExpiryMode(executor.call.keyspaces) }
-        }
-    }
-
-    /// Tells `keyspaces` how to treat expired keys under the present conditions. Their partitions must be locked.
-    func applyExpiryMode(_ keyspaces: [Keyspace]) {
-        let mode = core.conditions.current.lazyExpiry
-        for keyspace in keyspaces { keyspace.lazyExpiry = mode }
-    }
-}
-
-/// Returns 40 random hexadecimal digits.
-func randomID() -> String { (0..<20).map { _ in hexText(.random(in: 0...255)) }.joined() }
-
-/// Returns `byte` as two hexadecimal digits.
-func hexText(_ byte: UInt8) -> String {
-    let digits = Array("0123456789abcdef")
-    return String([digits[Int(byte >> 4)], digits[Int(byte & 15)]])
 }

@@ -40,7 +40,8 @@ extension Worker {
     private func distribute(_ file: Int32, _ kind: Listeners.Kind) {
         let target = node.nextWorker()
         if kind == .tls {
-            node.secureClient(file, of: target, maxClients: configuration.maxClients) { [core] transport in
+            let room = configuration.maxClients - node.connectedClientCount
+            node.encryption.secureClient(file, of: target, room: room) { [core] transport in
                 core.post(.performWithoutKeys { $0.worker.adopt(transport, isUnixSocket: false) }, to: target)
             }
         } else if target == index {
@@ -219,7 +220,7 @@ extension Worker {
     }
 
     private func finish(_ client: Client, _ interruption: Interruption?) {
-        if executor.hasRecordedInRun { client.changeOffset = node.changeLog.endOffset }
+        if executor.hasRecordedInRun { client.changeOffset = node.storage.changeLog.endOffset }
         sendReplies(to: client)
         pushDeferred(to: client)
         if client.isClosed { return }
@@ -272,7 +273,7 @@ extension Worker {
             return core.post(.perform { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }, to: index)
         }
         client.isClosed = true
-        if client.waitsForConfirmation { node.confirmationWaits.remove(client.id) }
+        if client.waitsForConfirmation { node.storage.confirmationWaits.remove(client.id) }
         executor.abandon(client)
         clients[client.id] = nil
         node.clientWorkers.withLock { $0[client.id] = nil }
@@ -281,7 +282,7 @@ extension Worker {
         if client.isMonitor { removeMonitor(client) }
         if client.isReplica { unregister(client) }
         if let link = client.primaryLink { primaryDidClose(client, link) }
-        if let current = client.slotImport { node.abandonImport(current.migration, .lostSource) }
+        if let current = client.slotImport { node.slotMigrations.abandonImport(current.migration, .lostSource) }
         closed.append(client)
         // Events may refer to the object until the turn ends. Its query and reply buffers are freed now.
         client.pending = nil

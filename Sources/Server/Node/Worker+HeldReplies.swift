@@ -6,19 +6,6 @@ internal import Engine
 internal import Protocol
 internal import Synchronization
 
-/// The conditions under which the pending replies of a client may leave.
-struct HeldReplies {
-    /// The disk must have the append-only file up to this offset.
-    var fileOffset: Int64
-    /// Enough replicas must have the change log up to this offset.
-    var logOffset: Int64
-    /// When the client has waited too long for replicas, in Unix milliseconds.
-    let deadline: Int64
-    /// Whether older replies were pending already. The client may have got a part of them, and could not understand an
-    /// error that follows.
-    let followsOthers: Bool
-}
-
 extension Worker {
     /// Whether replies must wait now.
     ///
@@ -27,8 +14,8 @@ extension Worker {
     ///   do not wait for replicas: a replica could not connect otherwise.
     func mustHoldReplies(usesData: Bool) -> Bool {
         guard mayHoldReplies else { return false }
-        let waitsForDisk = !isDiskFailing && node.appendOnlyFile.holdsReplies
-        return waitsForDisk || usesData && node.writeQuorum.isMissing(node.changeLog)
+        let waitsForDisk = !isDiskFailing && node.storage.appendOnlyFile.holdsReplies
+        return waitsForDisk || usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
     }
 
     /// Keeps the pending replies of a client until the changes before them are safe.
@@ -37,8 +24,10 @@ extension Worker {
     ///   - usesData: as for `mustHoldReplies`. If it is false, the replies wait only for the disk.
     ///   - followsOthers: whether older replies were pending before.
     func hold(_ client: Client, usesData: Bool, followsOthers: Bool) {
-        let log = usesData ? node.changeLog.lastChangeOffset : client.held?.logOffset ?? 0
-        let file = node.appendOnlyFile.holdsReplies ? node.appendOnlyFile.endOffset : client.held?.fileOffset ?? 0
+        let log = usesData ? node.storage.changeLog.lastChangeOffset : client.held?.logOffset ?? 0
+        let file =
+            node.storage.appendOnlyFile.holdsReplies
+            ? node.storage.appendOnlyFile.endOffset : client.held?.fileOffset ?? 0
         if client.held == nil {
             heldClients.append(client)
             client.held = HeldReplies(
@@ -51,26 +40,28 @@ extension Worker {
             client.held?.fileOffset = file
             client.held?.logOffset = log
         }
-        node.writeQuorum.askReplicas(node)
+        node.replication.writeQuorum.askReplicas(node.replication)
     }
 
     /// Whether the replies of a waiting client may leave.
     var canReleaseReplies: Bool {
         guard let first = heldClients.first else { return false }
         // The disk confirms the changes in their order. Replies that wait only for the disk may overtake others.
-        return node.writeQuorum.isOn ? heldClients.contains(where: mayRelease) : mayRelease(first)
+        return node.replication.writeQuorum.isOn ? heldClients.contains(where: mayRelease) : mayRelease(first)
     }
 
     private func mayRelease(_ client: Client) -> Bool {
         guard let held = client.held else { return true }
-        let isOnDisk = isDiskFailing || held.fileOffset <= node.appendOnlyFile.syncedOffset
-        return isOnDisk && node.writeQuorum.hasConfirmed(held.logOffset)
+        let isOnDisk = isDiskFailing || held.fileOffset <= node.storage.appendOnlyFile.syncedOffset
+        return isOnDisk && node.replication.writeQuorum.hasConfirmed(held.logOffset)
     }
 
     /// Sends the replies that need not wait any more.
     func releaseReplies() {
         // Another node may have replaced this one, without the last changes.
-        guard !node.writeQuorum.isOn || !executor.hasLeaseEnded else { return abandonReplies(of: heldClients) }
+        guard !node.replication.writeQuorum.isOn || !executor.hasLeaseEnded else {
+            return abandonReplies(of: heldClients)
+        }
         // Each client is examined only once, because other threads may confirm more changes meanwhile.
         var released: [Client] = []
         heldClients.removeAll { client in
@@ -88,11 +79,13 @@ extension Worker {
     /// has replaced this one. Called at every tick.
     func checkHeldReplies() {
         guard !heldClients.isEmpty else { return }
-        node.writeQuorum.askReplicas(node, isRepeated: true)
+        node.replication.writeQuorum.askReplicas(node.replication, isRepeated: true)
         let isReplaced = core.conditions.current.isReplica || executor.hasLeaseEnded
         abandonReplies(
             of: heldClients.filter { client in
-                guard let held = client.held, !node.writeQuorum.hasConfirmed(held.logOffset) else { return false }
+                guard let held = client.held, !node.replication.writeQuorum.hasConfirmed(held.logOffset) else {
+                    return false
+                }
                 return isReplaced || held.deadline <= executor.now
             }
         )
@@ -101,7 +94,7 @@ extension Worker {
     /// Learns whether the append-only file can be written. If not, all clients with held replies are disconnected,
     /// since nobody knows whether their changes will be saved.
     func diskStateDidChange() {
-        isDiskFailing = node.appendOnlyFile.status.withLock { $0.writeError != nil }
+        isDiskFailing = node.storage.appendOnlyFile.status.withLock { $0.writeError != nil }
         guard isDiskFailing, !heldClients.isEmpty else { return }
         node.log.warning("\(heldClients.count) clients are disconnected, because their changes cannot be saved")
         heldClients.forEach(close)

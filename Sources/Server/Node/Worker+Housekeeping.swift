@@ -7,6 +7,7 @@ internal import Commands
 internal import Configuration
 internal import Engine
 internal import Keyspace
+internal import Protocol
 internal import Synchronization
 
 /// The state of a worker's housekeeping.
@@ -44,18 +45,19 @@ extension Worker {
         housekeeping.nextTick = executor.now + Int64(1000 / max(1, configuration.hz))
         guard !node.areTicksPaused.load(ordering: .relaxed) else { return }
         if isAcceptingLate { node.listeners.tokens.forEach { acceptClients(from: $0) } }
-        runWorkOfTick()
+        executor.reply.clear(keeping: 64 << 10)  // A buffer that large replies have grown counts towards `maxmemory`.
+        executor.runWorkOfTick()
         checkHeldReplies()
         executor.expireLocalKeys()
         executor.sweepScripts()
         if index == 0 {
-            endPauses()
-            node.credentials.reloadIfDue(configuration.tls, log: node.log)
+            executor.endDuePauses()
+            node.encryption.credentials.reloadIfDue(configuration.tls, log: node.log)
             maintainWorkspaces()
-            node.confirmationWaits.answer(now: executor.now)
-            if !node.isLoading {
-                node.saver.saveIfDue(node, configuration, now: executor.now)
-                node.appendOnlyFile.rewriteIfDue(configuration, now: executor.now)
+            node.storage.confirmationWaits.answer(now: executor.now)
+            if !node.storage.isLoading {
+                node.storage.saver.saveIfDue(configuration, now: executor.now)
+                node.storage.appendOnlyFile.rewriteIfDue(configuration, now: executor.now)
                 node.replication.tick(executor, configuration)
             }
         }
@@ -128,14 +130,6 @@ extension Worker {
         }
     }
 
-    /// Ends the pauses whose time has passed.
-    private func endPauses() {
-        let now = executor.now
-        guard core.conditions.current.pauses.values.contains(where: { $0.end <= now }) else { return }
-        core.conditions.change { conditions in conditions.pauses = conditions.pauses.filter { $0.value.end > now } }
-        node.applyExpiryMode(executor)
-    }
-
     // MARK: Memory
 
     /// Measures the memory that neither partitions nor clients have counted. This is the base overhead of the process.
@@ -143,7 +137,7 @@ extension Worker {
     /// Changes that wait for replicas or for the append-only file do not count. Each eviction adds such a change, so
     /// counting them would cause more evictions.
     private func measureMemory() {
-        let (log, file) = (node.changeLog.memory, node.appendOnlyFile.bufferedByteCount)
+        let (log, file) = (node.storage.changeLog.memory, node.storage.appendOnlyFile.bufferedByteCount)
         var (counted, keys) = (core.memory.clientBytes + log.backlog + log.slowReplicas + file, 0)
         for partition in 0..<core.partitions.count {
             let isFree = executor.tryWithPartitions(.only(partition)) {
@@ -153,7 +147,7 @@ extension Worker {
             }
             guard isFree else { return }
         }
-        node.keyByteCount.store(keys, ordering: .relaxed)
+        node.storage.keyByteCount.store(keys, ordering: .relaxed)
         core.memory.noteBase(max(0, apus_allocated_bytes() - counted))
         if core.memory.room >= 0 { core.memory.noteExceeded(false, at: Clock.monotonicNanoseconds()) }
     }
@@ -222,7 +216,7 @@ extension Worker {
     func configurationDidChange(_ configuration: Configuration) {
         self.configuration = configuration
         executor.settings = ExecutionSettings(configuration, core.ticks)
-        executor.payloadRules = node.readingRules(configuration)
+        executor.payloadRules = node.storage.readingRules(configuration)
         executor.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
         housekeeping.defragmenter.policy = DefragmentationPolicy(configuration, workerCount: core.workerCount)
         mayHoldReplies = configuration.savesEachChange || configuration.replicaWriteQuorum > 0

@@ -12,20 +12,6 @@ internal import Keyspace
 internal import Protocol
 internal import Synchronization
 
-/// The state of a connection that moves slots here. Thread: its worker's.
-final class SlotImport {
-    let migration: SlotMigration
-    /// Allows the source's commands to use the slots, and no others.
-    let map: SlotMap
-    /// Messages that are sent when the current commands have run.
-    var messages: [SlotMigrationMessage] = []
-    /// When this node asked the source for the slots, in milliseconds since boot. If the source grants them, it pauses
-    /// writes for at least two seconds from then.
-    var ownershipRequestTime: Int64 = 0
-
-    init(_ migration: SlotMigration) { (self.migration, map) = (migration, SlotMap(importing: migration.slots)) }
-}
-
 extension Worker {
     /// Makes a client the source of a migration, after the cluster's thread has accepted it.
     func beginImport(_ migration: SlotMigration, on id: Int64) {
@@ -37,11 +23,11 @@ extension Worker {
                 if keyspace.count(inSlot: slot) > 0 { _ = executor.flush(slot: slot, lazily: true) }
                 keyspace.hide(slot)
             }
-            node.changeLog.migrationsDidChange(by: 1, executor)
-            node.changeLog.append(words: migration.beginning)
+            node.storage.changeLog.migrationsDidChange(by: 1, executor)
+            node.storage.changeLog.append(words: migration.beginning)
         }
         executor.wakeReaders()
-        guard let client = clients[id] else { return node.abandonImport(migration, .lostSource) }
+        guard let client = clients[id] else { return node.slotMigrations.abandonImport(migration, .lostSource) }
         client.slotImport = SlotImport(migration)
     }
 
@@ -55,7 +41,7 @@ extension Worker {
         executor.importMap = nil
         if executor.errorCount != errorCount {
             node.log.warning("\(current.migration.description): \(node.log.userData(executor.reply.unsent.firstError))")
-            node.abandonImport(current.migration, .command)
+            node.slotMigrations.abandonImport(current.migration, .command)
         }
         executor.reply.clear()
         for message in current.messages { message.command.withBytes { executor.reply.append($0) } }
@@ -69,9 +55,11 @@ extension Worker {
         guard let current = client.slotImport, word != "CAPA" else { return }
         let migration = current.migration
         guard let message = SlotMigrationMessage(word: word) else {
-            return node.abandonImport(migration, .unknownMessage)
+            return node.slotMigrations.abandonImport(migration, .unknownMessage)
         }
-        guard let next = migration.current.after(message) else { return node.abandonImport(migration, .transition) }
+        guard let next = migration.current.after(message) else {
+            return node.slotMigrations.abandonImport(migration, .transition)
+        }
         let isFirst = migration.move(to: next)
         let id = client.id
         switch message {
@@ -80,9 +68,14 @@ extension Worker {
             let limit = executor.now + Self.longestCatchUp
             core.post(.perform { $0.worker.requestPause(id, at: limit) }, to: index)
         case .pause: core.post(.perform { $0.worker.requestOwnership(id) }, to: index)
-        case .ownershipGrant: node.takeSlots(of: migration, before: current.ownershipRequestTime + Self.longestTaking)
+        case .ownershipGrant:
+            node.slotMigrations.takeSlots(of: migration, before: current.ownershipRequestTime + Self.longestTaking)
         case .pauseRequest, .ownershipRequest: break
         }
+    }
+
+    func closeSource(of migration: SlotMigration) {
+        if let client = clients.values.first(where: { $0.slotImport?.migration === migration }) { close(client) }
     }
 
     // MARK: Steps
@@ -122,18 +115,19 @@ extension Worker {
         _ next: @escaping @Sendable (Worker, Client) -> Void
     ) {
         let (node, id, home) = (node, client.id, index)
-        let (logOffset, fileOffset) = (node.changeLog.endOffset, node.appendOnlyFile.endOffset)
-        let (quorum, needsSync) = (configuration.replicaWriteQuorum, node.appendOnlyFile.holdsReplies)
-        if !node.replication.replicas.isEmpty { node.askForOffsets() }
-        node.confirmationWaits.add(id, until: executor.now + limit, now: executor.now) { isLate in
-            let isWritten = node.appendOnlyFile.hasWritten(fileOffset) && node.replication.haveAllConfirmed(logOffset)
-            let isSynced = !needsSync || node.appendOnlyFile.syncedOffset >= fileOffset
+        let (logOffset, fileOffset) = (node.storage.changeLog.endOffset, node.storage.appendOnlyFile.endOffset)
+        let (quorum, needsSync) = (configuration.replicaWriteQuorum, node.storage.appendOnlyFile.holdsReplies)
+        if !node.replication.replicas.isEmpty { node.replication.askForOffsets() }
+        node.storage.confirmationWaits.add(id, until: executor.now + limit, now: executor.now) { isLate in
+            let isWritten =
+                node.storage.appendOnlyFile.hasWritten(fileOffset) && node.replication.haveAllConfirmed(logOffset)
+            let isSynced = !needsSync || node.storage.appendOnlyFile.syncedOffset >= fileOffset
             let isSafe = isSynced && node.replication.countConfirmed(logOffset) >= quorum
             guard isWritten && isSafe || isLate else { return false }
             node.core.post(
                 .perform { executor in
                     guard let client = executor.worker.clients[id], let current = client.slotImport else { return }
-                    guard isSafe else { return node.abandonImport(current.migration, .unconfirmed) }
+                    guard isSafe else { return node.slotMigrations.abandonImport(current.migration, .unconfirmed) }
                     next(executor.worker, client)
                 },
                 to: home
@@ -156,65 +150,11 @@ extension Worker {
                 close(client)
             } else if executor.now - migration.progress.heardAt > Int64(configuration.replicationTimeoutSeconds) * 1000
             {
-                node.abandonImport(migration, .silence)
+                node.slotMigrations.abandonImport(migration, .silence)
             } else if migration.current != .waitsForSource {
                 tell(client, .acknowledgement)
             }
         }
-    }
-}
-
-extension Node {
-    /// Asks the cluster's thread to take the slots, and then makes their keys visible.
-    ///
-    /// - Parameter deadline: in milliseconds since boot.
-    fileprivate func takeSlots(of migration: SlotMigration, before deadline: Int64) {
-        guard let cluster, let source = migration.source else { return }
-        cluster.tell { [self] context in
-            // FLUSHALL may have deleted the keys.
-            guard migration.current == .isGranted else { return }
-            guard Clock.bootMilliseconds() < deadline else {
-                return abandonImport(migration, .silence, evenIfGranted: true)
-            }
-            do throws(ClusterError) {
-                try context.state.take(migration.slots, from: source, at: context.now)
-            } catch {
-                return abandonImport(migration, SlotMigrationFailure(error.text), evenIfGranted: true)
-            }
-            migration.move(to: .succeeded)
-            // The next request runs after nodes.conf was saved and the slot map was published.
-            cluster.tell { [self] _ in core.post(.perform { [self] in conclude(migration, $0) }, to: 0) }
-        }
-    }
-
-    /// Ends a migration to this node, and deletes the keys that it has brought. Does nothing if the migration has not
-    /// begun or has ended, or if the source has granted the slots and `evenIfGranted` is false. Thread: any.
-    func abandonImport(_ migration: SlotMigration, _ failure: SlotMigrationFailure, evenIfGranted: Bool = false) {
-        guard let importer = migration.abandon(failure.message, evenIfGranted: evenIfGranted) else { return }
-        // The source's commands must not run any more while the keys are deleted.
-        core.post(
-            .perform { [self] executor in
-                let client = executor.worker.clients.values.first { $0.slotImport?.migration === migration }
-                if let client { executor.worker.close(client) }
-                dropKeys(of: migration.slots) { [self] executor in
-                    migration.move(to: .failed, failure.message)
-                    conclude(migration, executor)
-                }
-            },
-            to: importer
-        )
-    }
-
-    /// Stops hiding the slots, and tells the replicas the result.
-    private func conclude(_ migration: SlotMigration, _ executor: Executor) {
-        executor.withPartitions(core.partitions.all) {
-            for slot in migration.slots { executor.call.keyspace(ofSlot: slot).reveal(slot) }
-            changeLog.append(words: migration.end)
-            changeLog.migrationsDidChange(by: -1, executor)
-        }
-        executor.wakeReaders()
-        let progress = migration.progress
-        log.notice("\(migration.description): \(progress.state.rawValue). \(progress.message)")
     }
 }
 
@@ -229,17 +169,5 @@ extension Bytes {
             start = end + 2
         }
         return "a command has failed"
-    }
-}
-
-extension SlotMigration {
-    /// Whether the source's commands must not run any more.
-    fileprivate var hasEnded: Bool { current.isFinal || current == .cleansUp }
-
-    /// The command that tells the replicas of the target the result.
-    var end: [String] {
-        let progress = progress
-        let message = progress.message.isEmpty ? [] : ["MESSAGE", progress.message]
-        return ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", progress.state.rawValue, "NAME", "\(name)"] + message
     }
 }

@@ -10,20 +10,6 @@ internal import Keyspace
 internal import Protocol
 internal import Synchronization
 
-/// The connection to the primary after PSYNC has succeeded.
-struct PrimaryStream: Sendable {
-    let link: PrimaryLink
-    let transport: Transport
-    /// The first bytes of the stream, which came with the last reply.
-    let received: [UInt8]
-    /// The primary's replication ID.
-    let history: String
-    /// The offset before `received`.
-    let offset: Int64
-    /// Whether this was a full resynchronization, not a partial one.
-    let isNew: Bool
-}
-
 extension Worker {
     /// Takes over the connection to the primary.
     func adopt(_ stream: PrimaryStream) {
@@ -31,18 +17,18 @@ extension Worker {
             stream.transport.close()
             return stream.link.didClose()
         }
-        let former = node.changeLog.history.id
+        let former = node.storage.changeLog.history.id
         executor.withPartitions(core.partitions.all) {
-            let database = stream.isNew ? node.loading.withLock { $0.streamDatabase } : nil
-            node.changeLog.follow(stream.history, at: stream.offset, snapshotDatabase: database, executor)
+            let database = stream.isNew ? node.storage.loading.withLock { $0.streamDatabase } : nil
+            node.storage.changeLog.follow(stream.history, at: stream.offset, snapshotDatabase: database, executor)
         }
         if stream.isNew {
-            let imports = node.loading.withLock { $0.slotImports }.compactMap { SlotMigration(fact: $0) }
-            for migration in imports { node.track(migration, executor) }
+            let imports = node.storage.loading.withLock { $0.slotImports }.compactMap { SlotMigration(fact: $0) }
+            for migration in imports { node.slotMigrations.track(migration, executor) }
             importsOfPrimary = imports
         }
         markReceivedPosition()
-        client.database = node.changeLog.selectedDatabase
+        client.database = node.storage.changeLog.selectedDatabase
         if stream.isNew || stream.history != former {
             // The replicas must synchronize again. Those of this worker are disconnected before INFO shows this node as
             // connected.
@@ -54,7 +40,7 @@ extension Worker {
             (status.phase, status.downSince) = (.connected, nil)
             (status.lastContact, status.upToDateAt) = (now, now)
         }
-        node.updateRole(configuration)
+        node.replication.updateRole(configuration)
         node.log.notice("MASTER <-> REPLICA sync: Finished with success")
         confirmToPrimary()
         client.isReadable = true
@@ -83,16 +69,12 @@ extension Worker {
 
     // MARK: The stream
 
-    /// Whether the end of the change log matches the data when this worker has locked all partitions. On a replica, the
-    /// first worker logs commands only after it has unlocked their partitions.
-    var seesExactOffset: Bool { index == 0 || !core.conditions.current.isReplica }
-
     /// Runs commands of the primary, and adds them to the change log as they were received.
     func applyChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         executor.isFollowing = true
         defer { executor.isFollowing = false }
-        node.appendOnlyFile.holdChanges()
-        defer { node.appendOnlyFile.releaseChanges() }
+        node.storage.appendOnlyFile.holdChanges()
+        defer { node.storage.appendOnlyFile.releaseChanges() }
         var (offset, interruption): (Int, Interruption?) = (0, nil)
         var hasWritten = false
         while interruption == nil {
@@ -107,7 +89,7 @@ extension Worker {
             interruption = result.interruption
             if case .closes = interruption {
                 // Some commands may not have run, so change the replication ID to force a full resynchronization.
-                node.changeLog.renameHistory()
+                node.storage.changeLog.renameHistory()
                 return (input.count, interruption)
             }
             log(rest[0..<result.consumed], of: client)
@@ -122,7 +104,7 @@ extension Worker {
         }
         let waitingByteCount = client.unloggedChanges.count + input.count - offset
         node.replication.receivedOffset.store(
-            node.changeLog.endOffset + Int64(waitingByteCount),
+            node.storage.changeLog.endOffset + Int64(waitingByteCount),
             ordering: .relaxed
         )
         if !replicas.isEmpty { feedReplicas() }
@@ -136,7 +118,7 @@ extension Worker {
     private func log(_ changes: Bytes, of client: Client) {
         client.unloggedChanges.append(changes)
         guard client.transaction == nil else { return }
-        client.unloggedChanges.withBytes { node.changeLog.append(received: $0, selected: client.database) }
+        client.unloggedChanges.withBytes { node.storage.changeLog.append(received: $0, selected: client.database) }
         client.unloggedChanges.removeAll(keepingCapacity: true)
     }
 
@@ -146,7 +128,7 @@ extension Worker {
         importsOfPrimary.removeAll { $0.current.isFinal }
         // A suspended command is in the change log, but has not ended. The file does not tell which slots are hidden.
         guard primary?.suspension == nil, importsOfPrimary.isEmpty else { return }
-        node.changeLog.markReceivedPosition()
+        node.storage.changeLog.markReceivedPosition()
     }
 
     /// Sends REPLCONF ACK to the primary, or closes the connection after `repl-timeout` of silence. Called after
@@ -162,8 +144,8 @@ extension Worker {
         }
         node.replication.changeStatus(link) { ($0.lastContact, $0.upToDateAt) = (contact, contact) }
         mustConfirmOffset = false
-        var words = ["REPLCONF", "ACK", "\(node.changeLog.endOffset)"]
-        primary.syncProgress.update(node.appendOnlyFile, streamOffset: node.changeLog.endOffset)
+        var words = ["REPLCONF", "ACK", "\(node.storage.changeLog.endOffset)"]
+        primary.syncProgress.update(node.storage.appendOnlyFile, streamOffset: node.storage.changeLog.endOffset)
         if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }
         ChangeGroup.command(words).withBytes { primary.keep($0) }
         flush(primary)
@@ -174,7 +156,7 @@ extension Worker {
         let now = executor.now
         node.log.warning("Connection with master lost.")
         node.replication.changeStatus(link) { ($0.phase, $0.downSince) = (.connect, now) }
-        node.updateRole(configuration)
+        node.replication.updateRole(configuration)
         link.didClose()
     }
 }

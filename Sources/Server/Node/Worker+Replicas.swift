@@ -17,7 +17,7 @@ extension Worker {
         if replicas.isEmpty { return false }  // Saves time, because this is asked after each turn.
         return replicas.contains { client in
             guard let replica = client.replica else { return false }
-            return replica.isOnline && !replica.isSocketFull && replica.offset < node.changeLog.endOffset
+            return replica.isOnline && !replica.isSocketFull && replica.offset < node.storage.changeLog.endOffset
         }
     }
 
@@ -26,7 +26,7 @@ extension Worker {
             return
         }
         while true {
-            switch node.changeLog.read(from: replica.offset, by: client.id) {
+            switch node.storage.changeLog.read(from: replica.offset, by: client.id) {
             case .nothingNew: return
             case .lost: return giveUp(client)
             case .part(let block, let range):
@@ -55,7 +55,9 @@ extension Worker {
 
     /// Makes a client a replica that gets all changes from `offset` on. The change log must know it as a reader.
     func beginFeeding(_ id: Int64, from offset: Int64) {
-        guard let client = clients[id], let replica = client.replica else { return node.changeLog.removeReader(id) }
+        guard let client = clients[id], let replica = client.replica else {
+            return node.storage.changeLog.removeReader(id)
+        }
         (replica.offset, replica.phase) = (offset, .online)
         register(client)
     }
@@ -63,7 +65,7 @@ extension Worker {
     /// Requests a snapshot for a client.
     func requestSnapshot(for id: Int64, wantsPosition: Bool) {
         guard let client = clients[id], let replica = client.replica else { return }
-        let receiver = SnapshotReceiver(client, replica, wantsPosition: wantsPosition)
+        let receiver = SnapshotReceiver(client, client.transport, replica, wantsPosition: wantsPosition)
         (replica.phase, replica.receiver) = (.waitsForSnapshot, receiver)
         replica.confirmsOffsets = wantsPosition
         register(client)
@@ -94,13 +96,15 @@ extension Worker {
         guard let replica = client.replica else { return }
         replica.receiver?.disconnect()
         replicas.removeAll { $0 === client }
-        node.changeLog.removeReader(client.id)
+        node.storage.changeLog.removeReader(client.id)
         node.replication.removeReplica(client.id, now: executor.now)
     }
 
     /// Continues with a replica after its snapshot was sent.
     func snapshotWasSent(to id: Int64, from offset: Int64, isComplete: Bool) {
-        guard let client = clients[id], let replica = client.replica else { return node.changeLog.removeReader(id) }
+        guard let client = clients[id], let replica = client.replica else {
+            return node.storage.changeLog.removeReader(id)
+        }
         (client.lastInteraction, replica.receiver) = (executor.now, nil)
         guard isComplete, !replica.wantsOnlySnapshot else { return close(client) }
         // A replica that looks for the end mark must confirm it before anything else is sent.
@@ -130,10 +134,10 @@ extension Worker {
         }
         // With `min-replicas-to-write`, writes may be possible again.
         if core.conditions.current.writeRefusal?.hasPrefix("NOREPLICAS") == true {
-            node.updateWriteRefusal(configuration)
+            node.replication.updateWriteRefusal(configuration)
         }
-        node.confirmationWaits.answer(now: now)
-        node.writeQuorum.replicaDidConfirm(node)
+        node.storage.confirmationWaits.answer(now: now)
+        node.replication.writeQuorum.replicaDidConfirm(node.replication)
     }
 
     /// Closes the connections of replicas, because the replication ID is new. They connect again, and continue if they
@@ -152,9 +156,9 @@ extension Worker {
                 receiver.keepAlive()
                 // The rest of the snapshot is useless without the changes after it.
                 let needsChanges = receiver.hasBegun.load(ordering: .acquiring) && !replica.wantsOnlySnapshot
-                if needsChanges, !node.changeLog.hasReader(client.id) { giveUp(client) }
+                if needsChanges, !node.storage.changeLog.hasReader(client.id) { giveUp(client) }
             case .online, .loads:
-                guard node.changeLog.hasReader(client.id) else {
+                guard node.storage.changeLog.hasReader(client.id) else {
                     giveUp(client)
                     continue
                 }

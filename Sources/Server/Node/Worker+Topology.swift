@@ -10,21 +10,6 @@ internal import Cluster
 internal import Engine
 internal import Protocol
 
-extension Node {
-    /// Publishes `map` to the workers, which notify their subscribed clients of the differences. Thread: the cluster's.
-    func publish(_ map: SlotMap) {
-        let previous = core.conditions.change { conditions -> SlotMap? in
-            defer { conditions.slotMap = map }
-            return conditions.slotMap
-        }
-        slotMigrations.ownersDidChange(map, self)
-        guard let previous, previous.topologyHash != map.topologyHash else { return }
-        for worker in 0..<core.workerCount {
-            core.post(.perform { $0.worker.tellTopology(map, since: previous) }, to: worker)
-        }
-    }
-}
-
 extension Worker {
     /// - Parameter known: the hash of the topology in the command's reply.
     func subscribeToTopology(_ client: Client, knowing known: UInt64) {
@@ -41,10 +26,8 @@ extension Worker {
         client.wantsTopology = false
         topologySubscribers.remove(client.id)
     }
-}
 
-extension Worker {
-    fileprivate func tellTopology(_ map: SlotMap, since previous: SlotMap) {
+    func tellTopology(_ map: SlotMap, since previous: SlotMap) {
         guard !topologySubscribers.isEmpty else { return }
         let changes = map.changes(since: previous)
         var notices: [ClientView: [UInt8]] = [:]
@@ -57,7 +40,7 @@ extension Worker {
         }
     }
 
-    fileprivate func tellTopology(_ map: SlotMap, to id: Int64) {
+    private func tellTopology(_ map: SlotMap, to id: Int64) {
         guard let client = clients[id] else { return }
         deliver(Self.notice(map, [], for: client.view), to: id)
     }

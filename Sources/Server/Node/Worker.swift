@@ -31,8 +31,6 @@ final class Worker: @unchecked Sendable {
     var postponed: [Client] = []
     /// Clients whose next command is retried in the next turn, usually because a partition is busy.
     var blocked: [Client] = []
-    /// Work that waits for the next tick.
-    private var afterTick: [@Sendable (Executor) -> Void] = []
     /// Whether replies may have to wait for the disk (`appendfsync always`) or for replicas (`replica-write-quorum`).
     var mayHoldReplies = false
     /// Whether the append-only file cannot be written. New writes are refused then, so no reply waits for the disk.
@@ -139,17 +137,6 @@ final class Worker: @unchecked Sendable {
         }
     }
 
-    /// Runs `body` at the next tick.
-    func afterNextTick(_ body: @escaping @Sendable (Executor) -> Void) { afterTick.append(body) }
-
-    func runWorkOfTick() {
-        // A buffer that large replies have grown would count towards `maxmemory`.
-        executor.reply.clear(keeping: 64 << 10)
-        let work = afterTick
-        afterTick = []
-        work.forEach { $0(executor) }
-    }
-
     private func updateClock() {
         let now = Clock.unixMilliseconds()
         // If the clock was set back, the next tick would be too late.
@@ -241,7 +228,7 @@ extension Worker: ExecutorHost {
         guard !client.isClosed else { return }
         guard !client.obstacles.contains(.killed) else { return close(client) }
         // A write that began before the disk failed must not be confirmed with `appendfsync always`.
-        let isUnsaved = isDiskFailing && node.appendOnlyFile.holdsReplies
+        let isUnsaved = isDiskFailing && node.storage.appendOnlyFile.holdsReplies
         if isUnsaved, let command = client.lastCommand, command.flags.contains(.write) || command.runsTransaction {
             return close(client)
         }
@@ -250,7 +237,7 @@ extension Worker: ExecutorHost {
         pushDeferred(to: client)
         let usesData = client.lastCommand?.usesData ?? true
         // WAIT must cover the changes that the command has made on another thread.
-        if usesData { client.changeOffset = node.changeLog.lastChangeOffset }
+        if usesData { client.changeOffset = node.storage.changeLog.lastChangeOffset }
         if mustHoldReplies(usesData: usesData) { hold(client, usesData: usesData, followsOthers: followsOthers) }
         makeReady(client)
     }
@@ -263,7 +250,7 @@ extension Worker: ExecutorHost {
         if !isStarted { body() }
     }
 
-    func willFlushAll() { node.saver.discardRunningSave() }
+    func willFlushAll() { node.storage.saver.discardRunningSave() }
 
     func logForScript(_ text: String, level: Int) { node.log.write(Log.Level(rawValue: level) ?? .warning) { text } }
 

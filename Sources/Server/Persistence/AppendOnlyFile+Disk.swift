@@ -68,7 +68,7 @@ extension AppendOnlyFile {
             let now = Clock.monotonicNanoseconds()
             let policy = policy.withLock { $0 }
             syncIfDue(now, policy)
-            node.confirmationWaits.answer(now: Clock.unixMilliseconds())
+            storage.confirmationWaits.answer(now: Clock.unixMilliseconds())
             let isUnsynced = disk.file >= 0 && needsSync(policy)
             if disk.gatheringTime > 0 {
                 sleep(nanoseconds: disk.gatheringTime)
@@ -147,7 +147,7 @@ extension AppendOnlyFile {
         disk.lastSync = now
         disk.owesSync =
             policy != .never && skipsSyncDuringRewrite.load(ordering: .relaxed)
-            && node.isSnapshotRunning.load(ordering: .relaxed)
+            && storage.isSnapshotRunning.load(ordering: .relaxed)
         // With `always`, replies wait for `syncedOffset`. It advances without a sync, so that the replies do not wait
         // for the whole rewrite.
         if disk.owesSync, policy != .always { return }
@@ -200,7 +200,7 @@ extension AppendOnlyFile {
     private func noteSynced(_ logOffset: Int64, isDurable: Bool) {
         if isDurable { durableCounter.store(logOffset, ordering: .releasing) }
         syncedCounter.store(logOffset, ordering: .sequentiallyConsistent)
-        if policy.withLock({ $0 }) == .always { node.core.wakeWorkers() }
+        if policy.withLock({ $0 }) == .always { storage.core.wakeWorkers() }
     }
 
     // MARK: Parts
@@ -259,8 +259,8 @@ extension AppendOnlyFile {
             }
         }
         switch result {
-        case .success: node.log.notice("Background AOF rewrite finished successfully")
-        case .failure(let error): node.log.warning("Background AOF rewrite terminated with error: \(error)")
+        case .success: storage.log.notice("Background AOF rewrite finished successfully")
+        case .failure(let error): storage.log.warning("Background AOF rewrite terminated with error: \(error)")
         }
     }
 
@@ -278,9 +278,9 @@ extension AppendOnlyFile {
             return status.writeError != error.reason
         }
         guard isNew else { return }
-        node.log.warning("Error writing to the AOF file: \(error)")
+        storage.log.warning("Error writing to the AOF file: \(error)")
         // The workers must refuse writes before they stop holding replies.
-        node.updateWriteRefusal(node.configuration.withLock { $0 })
+        storage.host.writeRefusalDidChange()
         tellWorkers()
     }
 
@@ -290,17 +290,17 @@ extension AppendOnlyFile {
             return status.writeError != nil
         }
         guard wasFailing else { return }
-        node.log.warning("AOF write error looks solved. The server can write again.")
+        storage.log.warning("AOF write error looks solved. The server can write again.")
         // The workers must hold replies again before they accept writes.
-        tellWorkers { node in node.updateWriteRefusal(node.configuration.withLock { $0 }) }
+        tellWorkers { $0.host.writeRefusalDidChange() }
     }
 
     /// Tells one worker after the other whether the log can be written, and then calls `body`.
-    private func tellWorkers(from index: Int = 0, then body: @escaping @Sendable (Node) -> Void = { _ in }) {
-        guard index < node.core.workerCount else { return body(node) }
-        node.core.post(
+    private func tellWorkers(from index: Int = 0, then body: @escaping @Sendable (Storage) -> Void = { _ in }) {
+        guard index < storage.core.workerCount else { return body(storage) }
+        storage.core.post(
             .perform { [self] executor in
-                executor.worker.diskStateDidChange()
+                storage.host.diskStateDidChange(executor)
                 tellWorkers(from: index + 1, then: body)
             },
             to: index

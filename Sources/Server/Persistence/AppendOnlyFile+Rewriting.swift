@@ -12,7 +12,7 @@ extension AppendOnlyFile {
     ///
     /// - Returns: false if another snapshot is running, or the last rewrite has not ended.
     func startRewrite(_ configuration: Configuration) -> Bool {
-        guard node.reserveSnapshot() else { return false }
+        guard storage.reserveSnapshot() else { return false }
         let startsLog = status.withLock { $0.needsFirstBase }
         let isFree = status.withLock { status in
             // The disk thread may not have added the file of the last rewrite to the manifest yet.
@@ -22,20 +22,20 @@ extension AppendOnlyFile {
             return true
         }
         guard isFree else {
-            node.releaseSnapshot()
+            storage.releaseSnapshot()
             return false
         }
         startDiskThread()
         if startsLog || !status.withLock({ $0.isOn }) { moveFolder(configuration) }
         let base = manifest.withLock { $0.nextBase(for: fileName, isRDB: configuration.hasRDBBase) }
-        node.log.notice("Background append only file rewriting started by pid \(getpid())")
+        storage.log.notice("Background append only file rewriting started by pid \(getpid())")
         unsafe mkdir(folder, 0o755)
         let path = "\(folder)/\(base.name)"
-        let thread = SnapshotThread(node, configuration, isBase: true) {
+        let thread = SnapshotThread(storage, configuration, isBase: true) {
             ReplacementFile(path, temporaryName: "temp-rewriteaof-bg-\(getpid()).aof")
         }
         guard hasRoom else {
-            node.releaseSnapshot()
+            storage.releaseSnapshot()
             add(.endRewrite(base, .failure(SystemError("free space", code: ENOSPC))))
             return true
         }
@@ -43,13 +43,13 @@ extension AppendOnlyFile {
         thread.start(
             atStart: { [self] executor in
                 guard status.withLock({ $0.isOn }) else { return }
-                if startsLog { node.changeLog.recordToFile(true, executor) }
+                if startsLog { storage.changeLog.recordToFile(true, executor) }
                 startPart(isFirst: startsLog)
-                executor.worker.markReceivedPosition()  // The base has no position.
+                storage.host.markReceivedPosition(executor)  // The base has no position.
             },
             atEnd: { [self] result in
                 rewriteThread.withLock { $0 = nil }
-                node.releaseSnapshot()
+                storage.releaseSnapshot()
                 add(.endRewrite(base, result))
             }
         )
@@ -62,10 +62,10 @@ extension AppendOnlyFile {
     /// smaller. A tenth is added for the changes during the rewrite.
     private var hasRoom: Bool {
         let size = status.withLock { $0.size }
-        let keys = node.keyByteCount.load(ordering: .relaxed)
+        let keys = storage.keyByteCount.load(ordering: .relaxed)
         let needed = size > 0 ? min(size, keys) : keys
         guard let free = Files.freeByteCount(in: folder), free < needed + needed / 10 else { return true }
-        node.log.warning("A rewrite may need \(human(needed)), but only \(human(free)) are free on the disk")
+        storage.log.warning("A rewrite may need \(human(needed)), but only \(human(free)) are free on the disk")
         return false
     }
 
@@ -82,10 +82,10 @@ extension AppendOnlyFile {
             status.withLock { ($0.isOn, $0.hasBase, $0.needsFirstBase) = (true, false, true) }
         } else if !configuration.isAppendOnly, isOn {
             status.withLock { ($0.isOn, $0.needsFirstBase) = (false, false) }
-            node.changeLog.recordToFile(false, executor)
+            storage.changeLog.recordToFile(false, executor)
             add(.stop)
             if let thread = rewriteThread.withLock({ $0 }) {
-                node.log.notice("Killing running AOF child: \(getpid())")
+                storage.log.notice("Killing running AOF child: \(getpid())")
                 thread.cancel()
             }
         }
@@ -99,7 +99,7 @@ extension AppendOnlyFile {
         guard status.withLock({ $0.isOn }) else { return }
         rewriteThread.withLock { $0 }?.cancel()
         status.withLock { ($0.hasBase, $0.needsFirstBase, $0.nextAutomaticRewrite) = (false, true, 0) }
-        node.changeLog.recordToFile(false, executor)
+        storage.changeLog.recordToFile(false, executor)
         updateHoldsReplies()
     }
 
@@ -107,7 +107,7 @@ extension AppendOnlyFile {
     /// Called several times per second.
     func rewriteIfDue(_ configuration: Configuration, now: Int64) {
         let status = status.withLock { $0 }
-        guard status.rewriteStart == nil, !node.isSnapshotRunning.load(ordering: .relaxed) else { return }
+        guard status.rewriteStart == nil, !storage.isSnapshotRunning.load(ordering: .relaxed) else { return }
         if status.needsFirstBase, now >= status.nextAutomaticRewrite {
             _ = startRewrite(configuration)
             return
@@ -118,7 +118,7 @@ extension AppendOnlyFile {
             && growth >= configuration.rewriteGrowthPercent && now >= status.nextAutomaticRewrite
         let mustReplaceBase = status.isOn && status.writeError != nil && now >= status.nextAutomaticRewrite
         guard status.isRewriteScheduled || hasGrown || mustReplaceBase else { return }
-        if hasGrown { node.log.notice("Starting automatic rewriting of AOF on \(growth)% growth") }
+        if hasGrown { storage.log.notice("Starting automatic rewriting of AOF on \(growth)% growth") }
         _ = startRewrite(configuration)
     }
 }

@@ -51,7 +51,7 @@ final class AppendOnlyFile: @unchecked Sendable {
         var hasAwaitedChanges: Bool { changeCount >= awaitedCount && !isRequested }
     }
 
-    unowned let node: Node
+    unowned let storage: Storage
     private let location: Mutex<String>
     let fileName: String
     private let pending: Mutex<Pending>
@@ -81,8 +81,8 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// Belongs to the disk thread once that is running.
     var disk = DiskState()
 
-    init(_ node: Node, _ configuration: Configuration) {
-        self.node = node
+    init(_ storage: Storage, _ configuration: Configuration) {
+        self.storage = storage
         location = Mutex(Self.folder(configuration))
         fileName = configuration.appendFileName
         policy = Mutex(configuration.appendSync)
@@ -217,7 +217,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     func startDiskThread() {
         if !isDiskThreadStarted.exchange(true, ordering: .relaxed) {
             Thread.start("disk") { [self] in
-                Thread.bind(to: node.configuration.withLock { $0.diskProcessors }, node.log)
+                Thread.bind(to: storage.configuration.withLock { $0.diskProcessors }, storage.log)
                 run()
             }
         }
@@ -244,7 +244,7 @@ final class AppendOnlyFile: @unchecked Sendable {
         guard status.isOn else { return nil }
         guard status.hasBase else { return "Writing initial AOF" }
         isFinished.store(false, ordering: .relaxed)
-        node.changeLog.markPosition()
+        storage.changeLog.markPosition()
         add(.finish)
         for _ in 0..<seconds * 1000 {
             if isFinished.load(ordering: .acquiring) { return nil }

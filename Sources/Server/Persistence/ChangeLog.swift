@@ -136,10 +136,8 @@ final class ChangeLog: ChangeRecorder, Sendable {
         case lost
     }
 
-    private unowned let node: Node
     private let file: AppendOnlyFile
-    /// Gets the changes of slots that are being moved.
-    let slotChanges: SlotChangeFeed
+    private unowned let host: any StorageHost
     private let isMigrating = Atomic<Bool>(false)
     private let state = Mutex(State())
     private let endCounter = Atomic<Int64>(0)
@@ -151,10 +149,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     /// The offsets that another node or a file may name. So sums cannot overflow.
     static let validOffsets = 0...Int64.max / 2
 
-    init(_ node: Node) {
-        (self.node, file) = (node, node.appendOnlyFile)
-        slotChanges = SlotChangeFeed(node.core.table)
-    }
+    init(_ file: AppendOnlyFile, _ host: any StorageHost) { (self.file, self.host) = (file, host) }
 
     /// The offset after the last byte.
     var endOffset: Int64 { endCounter.load(ordering: .acquiring) }
@@ -198,9 +193,7 @@ final class ChangeLog: ChangeRecorder, Sendable {
     // MARK: Appending
 
     func record(_ effects: Effects) {
-        if isMigrating.load(ordering: .relaxed), slotChanges.record(effects) {
-            node.slotMigrations.dataWereFlushed(node)
-        }
+        if isMigrating.load(ordering: .relaxed) { host.recordForMigrations(effects) }
         if let (database, bytes) = effects.singleCommand {
             let change = Changes(bytes: bytes, firstDatabase: database, lastDatabase: database)
             return record(change, inFile: change)
@@ -431,4 +424,10 @@ final class ChangeLog: ChangeRecorder, Sendable {
             freeOldBlocks(&state)
         }
     }
+}
+
+extension Executor {
+    /// Whether the end of the change log matches the data when this worker has locked all partitions. On a replica, the
+    /// first worker logs commands only after it has unlocked their partitions.
+    var seesExactOffset: Bool { index == 0 || !core.conditions.current.isReplica }
 }

@@ -24,8 +24,8 @@ final class ConfirmationWaits: Sendable {
 
     /// Makes the client of `call` wait until `reply` returns something.
     func add(_ call: Call, until deadline: Int64?, _ reply: @escaping Reply) {
-        let (core, ticket) = (call.node.core, call.leaveGap())
-        add(call.client.id, until: deadline ?? .max, now: call.now) { isLate in
+        let (core, ticket) = (call.executor.core, call.leaveGap())
+        add(call.session.id, until: deadline ?? .max, now: call.now) { isLate in
             guard let reply = reply(isLate) else { return false }
             core.post(.answer(ticket, reply), to: ticket.worker)
             return true

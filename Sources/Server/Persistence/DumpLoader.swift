@@ -8,15 +8,15 @@ internal import Synchronization
 
 /// Thread: one, which must not be a worker.
 struct DumpLoader {
-    private let node: Node
+    private let storage: Storage
     /// The source of the bytes, for errors.
     private let name: String
     private let reader: RDBFileReader
     private let keys: KeyLoader
 
-    init(_ name: String, into keys: KeyLoader, _ node: Node, _ configuration: Configuration) {
-        (self.name, self.keys, self.node) = (name, keys, node)
-        reader = RDBFileReader(node.readingRules(configuration))
+    init(_ name: String, into keys: KeyLoader, _ storage: Storage, _ configuration: Configuration) {
+        (self.name, self.keys, self.storage) = (name, keys, storage)
+        reader = RDBFileReader(storage.readingRules(configuration))
     }
 
     /// Loads the whole file at the path `name`, if it exists.
@@ -36,7 +36,7 @@ struct DumpLoader {
     func load(_ file: Int32, _ progress: () -> Void = {}) throws(LoadingFailure) {
         lseek(file, 0, SEEK_SET)
         defer { keys.waitForWorkers() }
-        node.loading.withLock { $0.totalBytes = Files.size(name) }
+        storage.loading.withLock { $0.totalBytes = Files.size(name) }
         while true {
             let count = unsafe reader.fill(atMost: 256 << 10) { unsafe read(file, $0, $1) }
             guard count >= 0 || errno == EINTR else { throw .system(SystemError("read \(name)")) }
@@ -60,7 +60,7 @@ struct DumpLoader {
         } catch {
             throw .text("\(name): \(error)")
         }
-        node.reportLoadedKeys()
+        storage.reportLoadedKeys()
     }
 
     private func passKeys(after byteCount: Int) throws(LoadingFailure) {
@@ -69,6 +69,6 @@ struct DumpLoader {
         } catch {
             throw .text("\(name): \(error)")
         }
-        node.noteLoaded(byteCount: byteCount)
+        storage.noteLoaded(byteCount: byteCount)
     }
 }

@@ -24,7 +24,7 @@ struct DumpHeader: Sendable {
     let libraries: [[UInt8]]
 
     /// - Parameter call: a call that has locked all partitions.
-    init(_ call: Call, _ configuration: Configuration, isBase: Bool = false) {
+    init(_ call: Call, _ storage: Storage, _ configuration: Configuration, isBase: Bool = false) {
         let keyspaces = call.keyspaces
         let used = keyspaces.reduce(0) { $0 + $1.usedBytes }
         var facts = [
@@ -32,14 +32,14 @@ struct DumpHeader: Sendable {
             ("used-mem", "\(used)"),
         ]
         // After a restart, replicas can continue from here.
-        let log = call.node.changeLog
-        if let history = log.resumePosition.history, !isBase, call.worker.seesExactOffset {
+        let log = storage.changeLog
+        if let history = log.resumePosition.history, !isBase, call.executor.seesExactOffset {
             facts += [
                 ("repl-stream-db", "\(log.selectedDatabase)"), ("repl-id", history),
                 ("repl-offset", "\(log.endOffset)"),
             ]
         }
-        if !isBase { facts += call.node.slotMigrations.facts.map { (Self.slotImport, $0) } }
+        if !isBase { facts += storage.host.slotImports.map { (Self.slotImport, $0) } }
         self.facts = facts + [("aof-base", isBase ? "1" : "0")]
         sizes = (0..<call.databaseCount).map { database in
             Sizes(
@@ -47,7 +47,7 @@ struct DumpHeader: Sendable {
                 volatileCount: keyspaces.reduce(0) { $0 + $1.volatileCount(in: database) }
             )
         }
-        libraries = call.node.core.scripts.librarySources
+        libraries = storage.core.scripts.librarySources
         version = call.hasVolatileFields ? .valkey9 : RDBVersion(configuration.leastDumpVersion.number)
         (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)
     }

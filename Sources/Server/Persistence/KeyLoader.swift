@@ -19,7 +19,7 @@ final class KeyLoader {
         var byteCount = 0
     }
 
-    private let node: Node
+    private let storage: Storage
     private let keepsExpired: Bool
     private let isStaged: Bool
     private let backlogByteCount: Int
@@ -38,12 +38,12 @@ final class KeyLoader {
     /// - Parameters:
     ///   - keepsExpired: whether expired keys are stored, too. The commands of an append-only file may use them.
     ///   - isStaged: whether the keys are stored in the staged databases, which clients do not see yet.
-    init(_ node: Node, keepsExpired: Bool, isStaged: Bool = false) {
-        self.node = node
+    init(_ storage: Storage, keepsExpired: Bool, isStaged: Bool = false) {
+        self.storage = storage
         (self.keepsExpired, self.isStaged) = (keepsExpired, isStaged)
-        backlogByteCount = node.changeLog.backlog.byteCount
-        batches = [Batch](repeating: Batch(), count: node.core.partitions.count)
-        tasks = LoadingTasks(node.core, limit: 4 * node.core.workerCount)
+        backlogByteCount = storage.changeLog.backlog.byteCount
+        batches = [Batch](repeating: Batch(), count: storage.core.partitions.count)
+        tasks = LoadingTasks(storage.core, limit: 4 * storage.core.workerCount)
     }
 
     func add(_ item: RDBItem) throws(RDBFileError) {
@@ -54,24 +54,24 @@ final class KeyLoader {
         case .sizes(let keyCount, _): expected.keyCount = keyCount / batches.count
         case .fact(let name, let value) where name.text == "used-mem":
             let used = value.withBytes { parseInteger($0) }
-            node.loading.withLock { $0.usedMemory = Int(used ?? 0) }
+            storage.loading.withLock { $0.usedMemory = Int(used ?? 0) }
         case .fact(let name, let value) where name.text == "repl-id":
-            node.loading.withLock { $0.history = value.text }
+            storage.loading.withLock { $0.history = value.text }
         case .fact(let name, let value) where name.text == "repl-offset":
             let offset = value.withBytes { parseInteger($0) }
-            node.loading.withLock { $0.historyOffset = offset ?? -1 }
+            storage.loading.withLock { $0.historyOffset = offset ?? -1 }
         case .fact(let name, let value) where name.text == "repl-stream-db":
             let database = value.withBytes { parseInteger($0) } ?? 0
-            let isValid = (0..<Int64(node.core.partitions.databaseCount)).contains(database)
-            node.loading.withLock { $0.streamDatabase = isValid ? Int(database) : 0 }
+            let isValid = (0..<Int64(storage.core.partitions.databaseCount)).contains(database)
+            storage.loading.withLock { $0.streamDatabase = isValid ? Int(database) : 0 }
         case .fact(let name, let value) where name.text == DumpHeader.slotImport:
-            node.loading.withLock { $0.slotImports.append(value.text) }
+            storage.loading.withLock { $0.slotImports.append(value.text) }
         case .slotImport(let job, let slots):
             let ranges = slots.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: " ")
-            node.loading.withLock { $0.slotImports.append("\(job.text) \(ranges)") }
+            storage.loading.withLock { $0.slotImports.append("\(job.text) \(ranges)") }
         case .skippedModule(let name, _):
             if skippedModules.insert(name).inserted {
-                node.log.warning("Skipping all data of the module type '\(name)'")
+                storage.log.warning("Skipping all data of the module type '\(name)'")
             }
         default: break
         }
@@ -86,9 +86,9 @@ final class KeyLoader {
     private func add(_ key: RDBKey) throws(RDBFileError) {
         pause()
         if !keepsExpired, let expiry = key.expiry, expiry < Clock.unixMilliseconds() {
-            return node.loading.withLock { $0.noteExpired(key, limit: backlogByteCount) }
+            return storage.loading.withLock { $0.noteExpired(key, limit: backlogByteCount) }
         }
-        let partitions = node.core.partitions
+        let partitions = storage.core.partitions
         // With a single partition, the hash of the key is not needed.
         let partition =
             partitions.count == 1 ? 0 : partitions.partition(ofSlot: key.withName { partitions.key($0).slot })
@@ -101,9 +101,9 @@ final class KeyLoader {
         let keys = batches[partition].keys
         batches[partition] = Batch()
         guard !keys.isEmpty else { return }
-        try tasks.run(on: partition % node.core.workerCount) {
-            [node, isStaged, expected] (executor) throws(RDBFileError) in
-            try node.store(keys, in: partition, expected, isStaged: isStaged, executor)
+        try tasks.run(on: partition % storage.core.workerCount) {
+            [storage, isStaged, expected] (executor) throws(RDBFileError) in
+            try storage.store(keys, in: partition, expected, isStaged: isStaged, executor)
         }
     }
 
@@ -118,7 +118,7 @@ final class KeyLoader {
 
     /// Waits as `key-load-delay` says.
     private func pause() {
-        let delay = node.loadDelay.load(ordering: .relaxed)
+        let delay = storage.loadDelay.load(ordering: .relaxed)
         guard delay != 0 else { return }
         delayedKeyCount += 1
         if delay > 0 {
@@ -129,7 +129,7 @@ final class KeyLoader {
     }
 }
 
-extension Node {
+extension Storage {
     /// As in Redis, only the names of the first empty keys are logged.
     private static let loggedEmptyKeys = 10
 

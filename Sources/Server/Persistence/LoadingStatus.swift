@@ -79,7 +79,7 @@ struct LoadingTally: Sendable {
     }
 }
 
-extension Node {
+extension Storage {
     /// The time between two lines in the log, in milliseconds.
     private static let reportInterval: Int64 = 5000
 

@@ -8,7 +8,8 @@ internal import Protocol
 /// Thread: the one that reads the file, which must not be a worker. `run` belongs to the first worker.
 final class LogReplay: @unchecked Sendable {
     private let core: Core
-    private let session: Client
+    private let host: any StorageHost
+    private let session: Session
     /// The name of the file, for errors.
     private let file: String
     private let commands = ReplyBuffer()
@@ -16,22 +17,10 @@ final class LogReplay: @unchecked Sendable {
 
     private static let batchByteCount = 64 << 10
 
-    init(_ core: Core, file: String) {
-        (self.core, self.file) = (core, file)
+    init(_ storage: Storage, file: String) {
+        (core, host, self.file) = (storage.core, storage.host, file)
         tasks = LoadingTasks(core, limit: 4)
-        // The bodies of server commands expect a `Client`, and a damaged file may contain any command.
-        let nowhere = SocketAddress(host: "", port: 0)
-        session = Client(
-            id: 0,
-            worker: 0,
-            transport: Transport(file: -1),
-            peer: nowhere,
-            local: nowhere,
-            isUnixSocket: false,
-            now: Clock.unixMilliseconds(),
-            isAuthenticated: true
-        )
-        session.isClosed = true
+        session = host.makeReplaySession()
     }
 
     func add(_ arguments: Arguments) throws(LoadingFailure) {
@@ -66,7 +55,7 @@ final class LogReplay: @unchecked Sendable {
             while offset < commands.count {
                 let errorCount = executor.errorCount
                 let (consumed, interruption) = executor.run(session, commands[offset..<commands.count])
-                if executor.errorCount > errorCount { executor.worker.changeDidFail(isFromPrimary: false) }
+                if executor.errorCount > errorCount { host.replayDidFail(executor) }
                 executor.reply.clear()
                 offset += consumed
                 switch interruption {

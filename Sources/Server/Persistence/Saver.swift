@@ -1,5 +1,4 @@
-// Saves the data to the RDB file: when a `save` point is reached, on request, and before the server ends. Also decides
-// whether the node refuses writes (MISCONF, NOREPLICAS).
+// Saves the data to the RDB file: when a `save` point is reached, on request, and before the server ends.
 
 internal import Commands
 internal import Configuration
@@ -29,8 +28,19 @@ struct SavingStatus: Sendable {
     init(now: Int64) { lastSaveTime = now }
 }
 
+/// Replicas that get the file of a save. Thread: any.
+protocol SaveFollower: Sendable {
+    /// Called when the save has created its file.
+    func keepOpen(_ file: ReplacementFile)
+    /// Runs at the moment of the snapshot, with all partitions locked.
+    func begin(_ executor: Executor)
+    /// Called when the save has ended, with the size of the file or the reason why there is none.
+    func sendSavedFile(after result: Result<Int, SystemError>)
+}
+
 /// Thread: any.
 final class Saver: Sendable {
+    private unowned let storage: Storage
     private let state: Mutex<SavingStatus>
     /// The thread of the current save.
     private let thread = Mutex<SnapshotThread?>(nil)
@@ -40,22 +50,25 @@ final class Saver: Sendable {
 
     private static var temporaryName: String { "temp-\(getpid()).rdb" }
 
-    init(now: Int64) { state = Mutex(SavingStatus(now: now)) }
+    init(_ storage: Storage) {
+        self.storage = storage
+        state = Mutex(SavingStatus(now: Clock.unixMilliseconds()))
+    }
 
     var status: SavingStatus { state.withLock { $0 } }
 
     /// Saves if a `save` point is reached, or if a save was scheduled. Called several times per second.
-    func saveIfDue(_ node: Node, _ configuration: Configuration, now: Int64) {
+    func saveIfDue(_ configuration: Configuration, now: Int64) {
         let status = status
-        guard status.startTime == nil, !node.isSnapshotRunning.load(ordering: .relaxed) else { return }
-        if status.isScheduled { return _ = start(node, configuration, now: now) }
-        let changes = node.core.changeCount - status.savedChangeCount
+        guard status.startTime == nil, !storage.isSnapshotRunning.load(ordering: .relaxed) else { return }
+        if status.isScheduled { return _ = start(configuration, now: now) }
+        let changes = storage.core.changeCount - status.savedChangeCount
         let mayTry = !status.hasFailed && !status.wasGivenUp || now - status.lastAttemptTime > Self.retryPause
         guard mayTry else { return }
         for point in configuration.savePoints
         where changes >= point.changes && (now - status.lastSaveTime) / 1000 > Int64(point.seconds) {
-            node.log.notice("\(point.changes) changes in \(point.seconds) seconds. Saving...")
-            _ = start(node, configuration, now: now)
+            storage.log.notice("\(point.changes) changes in \(point.seconds) seconds. Saving...")
+            _ = start(configuration, now: now)
             return
         }
     }
@@ -89,33 +102,31 @@ final class Saver: Sendable {
     /// - Parameter atEnd: a function that gets whether the save succeeded. It may run on any thread.
     /// - Returns: false if any snapshot is running already.
     func start(
-        _ node: Node,
         _ configuration: Configuration,
         now: Int64,
         atEnd: (@Sendable (Bool) -> Void)? = nil
     ) -> Bool {
-        guard node.reserveSnapshot() else { return false }
+        guard storage.reserveSnapshot() else { return false }
         state.withLock { ($0.startTime, $0.lastAttemptTime, $0.isScheduled) = (now, now, false) }
-        node.log.notice("Background saving started by pid \(getpid())")
+        storage.log.notice("Background saving started by pid \(getpid())")
         let changeCount = Atomic<Int>(0)
         // Saves that fail again and again must not keep replicas from getting a snapshot of their own.
         let isRetry = state.withLock { $0.hasFailed || $0.wasGivenUp }
-        let receivers = isRetry ? [] : node.replication.takeReceivers()
-        let delivery = receivers.isEmpty ? nil : SnapshotDelivery(to: receivers, node, configuration)
-        let thread = SnapshotThread(node, configuration) {
+        let delivery = isRetry ? nil : storage.host.takeWaitingReplicas(configuration)
+        let thread = SnapshotThread(storage, configuration) {
             let file = ReplacementFile(configuration.dumpPath, temporaryName: Self.temporaryName)
             delivery?.keepOpen(file)
             return file
         }
         self.thread.withLock { $0 = thread }
         thread.start(
-            atStart: { executor in
-                changeCount.store(node.core.changeCount, ordering: .relaxed)
+            atStart: { [self] executor in
+                changeCount.store(storage.core.changeCount, ordering: .relaxed)
                 delivery?.begin(executor)
             },
             atEnd: { [self] result in
                 self.thread.withLock { $0 = nil }
-                end(result, changeCount: changeCount.load(ordering: .relaxed), node)
+                end(result, changeCount: changeCount.load(ordering: .relaxed))
                 if case .success = result { atEnd?(true) } else { atEnd?(false) }
                 delivery?.sendSavedFile(after: result)  // This comes last, because it waits for the replicas.
             }
@@ -123,21 +134,21 @@ final class Saver: Sendable {
         return true
     }
 
-    private func end(_ result: Result<Int, SystemError>, changeCount: Int, _ node: Node) {
+    private func end(_ result: Result<Int, SystemError>, changeCount: Int) {
         let now = Clock.unixMilliseconds()
         switch result {
         case .success(let byteCount):
-            node.log.notice("DB saved on disk")
-            node.log.notice("Background saving terminated with success, \(byteCount) bytes written")
-        case .failure(let error) where error.code == ECANCELED: node.log.notice("Background saving cancelled")
-        case .failure(let error) where error.code == ENOBUFS: node.log.warning("Background saving error")
+            storage.log.notice("DB saved on disk")
+            storage.log.notice("Background saving terminated with success, \(byteCount) bytes written")
+        case .failure(let error) where error.code == ECANCELED: storage.log.notice("Background saving cancelled")
+        case .failure(let error) where error.code == ENOBUFS: storage.log.warning("Background saving error")
         case .failure(let error):
-            node.log.warning("Write error saving DB on disk: \(error)")
-            node.log.warning("Background saving error")
+            storage.log.warning("Write error saving DB on disk: \(error)")
+            storage.log.warning("Background saving error")
         }
         state.withLock { state in
             // Under the lock, so that the next save cannot set its start time before this one ends.
-            node.releaseSnapshot()
+            storage.releaseSnapshot()
             state.lastDuration = now - (state.startTime ?? now)
             state.startTime = nil
             state.wasGivenUp = false
@@ -148,29 +159,29 @@ final class Saver: Sendable {
                 if error.code == ENOBUFS { state.wasGivenUp = true } else { state.hasFailed = true }
             }
         }
-        node.updateWriteRefusal(node.configuration.withLock { $0 })
+        storage.host.writeRefusalDidChange()
     }
 
     /// Saves the data on this thread. All partitions must be locked, so other commands on keys wait.
-    func saveNow(_ node: Node, _ configuration: Configuration, _ executor: Executor) throws(SystemError) {
+    func saveNow(_ configuration: Configuration, _ executor: Executor) throws(SystemError) {
         discardRunningSave()
         // Like a snapshot, the file also gets the keys that have expired. A primary skips them when it loads the file.
         for keyspace in executor.call.keyspaces { keyspace.lazyExpiry = .ignore }
-        defer { node.applyExpiryMode(executor.call.keyspaces) }
+        defer { executor.applyExpiryMode() }
         let file = ReplacementFile(configuration.dumpPath, temporaryName: "temp-\(getpid())-now.rdb")
-        var writer = DumpWriter(DumpHeader(executor.call, configuration), file.write)
+        var writer = DumpWriter(DumpHeader(executor.call, storage, configuration), file.write)
         writer.writeEverything(executor.call)
         writer.finish()
         try file.complete()
-        node.log.notice("DB saved on disk")
+        storage.log.notice("DB saved on disk")
         state.withLock { state in
             (state.hasFailed, state.lastSaveTime) = (false, Clock.unixMilliseconds())
-            state.savedChangeCount = node.core.changeCount
+            state.savedChangeCount = storage.core.changeCount
         }
     }
 
     /// Notes that the data were loaded from a file, so that nothing has changed since the last save.
-    func dataWereLoaded(_ node: Node) { state.withLock { $0.savedChangeCount = node.core.changeCount } }
+    func dataWereLoaded() { state.withLock { $0.savedChangeCount = storage.core.changeCount } }
 }
 
 extension Configuration {
@@ -179,35 +190,4 @@ extension Configuration {
 
     /// The path of the RDB file.
     var dumpPath: String { "\(directory)/\(dumpFileName)" }
-}
-
-extension Node {
-    /// Reserves the right to run a snapshot. Returns false if another one is running.
-    func reserveSnapshot() -> Bool { !isSnapshotRunning.exchange(true, ordering: .acquiring) }
-    func releaseSnapshot() { isSnapshotRunning.store(false, ordering: .releasing) }
-
-    /// Refuses writes while the append-only file cannot be written, after a failed save if
-    /// `stop-writes-on-bgsave-error` is on and there are `save` points, and while a primary has too few replicas.
-    func updateWriteRefusal(_ configuration: Configuration) {
-        if let error = appendOnlyFile.status.withLock({ $0.isOn ? $0.writeError : nil }) {
-            return setWriteRefusal("MISCONF Errors writing to the AOF file: \(error)")
-        }
-        if saver.status.hasFailed, configuration.stopsWritesAfterFailedSave, !configuration.savePoints.isEmpty {
-            return setWriteRefusal(Self.failedSaveText)
-        }
-        let hasReplicas =
-            replication.primary != nil || replication.hasEnoughReplicas(configuration, now: Clock.unixMilliseconds())
-        setWriteRefusal(hasReplicas ? nil : "NOREPLICAS Not enough good replicas to write.")
-    }
-
-    private func setWriteRefusal(_ text: String?) {
-        if core.conditions.current.writeRefusal != text { core.conditions.change { $0.writeRefusal = text } }
-    }
-
-    private static let failedSaveText = """
-        MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. Commands that \
-        may modify the data set are disabled, because this instance is configured to report errors during writes if RDB \
-        snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB \
-        error.
-        """
 }

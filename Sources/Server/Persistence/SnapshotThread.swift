@@ -27,7 +27,7 @@ extension SnapshotDestination {
 ///
 /// Thread: any. `start` creates the thread that writes.
 final class SnapshotThread: Sendable {
-    private let node: Node
+    private let storage: Storage
     private let configuration: Configuration
     /// Creates the destination for one attempt.
     private let makeDestination: @Sendable () -> any SnapshotDestination
@@ -47,14 +47,14 @@ final class SnapshotThread: Sendable {
     private var attemptLimit: Int { isBase ? 100 : 1 }
 
     init(
-        _ node: Node,
+        _ storage: Storage,
         _ configuration: Configuration,
         isBase: Bool = false,
         endsLoading: Bool = false,
         slots: SlotSet? = nil,
         to makeDestination: @escaping @Sendable () -> any SnapshotDestination
     ) {
-        (self.node, self.configuration, self.endsLoading) = (node, configuration, endsLoading)
+        (self.storage, self.configuration, self.endsLoading) = (storage, configuration, endsLoading)
         (self.isBase, self.slots, self.makeDestination) = (isBase, slots, makeDestination)
     }
 
@@ -71,7 +71,7 @@ final class SnapshotThread: Sendable {
     ) {
         let isStarted = Thread.tryStart("snapshot") { [self] in
             Thread.yieldToWorkers()
-            Thread.bind(to: isBase ? configuration.rewriteProcessors : configuration.saveProcessors, node.log)
+            Thread.bind(to: isBase ? configuration.rewriteProcessors : configuration.saveProcessors, storage.log)
             for _ in 0..<attemptLimit where !isCancelled.load(ordering: .relaxed) {
                 if let result = write(atStart) { return atEnd(result) }
                 usleep(1000)
@@ -106,11 +106,13 @@ final class SnapshotThread: Sendable {
         guard !isCancelled.load(ordering: .relaxed) else { return snapshot.parts.post(.aborted) }
         let hasBegun = executor.begin(snapshot, whileLoading: endsLoading) {
             atStart(executor)  // This may create the replication ID for the header.
-            let facts = DumpHeader(executor.call, configuration, isBase: isBase)
+            let facts = DumpHeader(executor.call, storage, configuration, isBase: isBase)
             header.withLock { $0 = facts }
-            if slots == nil { node.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } } }
+            if slots == nil {
+                storage.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } }
+            }
         }
-        if !hasBegun { executor.worker.afterNextTick { [self] in begin(snapshot, $0, atStart) } }
+        if !hasBegun { executor.afterNextTick { [self] in begin(snapshot, $0, atStart) } }
     }
 
     private func makeWriter(_ header: DumpHeader, _ file: any SnapshotDestination) -> any DataWriter {
@@ -120,16 +122,16 @@ final class SnapshotThread: Sendable {
 
     /// Takes one snapshot. Returns nil if it was aborted.
     private func write(_ atStart: @escaping @Sendable (Executor) -> Void) -> Result<Int, SystemError>? {
-        let poller = node.snapshotPoller
+        let poller = storage.snapshotPoller
         let limit = configuration.snapshotMemoryLimit
         let flags = slots.map { slots in (0..<slotCount).map { slots.contains($0) } }
-        let snapshot = Snapshot(of: node.core, slots: flags, byteLimit: limit) { poller.wake() }
+        let snapshot = Snapshot(of: storage.core, slots: flags, byteLimit: limit) { poller.wake() }
         current.withLock { $0 = snapshot }
         defer { current.withLock { $0 = nil } }  // Frees the batches before `atEnd`, which may take long.
-        node.core.post(.perform { [self] in begin(snapshot, $0, atStart) }, to: 0)
+        storage.core.post(.perform { [self] in begin(snapshot, $0, atStart) }, to: 0)
 
         let file = makeDestination()
-        defer { if slots == nil { node.saveProgress.withLock { $0.end(isBase: isBase) } } }
+        defer { if slots == nil { storage.saveProgress.withLock { $0.end(isBase: isBase) } } }
         var writer: SnapshotWriter?
         var parts: [SnapshotPart] = []
         var yielding = Yielding()
@@ -145,8 +147,8 @@ final class SnapshotThread: Sendable {
                 switch part {
                 case .aborted: return nil
                 case .exceeded:
-                    node.givenUpSnapshots.add(1, ordering: .relaxed)
-                    node.log.warning(
+                    storage.givenUpSnapshots.add(1, ordering: .relaxed)
+                    storage.log.warning(
                         "The snapshot was given up: more than \(limit) bytes of copies waited to be written "
                             + "(snapshot-memory-limit). The disk or the receiver is too slow for the present writes."
                     )
@@ -184,15 +186,15 @@ final class SnapshotThread: Sendable {
         var keyCount = 0
         writer?.write(part) {
             keyCount += 1
-            pause(snapshot) { node.saveDelay.load(ordering: .relaxed) }
+            pause(snapshot) { storage.saveDelay.load(ordering: .relaxed) }
         }
         guard slots == nil else {
             return pause(snapshot) {
-                let bandwidth = node.configuration.withLock { $0.slotMigrationBytesPerSecond }
+                let bandwidth = storage.configuration.withLock { $0.slotMigrationBytesPerSecond }
                 return bandwidth == 0 ? 0 : (file.byteCount - formerByteCount) * 1_000_000 / bandwidth
             }
         }
-        node.saveProgress.withLock { progress in
+        storage.saveProgress.withLock { progress in
             progress.writtenKeyCount += keyCount
             progress.peakByteCount = max(progress.peakByteCount, waitingByteCount)
         }

@@ -22,7 +22,7 @@ enum LoadingFailure: Error, CustomStringConvertible {
     }
 }
 
-extension Node {
+extension Storage {
     /// Whether data are being loaded, and clients cannot use any.
     var isLoading: Bool { core.conditions.current.isLoading }
     /// Whether new data are being loaded beside the present ones, which clients can use meanwhile.
@@ -41,11 +41,6 @@ extension Node {
             log.warning("Fatal error loading the DB, check server logs. Exiting. \(error)")
             _exit(1)  // Not exit(): it would destroy objects that other threads still use.
         }
-        reportLoadedSlots()
-        restoreHistory()
-        endLoading()
-        if let primary = configuration.primary { follow(SocketAddress(host: primary.host, port: primary.port)) }
-        reportReadiness(configuration)
     }
 
     /// Refuses commands that need the data until `endLoading`. All partitions must be locked.
@@ -60,35 +55,22 @@ extension Node {
             conditions.loadingDelayEnd = now + 100
         }
         executor.learnConditions()
-        applyExpiryMode(executor.call.keyspaces)
+        executor.applyExpiryMode()
     }
 
     /// Ends the restrictions that `beginLoading` has set.
     ///
     /// - Parameter hasNewData: whether the data were replaced.
     func endLoading(hasNewData: Bool = true) {
-        if hasNewData { saver.dataWereLoaded(self) }
-        onFirstWorker { [self] executor in
+        if hasNewData { saver.dataWereLoaded() }
+        core.onFirstWorker { [self] executor in
             executor.withPartitions(core.partitions.all) {
                 core.conditions.change { ($0.isLoading, $0.isStaging) = (false, false) }
                 executor.learnConditions()
-                applyExpiryMode(executor.call.keyspaces)
-                appendOnlyFile.adopt(configuration.withLock { $0 }, executor)
+                executor.applyExpiryMode()
+                appendOnlyFile.adopt(configuration.current, executor)
             }
         }
-    }
-
-    /// Runs `body` on the first worker, and waits for its end. Thread: any, except for a worker's.
-    func onFirstWorker(_ body: @escaping @Sendable (Executor) -> Void) {
-        let end = Semaphore()
-        core.post(
-            .perform { executor in
-                body(executor)
-                end.signal()
-            },
-            to: 0
-        )
-        end.wait()
     }
 
     /// Returns the rules for RDB files and DUMP payloads.
@@ -105,7 +87,7 @@ extension Node {
     /// Loads the RDB file if there is one. Thread: any, except for a worker's.
     func loadDump(_ configuration: Configuration) throws(LoadingFailure) {
         // At the start, the first worker may still have to adopt this node's role in the cluster.
-        onFirstWorker { _ in }
+        core.onFirstWorker { _ in }
         let isReplica = configuration.primary != nil || core.conditions.current.isReplica
         // On a replica, the primary decides when expired keys are removed.
         let keys = KeyLoader(self, keepsExpired: isReplica)
@@ -118,11 +100,11 @@ extension Node {
 
     /// Restores the replication ID and offset from the loaded files, so that replicas can resynchronize partially. Logs
     /// a DEL for each expired key that was not loaded, because the replicas still have these keys.
-    private func restoreHistory() {
+    func restoreHistory() {
         let status = loading.withLock { $0 }
         let removals = loading.withLock { $0.takeRemovals() }
         guard let history = status.history, ChangeLog.validOffsets.contains(status.historyOffset) else { return }
-        onFirstWorker { [self] executor in
+        core.onFirstWorker { [self] executor in
             executor.withPartitions(core.partitions.all) {
                 changeLog.restore(history, at: status.historyOffset, selected: status.streamDatabase, executor)
                 if !removals.bytes.isEmpty { changeLog.record(removals) }
@@ -132,7 +114,7 @@ extension Node {
 
     /// Records changes in the append-only file from now on. Thread: any, except for a worker's.
     func recordToFile() {
-        onFirstWorker { [self] executor in
+        core.onFirstWorker { [self] executor in
             executor.withPartitions(core.partitions.all) { changeLog.recordToFile(true, executor) }
         }
     }

@@ -9,7 +9,7 @@ internal import Persistence
 internal import Protocol
 internal import Synchronization
 
-extension Node {
+extension Storage {
     /// Loads the data and begins to record changes. The manifest was read already.
     func loadAppendOnlyFile(_ configuration: Configuration) throws(LoadingFailure) {
         let log = appendOnlyFile
@@ -182,7 +182,7 @@ extension Node {
         let name = String(path.split(separator: "/").last ?? "")
         guard file >= 0 else { throw .system(SystemError("The AOF file \(name) cannot be opened")) }
         defer { close(file) }
-        let (reader, replay) = (AOFReader(readingRules(configuration)), LogReplay(core, file: name))
+        let (reader, replay) = (AOFReader(readingRules(configuration)), LogReplay(self, file: name))
         // Stores the keys of the RDB file with which the part may begin. Nil after the first command.
         var keys: KeyLoader? = KeyLoader(self, keepsExpired: true)
         var logOffset: Int64 = 0

@@ -1,4 +1,4 @@
-// Starts a node and handles its signals. Also sets up the listening sockets, the limit of open files and the PID file.
+// Starts a node with its sockets, threads and PID file, and handles its signals.
 
 internal import CSystem
 internal import Cluster
@@ -20,7 +20,7 @@ extension Node {
 
         // TLS is configured before the start is logged, because some tools connect as soon as the log shows the process
         // id.
-        guard configureTLS(configuration.tls) else {
+        guard encryption.configure(configuration.tls) else {
             log.warning("Failed to configure TLS. Check logs for more info.")
             exit(1)
         }
@@ -31,16 +31,28 @@ extension Node {
         adjustFileLimit(&configuration)
         listenAtStart(configuration)
         core.memory.noteBase(apus_allocated_bytes(), isFirst: true)
-        workers[0].executor.withPartitions(core.partitions.all) { beginLoading(workers[0].executor) }
+        workers[0].executor.withPartitions(core.partitions.all) { storage.beginLoading(workers[0].executor) }
         for worker in workers { Thread.start("worker-\(worker.index)") { worker.run() } }
         Thread.start("migration") { [migrationThread] in migrationThread.run() }
         log.notice("Server initialized")
-        Thread.start("loading") { [self, configuration] in loadAtStart(configuration) }
+        Thread.start("loading") { [self, configuration] in load(configuration) }
         handleSignals(&signals)
     }
 
+    /// Loads the files, and then serves their data. Thread: `loading`.
+    private func load(_ configuration: Configuration) {
+        storage.loadAtStart(configuration)
+        reportLoadedSlots()
+        storage.restoreHistory()
+        storage.endLoading()
+        if let primary = configuration.primary {
+            replication.follow(SocketAddress(host: primary.host, port: primary.port))
+        }
+        reportReadiness(configuration)
+    }
+
     /// Tells the service manager that the node is ready, and logs the lines that tools wait for before they connect.
-    func reportReadiness(_ configuration: Configuration) {
+    private func reportReadiness(_ configuration: Configuration) {
         supervisor.reportReadiness(log)
         if configuration.port != 0 { log.notice("Ready to accept connections tcp") }
         if configuration.tls.port != 0 { log.notice("Ready to accept connections tls") }
@@ -68,7 +80,7 @@ extension Node {
                 _exit(1)
             }
             log.warning("Received \(received == SIGINT ? "SIGINT" : "SIGTERM") scheduling shutdown...")
-            let configuration = configuration.withLock { $0 }
+            let configuration = configuration.current
             let options = received == SIGINT ? configuration.shutdownOnSIGINT : configuration.shutdownOnSIGTERM
             core.post(.perform { $0.worker.node.shutDownWhenPossible(options, $0) }, to: 0)
         }
@@ -108,30 +120,6 @@ extension Node {
         for worker in workers { worker.configurationDidChange(reduced) }
     }
 
-    /// The number of descriptors that are reserved in addition to those for clients.
-    private static let reservedFiles = 32
-
-    /// Raises the limit of open files if necessary. Returns false if the system refuses.
-    func raiseFileLimit(for clients: Int) -> Bool {
-        var limit = rlimit()
-        let wanted = rlim_t(clamping: clients) + rlim_t(Self.reservedFiles)
-        guard unsafe getrlimit(__rlimit_resource_t(7), &limit) == 0 else { return false }
-        guard limit.rlim_cur < wanted else { return true }
-        var raised = rlimit(rlim_cur: wanted, rlim_max: max(limit.rlim_max, wanted))
-        if unsafe setrlimit(__rlimit_resource_t(7), &raised) == 0 { return true }
-        // Without privileges, the process can still use its hard limit.
-        limit.rlim_cur = limit.rlim_max
-        unsafe setrlimit(__rlimit_resource_t(7), &limit)
-        return false
-    }
-
-    /// The number of clients that the current limit of open files allows.
-    var mostClients: Int {
-        var limit = rlimit()
-        unsafe getrlimit(__rlimit_resource_t(7), &limit)
-        return max(1, Int(clamping: limit.rlim_cur) - Self.reservedFiles)
-    }
-
     // MARK: Listening
 
     private func giveUpListening(on port: Int, _ kind: Listeners.Kind = .tcp) -> Never {
@@ -158,9 +146,8 @@ extension Node {
             listeners.add(files, kind: kind)
         }
         if !configuration.unixSocket.isEmpty { listenOnUnixSocket(configuration) }
-        if configuration.isClusterEnabled {
-            let thread = makeClusterThread(configuration)
-            cluster = thread.port
+        if let cluster {
+            let thread = makeClusterThread(cluster, configuration)
             let bus = Int(ClusterConfiguration(configuration).listeningBusPort)
             guard bus != 0 else {
                 log.warning(
@@ -177,48 +164,6 @@ extension Node {
         }
     }
 
-    /// Opens a listening socket for each address of `bind`. An address with a minus sign may be missing on this
-    /// machine.
-    private func tcpListeners(on port: Int, _ configuration: Configuration) throws(SystemError) -> [Int32] {
-        var files: [Int32] = []
-        do throws(SystemError) {
-            for bind in configuration.binds {
-                let isOptional = bind.hasPrefix("-")
-                let host = isOptional ? String(bind.dropFirst()) : bind
-                do throws(SystemError) {
-                    files.append(
-                        try Socket.listen(host: host, port: port, ListeningOptions(configuration))
-                    )
-                } catch {
-                    guard isOptional, error.isAboutMissingAddress else {
-                        log.warning(
-                            "Warning: Could not create server TCP listening socket \(host):\(port): "
-                                + error.description
-                        )
-                        throw error
-                    }
-                }
-            }
-        } catch {
-            files.forEach { close($0) }
-            throw error
-        }
-        return files
-    }
-
-    /// Closes the TCP sockets of `old`, and listens on the addresses of `new`.
-    func relisten(_ old: Configuration, _ new: Configuration) throws(SystemError) {
-        // `old` and `new` may share addresses, so the old sockets are closed first, and reopened after a failure.
-        listeners.close(keepingUnixSocket: true)
-        do throws(SystemError) {
-            for (port, kind) in new.clientPorts { listeners.add(try tcpListeners(on: port, new), kind: kind) }
-        } catch {
-            listeners.close(keepingUnixSocket: true)
-            for (port, kind) in old.clientPorts { listeners.add((try? tcpListeners(on: port, old)) ?? [], kind: kind) }
-            throw error
-        }
-    }
-
     // MARK: PID file
 
     func writePIDFile(_ configuration: Configuration) {
@@ -229,19 +174,5 @@ extension Node {
         } catch {
             log.warning("Failed to write PID file: \(error.reason)")
         }
-    }
-}
-
-extension Configuration {
-    /// The TCP ports on which the node listens for clients.
-    fileprivate var clientPorts: [(port: Int, kind: Listeners.Kind)] {
-        [(port: port, kind: .tcp), (port: tls.port, kind: .tls)].filter { $0.port != 0 }
-    }
-}
-
-extension SystemError {
-    /// Whether the error means that this machine lacks the address or its whole family.
-    var isAboutMissingAddress: Bool {
-        [ENOENT, EADDRNOTAVAIL, EPROTONOSUPPORT, EAFNOSUPPORT, EPFNOSUPPORT, ENOPROTOOPT].contains(code)
     }
 }

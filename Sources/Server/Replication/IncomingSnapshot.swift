@@ -22,17 +22,17 @@ struct IncomingSnapshot {
         byteCount = Int(header.dropFirst())
         endMark = header.hasPrefix("$EOF:") ? Array(header.dropFirst(5).utf8) : []
         guard header.hasPrefix("$"), byteCount ?? -1 >= 0 || endMark.count == 40 else { throw .unexpected(header) }
-        link.node.replication.changeStatus(link) { ($0.snapshotByteCount, $0.receivedByteCount) = (byteCount ?? -1, 0) }
+        link.replication.changeStatus(link) { ($0.snapshotByteCount, $0.receivedByteCount) = (byteCount ?? -1, 0) }
     }
 
     /// Loads the keys while they arrive.
     ///
     /// - Parameter isStaged: whether they are stored beside the present data.
     func load(isStaged: Bool) throws(PrimaryLinkError) {
-        let keys = KeyLoader(link.node, keepsExpired: true, isStaged: isStaged)
+        let keys = KeyLoader(link.storage, keepsExpired: true, isStaged: isStaged)
         defer { keys.waitForWorkers() }
-        let loader = DumpLoader("the primary's snapshot", into: keys, link.node, configuration)
-        link.node.loading.withLock { $0.totalBytes = byteCount ?? 0 }
+        let loader = DumpLoader("the primary's snapshot", into: keys, link.storage, configuration)
+        link.storage.loading.withLock { $0.totalBytes = byteCount ?? 0 }
         try receive { (bytes) throws(PrimaryLinkError) in
             connection.keepAlive()
             do throws(LoadingFailure) { try loader.append(bytes) } catch { throw .loading(error) }
@@ -54,9 +54,9 @@ struct IncomingSnapshot {
 
     /// Loads the result of `store`.
     func load(_ file: ReplacementFile) throws(PrimaryLinkError) {
-        let keys = KeyLoader(link.node, keepsExpired: true)
+        let keys = KeyLoader(link.storage, keepsExpired: true)
         do throws(LoadingFailure) {
-            try DumpLoader(file.temporaryPath, into: keys, link.node, configuration).load(
+            try DumpLoader(file.temporaryPath, into: keys, link.storage, configuration).load(
                 file.file,
                 connection.keepAlive
             )
@@ -70,12 +70,12 @@ struct IncomingSnapshot {
         let isPersistent = configuration.isAppendOnly || !configuration.savePoints.isEmpty
         guard isPersistent || !configuration.deletesSyncFiles else { return file.discard() }
         do throws(SystemError) { try file.complete() } catch {
-            link.node.log.warning("The snapshot cannot be kept as the RDB file: \(error)")
+            link.log.warning("The snapshot cannot be kept as the RDB file: \(error)")
         }
     }
 
     private func receive(_ body: (Bytes) throws(PrimaryLinkError) -> Void) throws(PrimaryLinkError) {
-        let replication = link.node.replication
+        let replication = link.replication
         try connection.receive(byteCount, endMark: endMark) { (bytes) throws(PrimaryLinkError) in
             guard link.isCurrent else { throw .stopped }
             let now = Clock.unixMilliseconds()

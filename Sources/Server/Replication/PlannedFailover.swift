@@ -25,10 +25,10 @@ extension Replication {
     /// Continues a failover when a replica has all changes, or when its time is over. Called several times per second.
     func continueFailover(_ executor: Executor) {
         guard let failover, failover.step == .waitsForReplica else { return }
-        let (node, now) = (executor.worker.node, executor.now)
+        let now = executor.now
         // Long commands that began before writes were paused may still change data. Only after them is the offset final.
         var offset = Int64.max
-        _ = executor.withAllValues { offset = node.changeLog.endOffset }
+        _ = executor.withAllValues { offset = storage.changeLog.endOffset }
         let ready = replicas.first { replica in
             replica.phase == .online && replica.offset >= offset
                 && failover.target ?? replica.address == replica.address
@@ -36,23 +36,23 @@ extension Replication {
         let isLate = failover.deadline.map { $0 <= now } ?? false
         guard let target = ready?.address ?? (isLate && failover.isForced ? failover.target : nil) else {
             guard isLate else { return }
-            node.log.warning("Replica never caught up before timeout. FAILOVER is aborted.")
-            return endFailover(node, returnsToPrimary: false)
+            log.warning("Replica never caught up before timeout. FAILOVER is aborted.")
+            return endFailover(returnsToPrimary: false)
         }
         let reason =
             ready == nil
             ? "FAILOVER to \(target.description) time out exceeded" : "Failover target \(target.description) is synced"
-        node.log.notice("\(reason), failing over.")
+        log.notice("\(reason), failing over.")
         setFailoverStep(.asksReplica)
-        node.follow(target, asksForPromotion: true)
+        follow(target, asksForPromotion: true)
     }
 
     /// Ends the failover and its pause of writes.
     ///
     /// - Parameter returnsToPrimary: whether this node becomes a primary again if the replica was asked already.
-    func endFailover(_ node: Node, returnsToPrimary: Bool) {
+    func endFailover(returnsToPrimary: Bool) {
         guard let ended = takeFailover() else { return }
-        if returnsToPrimary, ended.step == .asksReplica { node.follow(nil) }
-        node.endPause(for: .failover)
+        if returnsToPrimary, ended.step == .asksReplica { follow(nil) }
+        core.endPause(for: .failover)
     }
 }

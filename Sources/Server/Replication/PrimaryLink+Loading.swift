@@ -17,7 +17,7 @@ extension PrimaryLink {
         let mode = configuration.snapshotLoading
         let needsFile = mode == .withoutFileIfEmpty ? try hasData() : mode == .afterRemoval
         let file = needsFile ? try snapshot.store() : nil
-        node.log.notice("MASTER <-> REPLICA sync: Loading DB in memory")
+        log.notice("MASTER <-> REPLICA sync: Loading DB in memory")
         if mode == .besideOldData {
             try loadBesideOldData(snapshot, servesOldData: continuesHistory)
         } else {
@@ -29,7 +29,7 @@ extension PrimaryLink {
     private func hasData() throws(PrimaryLinkError) -> Bool {
         let hasKeys = Atomic<Bool>(false)
         try whenAllValuesAreHere { hasKeys.store($0.call.keyspaces.contains { $0.totalCount > 0 }, ordering: .relaxed) }
-        return hasKeys.load(ordering: .relaxed) || !node.core.scripts.librarySources.isEmpty
+        return hasKeys.load(ordering: .relaxed) || !core.scripts.librarySources.isEmpty
     }
 
     // MARK: Removing the old data first
@@ -39,13 +39,13 @@ extension PrimaryLink {
     {
         withdrawFromElections()
         try replaceData { [self] in removeData($0) }
-        defer { node.endLoading() }
+        defer { storage.endLoading() }
         do throws(PrimaryLinkError) {
             if let file { try snapshot.load(file) } else { try snapshot.load(isStaged: false) }
         } catch {
             // Clients must not see a part of the data.
-            node.onFirstWorker { [self] executor in
-                executor.withPartitions(node.core.partitions.all) { removeData(executor) }
+            core.onFirstWorker { [self] executor in
+                executor.withPartitions(core.partitions.all) { removeData(executor) }
             }
             throw error
         }
@@ -53,9 +53,9 @@ extension PrimaryLink {
 
     /// Makes sure that this node does not replace its primary while it has only a part of the data.
     private func withdrawFromElections() {
-        node.replication.changeStatus(self) { $0.upToDateAt = nil }
+        replication.changeStatus(self) { $0.upToDateAt = nil }
         let isDone = Semaphore()
-        guard let cluster = node.cluster else { return }
+        guard let cluster = replication.cluster else { return }
         cluster.tell { context in
             context.state.handle(.upToDate(nil), at: context.now)
             isDone.signal()
@@ -65,10 +65,10 @@ extension PrimaryLink {
 
     /// Removes all data, and refuses commands that need data until `endLoading`.
     private func removeData(_ executor: Executor) {
-        node.beginLoading(executor)
-        node.core.scripts.removeLibraries()
+        storage.beginLoading(executor)
+        core.scripts.removeLibraries()
         for keyspace in executor.call.keyspaces {
-            keyspace.flushAll(lazily: executor.worker.configuration.replicaFlushesLazily)
+            keyspace.flushAll(lazily: storage.configuration.current.replicaFlushesLazily)
             keyspace.revealAll()
         }
     }
@@ -80,12 +80,12 @@ extension PrimaryLink {
     ///
     /// - Parameter servesOldData: whether clients can use the old data until the end.
     private func loadBesideOldData(_ snapshot: IncomingSnapshot, servesOldData: Bool) throws(PrimaryLinkError) {
-        try whenAllValuesAreHere { [node] executor in
-            node.beginLoading(executor, servesPresentData: servesOldData)
-            node.loading.withLock { $0.keepsOldData = true }
+        try whenAllValuesAreHere { [self] executor in
+            storage.beginLoading(executor, servesPresentData: servesOldData)
+            storage.loading.withLock { $0.keepsOldData = true }
         }
         var hasNewData = false
-        defer { node.endLoading(hasNewData: hasNewData) }
+        defer { storage.endLoading(hasNewData: hasNewData) }
         do throws(PrimaryLinkError) {
             try snapshot.load(isStaged: true)
             try replaceData { executor in
@@ -96,13 +96,13 @@ extension PrimaryLink {
             }
             hasNewData = true
         } catch {
-            node.onFirstWorker { [node] executor in
-                executor.withPartitions(node.core.partitions.all) {
+            core.onFirstWorker { [self] executor in
+                executor.withPartitions(core.partitions.all) {
                     for keyspace in executor.call.keyspaces { keyspace.discardStaged() }
-                    node.core.scripts.discardStaged()
+                    core.scripts.discardStaged()
                 }
             }
-            node.log.notice("MASTER <-> REPLICA sync: The old data stay")
+            log.notice("MASTER <-> REPLICA sync: The old data stay")
             throw error
         }
     }
@@ -112,15 +112,15 @@ extension PrimaryLink {
     /// Calls `replace`, which replaces all data, while nothing else uses them. Then discards the backlog and the
     /// replication ID, restarts the append-only file, and disconnects the replicas.
     private func replaceData(_ replace: @escaping @Sendable (Executor) -> Void) throws(PrimaryLinkError) {
-        try whenAllValuesAreHere { [node] executor in
+        try whenAllValuesAreHere { [self] executor in
             executor.abortSnapshot()
-            node.saver.discardRunningSave()
+            storage.saver.discardRunningSave()
             executor.databaseDidChange(nil)
             replace(executor)
-            node.slotMigrations.forgetTracked()
-            node.changeLog.forget(executor)
-            node.appendOnlyFile.beginAnew(executor)
+            replication.host.dataWereReplaced()
+            storage.changeLog.forget(executor)
+            storage.appendOnlyFile.beginAnew(executor)
         }
-        node.disconnectReplicas()
+        replication.host.disconnectReplicas()
     }
 }

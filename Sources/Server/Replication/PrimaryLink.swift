@@ -39,12 +39,26 @@ enum PrimaryLinkError: Error, CustomStringConvertible {
     }
 }
 
+/// The connection to the primary after PSYNC has succeeded.
+struct PrimaryStream: Sendable {
+    let link: PrimaryLink
+    let transport: Transport
+    /// The first bytes of the stream, which came with the last reply.
+    let received: [UInt8]
+    /// The primary's replication ID.
+    let history: String
+    /// The offset before `received`.
+    let offset: Int64
+    /// Whether this was a full resynchronization, not a partial one.
+    let isNew: Bool
+}
+
 /// Follows one primary until it is stopped. If the connection breaks, it connects again.
 ///
 /// Thread: any. Connecting and loading run on its own thread.
 final class PrimaryLink: Sendable {
     let address: SocketAddress
-    let node: Node
+    let replication: Replication
     /// Whether the other node is a replica that must first become a primary (FAILOVER).
     private let asksForPromotion: Bool
     private let isStopped = Atomic<Bool>(false)
@@ -52,8 +66,8 @@ final class PrimaryLink: Sendable {
     private let isHandedOver = Atomic<Bool>(false)
     private let poller = Poller()
 
-    init(to address: SocketAddress, _ node: Node, asksForPromotion: Bool) {
-        (self.address, self.node, self.asksForPromotion) = (address, node, asksForPromotion)
+    init(to address: SocketAddress, _ replication: Replication, asksForPromotion: Bool) {
+        (self.address, self.replication, self.asksForPromotion) = (address, replication, asksForPromotion)
     }
 
     func start() { Thread.start("replication") { [self] in run() } }
@@ -69,23 +83,27 @@ final class PrimaryLink: Sendable {
         poller.wake()
     }
 
+    var storage: Storage { replication.storage }
+    var core: Core { replication.core }
+    var log: Log { replication.log }
+
     /// Whether this node still follows the primary with this link.
     var isCurrent: Bool {
-        !isStopped.load(ordering: .sequentiallyConsistent) && node.replication.isCurrent(self)
+        !isStopped.load(ordering: .sequentiallyConsistent) && replication.isCurrent(self)
     }
 
     private func run() {
-        while isCurrent, node.isLoading || node.isStaging { sleep(milliseconds: 10) }
+        while isCurrent, storage.isLoading || storage.isStaging { sleep(milliseconds: 10) }
         while isCurrent {
-            node.log.notice("Connecting to MASTER \(address.description)")
+            log.notice("Connecting to MASTER \(address.description)")
             do throws(PrimaryLinkError) {
                 try connect()
                 while isCurrent, isHandedOver.load(ordering: .sequentiallyConsistent) { sleep(milliseconds: -1) }
-                node.replication.changeStatus(self) { $0.phase = .connect }
+                replication.changeStatus(self) { $0.phase = .connect }
             } catch {
                 guard isCurrent else { return }
-                node.log.warning("Replication: \(error)")
-                node.replication.changeStatus(self) { $0.phase = .connect }
+                log.warning("Replication: \(error)")
+                replication.changeStatus(self) { $0.phase = .connect }
                 sleep(milliseconds: 1000)
             }
         }
@@ -97,34 +115,34 @@ final class PrimaryLink: Sendable {
 
     /// Synchronizes with the primary, and passes the connection to a worker.
     private func connect() throws(PrimaryLinkError) {
-        let configuration = node.configuration.withLock { $0 }
-        node.replication.changeStatus(self) { $0.phase = .connecting }
+        let configuration = storage.configuration.current
+        replication.changeStatus(self) { $0.phase = .connecting }
         let connection = try PrimaryConnection(
             address,
-            node.replicationConnector(configuration),
+            replication.encryption.replicationConnector(configuration),
             timeoutSeconds: configuration.replicationTimeoutSeconds
         )
         connection.isWanted = { self.isCurrent }
-        node.replication.changeStatus(self) { $0.phase = .handshake }
+        replication.changeStatus(self) { $0.phase = .handshake }
         try introduce(on: connection, configuration)
         // Long commands that began before this node became a replica may still add changes. No other node has these
         // changes, so the position from which this node continues must include them.
         if !asksForPromotion { try whenAllValuesAreHere() }
-        let (history, offset) = node.changeLog.resumePosition
-        let isFailover = asksForPromotion && node.replication.failover != nil
+        let (history, offset) = storage.changeLog.resumePosition
+        let isFailover = asksForPromotion && replication.failover != nil
         let position = [history ?? "?", history == nil ? "-1" : "\(offset + 1)"]
         let reply = try connection.ask(["PSYNC"] + position + (isFailover ? ["FAILOVER"] : []))
         if isFailover {
             guard reply.hasPrefix("+CONTINUE") || reply.hasPrefix("+FULLRESYNC") else {
-                node.log.warning("Failover target rejected psync request: \(reply)")
-                node.replication.endFailover(node, returnsToPrimary: true)
+                log.warning("Failover target rejected psync request: \(reply)")
+                replication.endFailover(returnsToPrimary: true)
                 throw .refused(reply)
             }
-            node.replication.endFailover(node, returnsToPrimary: false)
+            replication.endFailover(returnsToPrimary: false)
         }
         let words = reply.split(separator: " ").map(String.init)
         if words.first == "+CONTINUE" {
-            node.log.notice("Successful partial resynchronization with master.")
+            log.notice("Successful partial resynchronization with master.")
             return handOver(connection, history: words.count > 1 ? words[1] : history ?? "", at: offset)
         }
         guard words.count == 3, words[0] == "+FULLRESYNC", let start = Int64(words[2]),
@@ -132,8 +150,8 @@ final class PrimaryLink: Sendable {
         else {
             throw .refused(reply)
         }
-        node.log.notice("Full resync from master: \(words[1]):\(start)")
-        node.replication.changeStatus(self) { $0.phase = .sync }
+        log.notice("Full resync from master: \(words[1]):\(start)")
+        replication.changeStatus(self) { $0.phase = .sync }
         try load(
             IncomingSnapshot(on: connection, self, configuration),
             configuration,
@@ -150,7 +168,7 @@ final class PrimaryLink: Sendable {
         let isDone = Atomic<Bool>(false)
         while true {
             guard isCurrent else { throw .stopped }
-            node.onFirstWorker { [self] executor in
+            core.onFirstWorker { [self] executor in
                 _ = executor.withAllValues {
                     // This node may have become a primary since the last check.
                     guard isCurrent else { return }
@@ -180,7 +198,7 @@ final class PrimaryLink: Sendable {
         // Valkey then sends the newest RDB version that this server reads. Older servers refuse the option.
         _ = try connection.ask("REPLCONF", "version", Product.snapshotReaderVersion)
         // With this node's id, the primary can ask this replica to take over its slots.
-        if let id = node.core.conditions.current.slotMap?.ownID {
+        if let id = core.conditions.current.slotMap?.ownID {
             _ = try connection.ask("REPLCONF", "set-cluster-node-id", id.description)
         }
     }
@@ -199,6 +217,6 @@ final class PrimaryLink: Sendable {
             offset: offset,
             isNew: isNew
         )
-        node.core.post(.perform { $0.worker.adopt(stream) }, to: 0)
+        core.post(.perform { [host = replication.host] in host.adopt(stream, $0) }, to: 0)
     }
 }

@@ -26,6 +26,20 @@ struct PrimaryLinkStatus: Sendable {
     var snapshotByteCount = -1
 }
 
+/// The functions that `Replication` needs from the rest of the node. Those with an executor run on its worker.
+protocol ReplicationHost: AnyObject, Sendable {
+    /// Takes over the connection to the primary.
+    func adopt(_ stream: PrimaryStream, _ executor: Executor)
+    func disconnectPrimary(_ executor: Executor)
+    /// This node has got another primary, or has become a primary. All partitions are locked.
+    func roleDidChange(isReplica: Bool, _ executor: Executor)
+    /// A snapshot of the primary has replaced all data. All partitions are locked.
+    func dataWereReplaced()
+    /// Continues with the replica `id` after its snapshot.
+    func snapshotWasSent(to id: Int64, from offset: Int64, isComplete: Bool, _ executor: Executor)
+    func disconnectReplicas()
+}
+
 /// Thread: any.
 final class Replication: Sendable {
     /// How often replicas have connected, by the kind of their synchronization.
@@ -55,6 +69,12 @@ final class Replication: Sendable {
         var failover: PlannedFailover?
     }
 
+    let storage: Storage
+    let encryption: Encryption
+    /// Nil without cluster mode.
+    let cluster: ClusterPort?
+    unowned let host: any ReplicationHost
+    let writeQuorum = WriteQuorum()
     private let state = Mutex(State())
     /// The offset up to which the primary's stream was received. A part of it may not be applied yet.
     let receivedOffset = Atomic<Int64>(0)
@@ -62,6 +82,12 @@ final class Replication: Sendable {
     let receivedBytes = Atomic<Int>(0)
     let sentBytes = Atomic<Int>(0)
 
+    init(_ storage: Storage, _ encryption: Encryption, _ cluster: ClusterPort?, host: any ReplicationHost) {
+        (self.storage, self.encryption, self.cluster, self.host) = (storage, encryption, cluster, host)
+    }
+
+    var core: Core { storage.core }
+    var log: Log { storage.log }
     var rates: (received: Rate, sent: Rate) { state.withLock { $0.rates } }
 
     // MARK: Replicas
@@ -161,11 +187,11 @@ final class Replication: Sendable {
     }
 
     /// Starts a snapshot for waiting replicas. Called several times per second.
-    func serveReceivers(_ node: Node, _ configuration: Configuration, now: Int64) {
-        guard isSnapshotDue(configuration, now: now), node.reserveSnapshot() else { return }
+    func serveReceivers(_ configuration: Configuration, now: Int64) {
+        guard isSnapshotDue(configuration, now: now), storage.reserveSnapshot() else { return }
         let receivers = takeReceivers()
-        guard !receivers.isEmpty else { return node.releaseSnapshot() }
-        SnapshotDelivery(to: receivers, node, configuration).start()
+        guard !receivers.isEmpty else { return storage.releaseSnapshot() }
+        SnapshotDelivery(to: receivers, self, configuration).start()
     }
 
     // MARK: Failover
@@ -186,16 +212,16 @@ final class Replication: Sendable {
 
     /// Called several times per second on the first worker.
     func tick(_ executor: Executor, _ configuration: Configuration) {
-        let (node, now) = (executor.worker.node, executor.now)
+        let now = executor.now
         state.withLock { state in
             state.rates.received.note(Int64(receivedBytes.load(ordering: .relaxed)), at: now)
             state.rates.sent.note(Int64(sentBytes.load(ordering: .relaxed)), at: now)
         }
-        serveReceivers(node, configuration, now: now)
+        serveReceivers(configuration, now: now)
         continueFailover(executor)
         slowDownWrites(executor)
         if configuration.minReplicasToWrite > 0 || configuration.replicaWriteQuorum > 0 {
-            node.updateWriteRefusal(configuration)
+            updateWriteRefusal(configuration)
         }
         let (isPingDue, isForgotten) = state.withLock { state in
             let isDue = now - state.lastPing >= Int64(configuration.replicaPingSeconds) * 1000
@@ -205,37 +231,45 @@ final class Replication: Sendable {
             if isOld { state.aloneSince = nil }
             return (isDue && !state.replicas.isEmpty && state.primary == nil, isOld)
         }
-        if isPingDue, executor.core.conditions.current.pauses.isEmpty { node.changeLog.append(command: "PING") }
+        if isPingDue, executor.core.conditions.current.pauses.isEmpty { storage.changeLog.append(command: "PING") }
         guard isForgotten else { return }
-        node.log.notice(
+        log.notice(
             "Replication backlog freed after \(configuration.backlogLifetimeSeconds) seconds without replicas"
         )
-        executor.withPartitions(executor.core.partitions.all) { node.changeLog.forget(executor) }
+        executor.withPartitions(executor.core.partitions.all) { storage.changeLog.forget(executor) }
     }
 
     /// Pauses writes half of the time while a replica lags by more than half of its output buffer limit. The slowdown
     /// ends after five seconds, even if the replica has not caught up.
     private func slowDownWrites(_ executor: Executor) {
-        let (node, now) = (executor.worker.node, executor.now)
-        let pressure = node.changeLog.pressure
+        let now = executor.now
+        let pressure = storage.changeLog.pressure
         let isHigh = pressure > 0.5
         let (isNew, start) = state.withLock { state in
             let isNew = state.slowdownStart == nil && isHigh
             if isNew { state.slowdownStart = now } else if pressure < 0.25 { state.slowdownStart = nil }
             return (isNew, state.slowdownStart)
         }
-        if isNew { node.log.warning("A replica falls behind. Writes are slowed down for up to 5 seconds") }
+        if isNew { log.warning("A replica falls behind. Writes are slowed down for up to 5 seconds") }
         guard let start, isHigh, now - start < 5000 else { return }
         let phase = (now - start) % 200
         guard phase < 100 else { return }
         executor.withPartitions(executor.core.partitions.all) {
-            node.pause(.write, until: now + 100 - phase, for: .slowReplica, executor)
+            executor.pause(.write, until: now + 100 - phase, for: .slowReplica)
             executor.learnConditions()
         }
     }
 
+    /// Refuses writes while the disk fails, and while a primary has too few replicas.
+    func updateWriteRefusal(_ configuration: Configuration) {
+        let hasReplicas = primary != nil || hasEnoughReplicas(configuration, now: Clock.unixMilliseconds())
+        let text =
+            storage.writeRefusal(configuration) ?? (hasReplicas ? nil : "NOREPLICAS Not enough good replicas to write.")
+        if core.conditions.current.writeRefusal != text { core.conditions.change { $0.writeRefusal = text } }
+    }
+
     /// Whether writes are possible (`min-replicas-to-write`, `replica-write-quorum`).
-    func hasEnoughReplicas(_ configuration: Configuration, now: Int64) -> Bool {
+    private func hasEnoughReplicas(_ configuration: Configuration, now: Int64) -> Bool {
         // As in Redis, a lag of 0 switches the check off.
         let needed = configuration.minReplicasMaxLagSeconds == 0 ? 0 : configuration.minReplicasToWrite
         return (needed == 0 || countGood(within: configuration.minReplicasMaxLagSeconds, now: now) >= needed)
@@ -260,11 +294,10 @@ final class Replication: Sendable {
     /// Whether `link` is the current connection to the primary.
     func isCurrent(_ link: PrimaryLink) -> Bool { state.withLock { $0.link === link } }
 
-    /// Makes this node a replica of `primary`, or a primary if it is nil. All partitions must be locked. Only the first
-    /// worker may call this, because it has the connection to the present primary.
-    func follow(_ primary: SocketAddress?, _ executor: Executor, asksForPromotion: Bool = false) {
-        let node = executor.worker.node
-        let link = primary.map { PrimaryLink(to: $0, node, asksForPromotion: asksForPromotion) }
+    /// All partitions must be locked. Only the first worker may call this, because it has the connection to the present
+    /// primary.
+    private func switchRole(to primary: SocketAddress?, _ executor: Executor, asksForPromotion: Bool) {
+        let link = primary.map { PrimaryLink(to: $0, self, asksForPromotion: asksForPromotion) }
         let old = state.withLock { state in
             defer { (state.primary, state.link, state.status) = (primary, link, PrimaryLinkStatus()) }
             // After a promotion, the other replicas get the whole `repl-backlog-ttl` to connect.
@@ -274,28 +307,23 @@ final class Replication: Sendable {
         if !executor.core.isClusterEnabled {
             // For CONFIG GET and REWRITE. In a cluster, nodes.conf has the role.
             let address = primary.map { PrimaryAddress(host: $0.host, port: $0.port) }
-            node.configuration.withLock { $0.primary = address }
+            storage.configuration.withLock { $0.primary = address }
         }
         old?.stop()
-        if let client = executor.worker.primary { executor.worker.close(client) }
-        node.log.setRole(primary == nil ? "M" : "S")
-        node.oomScore.setRole(isReplica: primary != nil)
+        host.disconnectPrimary(executor)
+        log.setRole(primary == nil ? "M" : "S")
         if primary == nil {
-            node.changeLog.lead()
-            node.disconnectReplicas()
-            node.core.post(.perform { node.endTracking($0) }, to: 0)
+            storage.changeLog.lead()
+            host.disconnectReplicas()
         }
-        node.core.conditions.change { $0.primaryAddress = primary.map { "\($0.host):\($0.port)" } }
-        node.updateRole(executor.worker.configuration)
+        core.conditions.change { $0.primaryAddress = primary.map { "\($0.host):\($0.port)" } }
+        updateRole(storage.configuration.current)
         executor.learnConditions()
-        if primary != nil { node.endBlockedWrites() }
-        node.applyExpiryMode(executor.call.keyspaces)
-        node.applyMemoryLimit(executor.worker.configuration, executor)
+        executor.applyExpiryMode()
+        host.roleDidChange(isReplica: primary != nil, executor)
         link?.start()
     }
-}
 
-extension Node {
     /// Makes this node a replica of `primary`, or a primary if it is nil.
     ///
     /// - Parameters:
@@ -309,7 +337,7 @@ extension Node {
         core.post(
             .perform { [self] executor in
                 executor.withPartitions(core.partitions.all) {
-                    replication.follow(primary, executor, asksForPromotion: asksForPromotion)
+                    switchRole(to: primary, executor, asksForPromotion: asksForPromotion)
                 }
                 next()
             },
@@ -317,25 +345,10 @@ extension Node {
         )
     }
 
-    func endBlockedWrites() {
-        for worker in workers {
-            core.post(
-                .perform { executor in
-                    for client in executor.worker.clients.values { executor.endWrite(of: client) }
-                },
-                to: worker.index
-            )
-        }
-    }
-
-    func disconnectReplicas() {
-        for worker in workers { core.post(.perform { $0.worker.disconnectReplicas() }, to: worker.index) }
-    }
-
     /// Publishes what clients may do while this node is a replica.
     func updateRole(_ configuration: Configuration) {
-        let isReplica = replication.primary != nil
-        let isStale = isReplica && !configuration.replicaServesStaleData && replication.status.phase != .connected
+        let isReplica = primary != nil
+        let isStale = isReplica && !configuration.replicaServesStaleData && status.phase != .connected
         let isReadOnly = isReplica && configuration.isReplicaReadOnly
         writeQuorum.update(size: configuration.replicaWriteQuorum, isPrimary: !isReplica)
         let present = core.conditions.current
@@ -347,7 +360,7 @@ extension Node {
 
     /// Asks the replicas to confirm their offsets at once.
     func askForOffsets() {
-        changeLog.append(command: "REPLCONF", "GETACK", "*")
-        core.wake(workers: changeLog.readingWorkers)
+        storage.changeLog.append(command: "REPLCONF", "GETACK", "*")
+        core.wake(workers: storage.changeLog.readingWorkers)
     }
 }

@@ -7,16 +7,16 @@ internal import Synchronization
 struct ReplicationReport {
     typealias Fields = [(name: String, value: String)]
 
-    private let node: Node
+    private let replication: Replication
     private let now: Int64
     private let configuration: Configuration
 
-    init(_ node: Node, now: Int64) {
-        (self.node, self.now, configuration) = (node, now, node.configuration.withLock { $0 })
+    init(_ replication: Replication, now: Int64) {
+        (self.replication, self.now, configuration) = (replication, now, replication.storage.configuration.current)
     }
 
     var fields: Fields {
-        let (replication, log) = (node.replication, node.changeLog)
+        let log = replication.storage.changeLog
         let (history, backlog, replicas) = (log.history, log.backlog, replication.replicas)
         let primary = replication.primary
         var fields: Fields = [("role", primary == nil ? "master" : "slave")]
@@ -46,8 +46,8 @@ struct ReplicationReport {
     }
 
     private func fields(of primary: SocketAddress, _ status: PrimaryLinkStatus) -> Fields {
-        let offset = node.changeLog.endOffset
-        let receivedOffset = max(offset, node.replication.receivedOffset.load(ordering: .relaxed))
+        let offset = replication.storage.changeLog.endOffset
+        let receivedOffset = max(offset, replication.receivedOffset.load(ordering: .relaxed))
         var fields: Fields = [
             ("master_host", primary.host), ("master_port", "\(primary.port)"),
             ("master_link_status", status.phase == .connected ? "up" : "down"),

@@ -26,11 +26,11 @@ final class SnapshotReceiver: Sendable {
     /// Whether the snapshot's thread is using the connection.
     private let isTaken = Mutex(false)
 
-    init(_ client: Client, _ replica: Replica, wantsPosition: Bool) {
-        (clientID, worker, self.wantsPosition) = (client.id, client.worker, wantsPosition)
+    init(_ session: Session, _ transport: Transport, _ replica: Replica, wantsPosition: Bool) {
+        (clientID, worker, self.wantsPosition) = (session.id, session.worker, wantsPosition)
         (understandsEndMark, wantsOnlySnapshot) = (replica.understandsEndMark, replica.wantsOnlySnapshot)
         readsFieldExpiry = replica.readsFieldExpiry
-        transport = client.transport.duplicate()
+        self.transport = transport.duplicate()
     }
 
     deinit { if transport.file >= 0 { close(transport.file) } }
@@ -61,14 +61,14 @@ final class SnapshotReceiver: Sendable {
 /// One snapshot for one or several replicas. The snapshot is usually streamed to their sockets. If a replica must know
 /// the size in advance, or with `repl-diskless-sync no`, the snapshot is written to a file first.
 ///
-/// A save can take the snapshot instead of `start`. It calls `keepOpen` and `begin`, and at its end `sendSavedFile`.
-final class SnapshotDelivery: Sendable {
+/// A save can take the snapshot instead of `start`.
+final class SnapshotDelivery: SaveFollower {
     private struct Position {
         let history: String
         let offset: Int64
     }
 
-    private let node: Node
+    private let replication: Replication
     private let configuration: Configuration
     private let receivers: [SnapshotReceiver]
     /// Where the change log continues after the snapshot.
@@ -76,23 +76,23 @@ final class SnapshotDelivery: Sendable {
     /// A descriptor of the file that a save writes; −1 if there is none. `sendSavedFile` closes it.
     private let savedFile = Atomic<Int32>(-1)
 
-    init(to receivers: [SnapshotReceiver], _ node: Node, _ configuration: Configuration) {
-        (self.receivers, self.node, self.configuration) = (receivers, node, configuration)
+    init(to receivers: [SnapshotReceiver], _ replication: Replication, _ configuration: Configuration) {
+        (self.receivers, self.replication, self.configuration) = (receivers, replication, configuration)
     }
 
     /// Takes a snapshot for the replicas alone. The caller has reserved it.
     func start() {
-        node.log.notice("Starting BGSAVE for SYNC with target: replicas sockets")
-        node.log.notice("Background RDB transfer started by pid \(getpid())")
-        node.replication.isSendingSnapshot = true
-        let thread = SnapshotThread(node, configuration) { [self] in
-            ReplicaOutput(receivers, node.replication, configuration) { [self] in announcement }
+        replication.log.notice("Starting BGSAVE for SYNC with target: replicas sockets")
+        replication.log.notice("Background RDB transfer started by pid \(getpid())")
+        replication.isSendingSnapshot = true
+        let thread = SnapshotThread(replication.storage, configuration) { [self] in
+            ReplicaOutput(receivers, replication, configuration) { [self] in announcement }
         }
         thread.start(
             atStart: { [self] executor in begin(executor) },
             atEnd: { [self] result in
-                node.replication.isSendingSnapshot = false
-                node.releaseSnapshot()
+                replication.isSendingSnapshot = false
+                replication.storage.releaseSnapshot()
                 end(result)
             }
         )
@@ -100,7 +100,7 @@ final class SnapshotDelivery: Sendable {
 
     /// Keeps the file of a save readable, even if a later save replaces it.
     func keepOpen(_ file: ReplacementFile) {
-        node.log.notice("The waiting replicas will get the file of this save")
+        replication.log.notice("The waiting replicas will get the file of this save")
         savedFile.store(fcntl(file.file, F_DUPFD_CLOEXEC, 0), ordering: .relaxed)
     }
 
@@ -114,7 +114,7 @@ final class SnapshotDelivery: Sendable {
             close(file)
             return end(result)
         }
-        let output = ReplicaOutput(receivers, node.replication, configuration, saved: (file, byteCount)) { [self] in
+        let output = ReplicaOutput(receivers, replication, configuration, saved: (file, byteCount)) { [self] in
             announcement
         }
         output.begin()
@@ -129,11 +129,11 @@ final class SnapshotDelivery: Sendable {
     /// Runs at the moment of the snapshot, with all partitions locked.
     func begin(_ executor: Executor) {
         if executor.call.hasVolatileFields, !receivers.allSatisfy(\.readsFieldExpiry) {
-            node.log.warning(
+            replication.log.warning(
                 "A replica may refuse the snapshot: hash fields with an expiry need the RDB format of Valkey 9"
             )
         }
-        let log = node.changeLog
+        let log = replication.storage.changeLog
         log.keep(executor)
         log.selectAgain()
         let offset = log.endOffset
@@ -154,14 +154,14 @@ final class SnapshotDelivery: Sendable {
         switch result {
         case .success(let byteCount):
             isComplete = true
-            node.log.notice("Background RDB transfer terminated with success, \(byteCount) bytes")
-        case .failure(let error): node.log.warning("Background RDB transfer error: \(error)")
+            replication.log.notice("Background RDB transfer terminated with success, \(byteCount) bytes")
+        case .failure(let error): replication.log.warning("Background RDB transfer error: \(error)")
         }
         for receiver in receivers {
-            node.core.post(
-                .perform { [isComplete] executor in
+            replication.core.post(
+                .perform { [isComplete, host = replication.host] executor in
                     let isComplete = isComplete && !receiver.isLost.load(ordering: .relaxed)
-                    executor.worker.snapshotWasSent(to: receiver.clientID, from: offset, isComplete: isComplete)
+                    host.snapshotWasSent(to: receiver.clientID, from: offset, isComplete: isComplete, executor)
                 },
                 to: receiver.worker
             )

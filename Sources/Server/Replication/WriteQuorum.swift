@@ -48,21 +48,22 @@ final class WriteQuorum: Sendable {
     }
 
     /// After a replica's ACK, advances `confirmed` if possible, and wakes the workers to send held replies.
-    func replicaDidConfirm(_ node: Node) {
+    func replicaDidConfirm(_ replication: Replication) {
         let size = size.load(ordering: .relaxed)
-        guard size > 0, let offset = node.replication.offset(confirmedBy: size), !hasConfirmed(offset) else { return }
+        guard size > 0, let offset = replication.offset(confirmedBy: size), !hasConfirmed(offset) else { return }
         confirmed.store(offset, ordering: .releasing)
-        node.core.wakeWorkers()
-        askReplicas(node)
+        replication.core.wakeWorkers()
+        askReplicas(replication)
     }
 
     /// Asks the replicas to confirm the last changes at once. Otherwise they do so once per second.
     ///
     /// - Parameter isRepeated: whether to ask even if too few replicas have answered the last REPLCONF GETACK.
-    func askReplicas(_ node: Node, isRepeated: Bool = false) {
-        let end = node.changeLog.lastChangeOffset
-        guard isMissing(node.changeLog), isRepeated || hasConfirmed(asked.load(ordering: .relaxed)) else { return }
+    func askReplicas(_ replication: Replication, isRepeated: Bool = false) {
+        let end = replication.storage.changeLog.lastChangeOffset
+        guard isMissing(replication.storage.changeLog), isRepeated || hasConfirmed(asked.load(ordering: .relaxed))
+        else { return }
         asked.store(end, ordering: .relaxed)
-        node.askForOffsets()
+        replication.askForOffsets()
     }
 }

@@ -34,11 +34,12 @@ struct ClusterRequest: Sendable {
 /// Thread: any.
 final class ClusterPort: Sendable {
     let mailbox: Mailbox<ClusterRequest>
+    /// The cluster's thread sleeps in this poller, and a request wakes it.
+    let poller = Poller()
     private let links = Atomic<Int>(0)
     private let unsent = Atomic<Int>(0)
 
-    /// - Parameter wake: wakes the cluster's thread.
-    init(wake: @escaping @Sendable () -> Void) { mailbox = Mailbox(wake: wake) }
+    init() { mailbox = Mailbox { [poller] in poller.wake() } }
 
     /// The number of links on the cluster bus.
     var linkCount: Int {

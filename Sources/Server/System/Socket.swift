@@ -251,3 +251,10 @@ enum Socket {
         }
     }
 }
+
+extension SystemError {
+    /// Whether the error means that this machine lacks the address or its whole family.
+    var isAboutMissingAddress: Bool {
+        [ENOENT, EADDRNOTAVAIL, EPROTONOSUPPORT, EAFNOSUPPORT, EPFNOSUPPORT, ENOPROTOOPT].contains(code)
+    }
+}

@@ -1,0 +1,86 @@
+// The end of a slot migration on the target: it takes the slots, or deletes the keys. `SlotMigration` has all steps.
+
+internal import Cluster
+internal import Commands
+internal import Engine
+internal import Keyspace
+internal import Synchronization
+
+/// The state of a connection that moves slots here. Thread: its worker's.
+final class SlotImport {
+    let migration: SlotMigration
+    /// Allows the source's commands to use the slots, and no others.
+    let map: SlotMap
+    /// Messages that are sent when the current commands have run.
+    var messages: [SlotMigrationMessage] = []
+    /// When this node asked the source for the slots, in milliseconds since boot. If the source grants them, it pauses
+    /// writes for at least two seconds from then.
+    var ownershipRequestTime: Int64 = 0
+
+    init(_ migration: SlotMigration) { (self.migration, map) = (migration, SlotMap(importing: migration.slots)) }
+}
+
+extension SlotMigrations {
+    /// Asks the cluster's thread to take the slots, and then makes their keys visible.
+    ///
+    /// - Parameter deadline: in milliseconds since boot.
+    func takeSlots(of migration: SlotMigration, before deadline: Int64) {
+        guard let cluster, let source = migration.source else { return }
+        cluster.tell { [self] context in
+            // FLUSHALL may have deleted the keys.
+            guard migration.current == .isGranted else { return }
+            guard Clock.bootMilliseconds() < deadline else {
+                return abandonImport(migration, .silence, evenIfGranted: true)
+            }
+            do throws(ClusterError) {
+                try context.state.take(migration.slots, from: source, at: context.now)
+            } catch {
+                return abandonImport(migration, SlotMigrationFailure(error.text), evenIfGranted: true)
+            }
+            migration.move(to: .succeeded)
+            // The next request runs after nodes.conf was saved and the slot map was published.
+            cluster.tell { [self] _ in core.post(.perform { [self] in conclude(migration, $0) }, to: 0) }
+        }
+    }
+
+    /// Ends a migration to this node, and deletes the keys that it has brought. Does nothing if the migration has not
+    /// begun or has ended, or if the source has granted the slots and `evenIfGranted` is false. Thread: any.
+    func abandonImport(_ migration: SlotMigration, _ failure: SlotMigrationFailure, evenIfGranted: Bool = false) {
+        guard let importer = migration.abandon(failure.message, evenIfGranted: evenIfGranted) else { return }
+        // The source's commands must not run any more while the keys are deleted.
+        core.post(
+            .perform { [self] executor in
+                closeSource(migration, executor)
+                core.dropKeys(of: migration.slots, log) { [self] executor in
+                    migration.move(to: .failed, failure.message)
+                    conclude(migration, executor)
+                }
+            },
+            to: importer
+        )
+    }
+
+    /// Stops hiding the slots, and tells the replicas the result.
+    private func conclude(_ migration: SlotMigration, _ executor: Executor) {
+        executor.withPartitions(core.partitions.all) {
+            for slot in migration.slots { executor.call.keyspace(ofSlot: slot).reveal(slot) }
+            storage.changeLog.append(words: migration.end)
+            storage.changeLog.migrationsDidChange(by: -1, executor)
+        }
+        executor.wakeReaders()
+        let progress = migration.progress
+        log.notice("\(migration.description): \(progress.state.rawValue). \(progress.message)")
+    }
+}
+
+extension SlotMigration {
+    /// Whether the source's commands must not run any more.
+    var hasEnded: Bool { current.isFinal || current == .cleansUp }
+
+    /// The command that tells the replicas of the target the result.
+    var end: [String] {
+        let progress = progress
+        let message = progress.message.isEmpty ? [] : ["MESSAGE", progress.message]
+        return ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", progress.state.rawValue, "NAME", "\(name)"] + message
+    }
+}

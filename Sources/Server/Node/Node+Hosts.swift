@@ -1,0 +1,57 @@
+// Connects storage and replication with the workers and with the parts above them.
+
+internal import Commands
+internal import Configuration
+internal import Engine
+
+extension Node: StorageHost {
+    func writeRefusalDidChange() { replication.updateWriteRefusal(configuration.current) }
+    func diskStateDidChange(_ executor: Executor) { executor.worker.diskStateDidChange() }
+    func markReceivedPosition(_ executor: Executor) { executor.worker.markReceivedPosition() }
+    func replayDidFail(_ executor: Executor) { executor.worker.changeDidFail(isFromPrimary: false) }
+    func recordForMigrations(_ effects: Effects) { slotMigrations.record(effects) }
+    var slotImports: [String] { slotMigrations.facts }
+
+    func takeWaitingReplicas(_ configuration: Configuration) -> (any SaveFollower)? {
+        let receivers = replication.takeReceivers()
+        return receivers.isEmpty ? nil : SnapshotDelivery(to: receivers, replication, configuration)
+    }
+
+    func makeReplaySession() -> Session {
+        // The bodies of server commands expect a `Client`, and a damaged file may contain any command.
+        let nowhere = SocketAddress(host: "", port: 0)
+        let session = Client(
+            id: 0,
+            worker: 0,
+            transport: Transport(file: -1),
+            peer: nowhere,
+            local: nowhere,
+            isUnixSocket: false,
+            now: Clock.unixMilliseconds(),
+            isAuthenticated: true
+        )
+        session.isClosed = true
+        return session
+    }
+}
+
+extension Node: ReplicationHost {
+    func adopt(_ stream: PrimaryStream, _ executor: Executor) { executor.worker.adopt(stream) }
+    func disconnectPrimary(_ executor: Executor) { executor.worker.primary.map(executor.worker.close) }
+    func disconnectReplicas() { onAllWorkers { $0.disconnectReplicas() } }
+    func dataWereReplaced() { slotMigrations.forgetTracked() }
+
+    func snapshotWasSent(to id: Int64, from offset: Int64, isComplete: Bool, _ executor: Executor) {
+        executor.worker.snapshotWasSent(to: id, from: offset, isComplete: isComplete)
+    }
+
+    func roleDidChange(isReplica: Bool, _ executor: Executor) {
+        oomScore.setRole(isReplica: isReplica)
+        applyMemoryLimit(executor.worker.configuration, executor)
+        if isReplica {
+            onAllWorkers { worker in worker.clients.values.forEach(worker.executor.endWrite) }
+        } else {
+            core.post(.perform { [slotMigrations] in slotMigrations.endTracking($0) }, to: 0)
+        }
+    }
+}

@@ -1,0 +1,79 @@
+// Opens the TCP sockets for clients, and raises the limit of open files for them.
+
+internal import Configuration
+internal import Glibc
+
+extension Node {
+    /// Opens a listening socket for each address of `bind`. An address with a minus sign may be missing on this
+    /// machine.
+    func tcpListeners(on port: Int, _ configuration: Configuration) throws(SystemError) -> [Int32] {
+        var files: [Int32] = []
+        do throws(SystemError) {
+            for bind in configuration.binds {
+                let isOptional = bind.hasPrefix("-")
+                let host = isOptional ? String(bind.dropFirst()) : bind
+                do throws(SystemError) {
+                    files.append(
+                        try Socket.listen(host: host, port: port, ListeningOptions(configuration))
+                    )
+                } catch {
+                    guard isOptional, error.isAboutMissingAddress else {
+                        log.warning(
+                            "Warning: Could not create server TCP listening socket \(host):\(port): "
+                                + error.description
+                        )
+                        throw error
+                    }
+                }
+            }
+        } catch {
+            files.forEach { close($0) }
+            throw error
+        }
+        return files
+    }
+
+    /// Closes the TCP sockets of `old`, and listens on the addresses of `new`.
+    func relisten(_ old: Configuration, _ new: Configuration) throws(SystemError) {
+        // `old` and `new` may share addresses, so the old sockets are closed first, and reopened after a failure.
+        listeners.close(keepingUnixSocket: true)
+        do throws(SystemError) {
+            for (port, kind) in new.clientPorts { listeners.add(try tcpListeners(on: port, new), kind: kind) }
+        } catch {
+            listeners.close(keepingUnixSocket: true)
+            for (port, kind) in old.clientPorts { listeners.add((try? tcpListeners(on: port, old)) ?? [], kind: kind) }
+            throw error
+        }
+    }
+
+    /// The number of descriptors that are reserved in addition to those for clients.
+    static let reservedFiles = 32
+
+    /// Raises the limit of open files if necessary. Returns false if the system refuses.
+    func raiseFileLimit(for clients: Int) -> Bool {
+        var limit = rlimit()
+        let wanted = rlim_t(clamping: clients) + rlim_t(Self.reservedFiles)
+        guard unsafe getrlimit(__rlimit_resource_t(7), &limit) == 0 else { return false }
+        guard limit.rlim_cur < wanted else { return true }
+        var raised = rlimit(rlim_cur: wanted, rlim_max: max(limit.rlim_max, wanted))
+        if unsafe setrlimit(__rlimit_resource_t(7), &raised) == 0 { return true }
+        // Without privileges, the process can still use its hard limit.
+        limit.rlim_cur = limit.rlim_max
+        unsafe setrlimit(__rlimit_resource_t(7), &limit)
+        return false
+    }
+
+    /// The number of clients that the current limit of open files allows.
+    var mostClients: Int {
+        var limit = rlimit()
+        unsafe getrlimit(__rlimit_resource_t(7), &limit)
+        return max(1, Int(clamping: limit.rlim_cur) - Self.reservedFiles)
+    }
+}
+
+extension Configuration {
+    /// The TCP ports on which the node listens for clients.
+    var clientPorts: [(port: Int, kind: Listeners.Kind)] {
+        [(port: port, kind: .tcp), (port: tls.port, kind: .tls)].filter { $0.port != 0 }
+    }
+}

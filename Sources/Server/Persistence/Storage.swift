@@ -1,0 +1,95 @@
+// The data on the disk: the state that saving, loading and the append-only file share.
+
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Synchronization
+
+/// The functions that `Storage` needs from the rest of the node. Those with an executor run on its worker.
+protocol StorageHost: AnyObject, Sendable {
+    /// `Storage.writeRefusal` may have changed.
+    func writeRefusalDidChange()
+    /// The append-only file has begun or stopped to fail.
+    func diskStateDidChange(_ executor: Executor)
+    /// Returns the replicas that wait for a snapshot, so that they get the file of a save; nil if none waits.
+    func takeWaitingReplicas(_ configuration: Configuration) -> (any SaveFollower)?
+    /// On a replica, notes its position in the append-only file.
+    func markReceivedPosition(_ executor: Executor)
+    /// The running slot imports, as values of auxiliary fields for an RDB file.
+    var slotImports: [String] { get }
+    /// Gets all changes while a slot migration is running.
+    func recordForMigrations(_ effects: Effects)
+    /// Returns a session without a connection, for the commands of the append-only file.
+    func makeReplaySession() -> Session
+    /// A command of the append-only file has failed. The error is still in the executor's reply.
+    func replayDidFail(_ executor: Executor)
+}
+
+/// Thread: any.
+final class Storage: @unchecked Sendable {
+    let core: Core
+    let log: Log
+    let configuration: ConfigurationStore
+    unowned let host: any StorageHost
+
+    // These three are created in `init`, because two threads could otherwise create one at the same time.
+    private(set) lazy var saver = Saver(self)
+    private(set) lazy var appendOnlyFile = AppendOnlyFile(self, configuration.current)
+    private(set) lazy var changeLog = ChangeLog(appendOnlyFile, host)
+    let confirmationWaits = ConfirmationWaits()
+
+    let isSnapshotRunning = Atomic<Bool>(false)
+    /// Wakes the thread that writes the running snapshot.
+    let snapshotPoller = Poller()
+    /// The pause after each key in a snapshot, in microseconds.
+    let saveDelay = Atomic<Int>(0)
+    /// The number of snapshots that were given up, because too many copies waited to be written.
+    let givenUpSnapshots = Atomic<Int>(0)
+    let saveProgress = Mutex(SaveProgress())
+    /// The pause after each key that is loaded, in microseconds.
+    let loadDelay = Atomic<Int>(0)
+    /// How far the current loading is, and the results of the last one.
+    let loading = Mutex(LoadingStatus())
+    /// Whether checksums of payloads and files are ignored (DEBUG SET-SKIP-CHECKSUM-VALIDATION).
+    let skipsChecksums = Atomic<Bool>(false)
+    /// The memory of all keys. The first worker tries to measure it every second.
+    let keyByteCount = Atomic<Int>(0)
+
+    init(_ core: Core, _ log: Log, _ configuration: ConfigurationStore, host: any StorageHost) {
+        (self.core, self.log, self.configuration, self.host) = (core, log, configuration, host)
+        _ = (saver, changeLog)
+    }
+
+    /// Adopts a changed configuration. All partitions must be locked.
+    func adopt(_ configuration: Configuration, _ executor: Executor) {
+        changeLog.setLimits(
+            backlogByteCount: configuration.backlogByteCount,
+            replicaLimit: configuration.clientOutputBufferLimits[.replica].hardBytes
+        )
+        saveDelay.store(configuration.saveDelayMicroseconds, ordering: .relaxed)
+        loadDelay.store(configuration.loadDelayMicroseconds, ordering: .relaxed)
+        // During loading, this call is left to `endLoading`.
+        if !isLoading { appendOnlyFile.adopt(configuration, executor) }
+    }
+
+    /// Reserves the right to run a snapshot. Returns false if another one is running.
+    func reserveSnapshot() -> Bool { !isSnapshotRunning.exchange(true, ordering: .acquiring) }
+    func releaseSnapshot() { isSnapshotRunning.store(false, ordering: .releasing) }
+
+    /// Returns the error for writes while the append-only file cannot be written, and after a failed save if
+    /// `stop-writes-on-bgsave-error` is on and there are `save` points.
+    func writeRefusal(_ configuration: Configuration) -> String? {
+        if let error = appendOnlyFile.status.withLock({ $0.isOn ? $0.writeError : nil }) {
+            return "MISCONF Errors writing to the AOF file: \(error)"
+        }
+        let stops = saver.status.hasFailed && configuration.stopsWritesAfterFailedSave
+        return stops && !configuration.savePoints.isEmpty ? Self.failedSaveText : nil
+    }
+
+    private static let failedSaveText = """
+        MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. Commands that \
+        may modify the data set are disabled, because this instance is configured to report errors during writes if RDB \
+        snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB \
+        error.
+        """
+}
