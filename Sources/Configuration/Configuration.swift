@@ -249,7 +249,7 @@ public struct Configuration: Sendable {
     public var isReplicaAnnounced = true
     public var replicationTimeoutSeconds = 60
     public var replicaPingSeconds = 10
-    public var snapshotLoading = SnapshotLoading.afterRemoval
+    public var snapshotLoading = SnapshotLoading.besideOldData
     public var isReplicationDiskless = true
     /// How long a primary waits for more replicas before it begins a snapshot for them.
     public var disklessDelaySeconds = 5

@@ -117,7 +117,6 @@ import Testing
         ("rdbcompression", "yes"),
         ("repl-backlog-ttl", "3600"),
         ("repl-disable-tcp-nodelay", "no"),
-        ("repl-diskless-load", "disabled"),
         ("repl-diskless-sync", "yes"),
         ("repl-diskless-sync-delay", "5"),
         ("repl-diskless-sync-max-replicas", "0"),
@@ -200,6 +199,10 @@ import Testing
 
     @Test func `for the old data of a replica are the same as in Valkey 9.1`() {
         #expect(Configuration().value(of: "replica-lazy-flush").map(text) == "yes")
+    }
+
+    @Test func `keep the old data of a replica while it loads new ones`() {
+        #expect(Configuration().value(of: "repl-diskless-load").map(text) == "swapdb")
     }
 
     @Test func `for the backlog are the same as in Valkey 9.1`() {

@@ -1,6 +1,8 @@
-"""Replicas with `repl-diskless-load swapdb`: they load a snapshot beside their old data, and exchange both at the end."""
+"""By default (`repl-diskless-load swapdb`), replicas load a snapshot beside their old data, and exchange both at the end."""
 
+import signal
 import socket
+import subprocess
 
 import pytest
 
@@ -13,7 +15,7 @@ from wire import Null, command, wait_for
 pytestmark = pytest.mark.apus_only
 
 OPTIONS = (
-    "--repl-diskless-load", "swapdb", "--repl-diskless-sync-delay", 0, "--repl-backlog-size", "16kb",
+    "--repl-diskless-sync-delay", 0, "--repl-backlog-size", "16kb",
     "--enable-debug-command", "yes", "--rdbcompression", "no",
 )
 #: The number of keys that DEBUG POPULATE creates. With SLOWLY, loading them takes some seconds.
@@ -211,19 +213,50 @@ def test_a_damaged_snapshot_leaves_the_old_data_and_their_position(start, worker
     primary.close()
 
 
-def test_data_of_another_history_are_not_served_during_the_loading(pair):
-    """A replica with other data than its new primary refuses clients until the new data are loaded, as in Redis."""
+@pytest.mark.parametrize("version", ["7.2", "7.0"])
+def test_data_of_another_history_are_served_during_the_loading_except_as_redis_7_0(pair, version):
     primary, replica = pair
+    assert replica.call("CONFIG", "SET", "compatible-version", version) == "OK"
     assert replica.call("REPLICAOF", "NO", "ONE") == "OK"
     assert replica.call("SET", "key:1", "mine") == "OK"
     before = contents(replica)
     assert replica.call("REPLICAOF", "127.0.0.1", primary.port) == "OK"
-    wait_for(lambda: replica.client().info("persistence")["loading"] == 1, what="the replica is loading")
+    if version == "7.0":
+        wait_for(lambda: replica.call("GET", "key:1") == LOADING, what="clients are refused")
+    else:
+        wait_for(lambda: is_staging(replica), what="the replica is loading")
+        assert replica.call("GET", "key:1") == b"mine"
+
+    finish(replica, primary)
+    assert contents(replica) == contents(primary) != before
+
+
+def test_an_empty_replica_refuses_clients_and_then_saves_the_new_data(start):
+    primary, replica = start("apus", *OPTIONS), start("apus", *OPTIONS, *SLOWLY, "--save", "3600 1000000")
+    assert primary.call("DEBUG", "POPULATE", KEYS, "key", SIZE) == "OK"
+    assert replica.call("REPLICAOF", "127.0.0.1", primary.port) == "OK"
     wait_for(lambda: replica.call("GET", "key:1") == LOADING, what="clients are refused")
 
-    replica.call("CONFIG", "SET", "key-load-delay", 0)
-    wait_for_replica(replica, primary)
-    assert contents(replica) == contents(primary) != before
+    finish(replica, primary)
+    replica.wait_for_log("DB saved on disk")
+    replica.options += ["--key-load-delay", "0"]
+    assert replica.restart(signal.SIGKILL).call("DBSIZE") == KEYS
+
+
+def test_the_old_data_are_removed_first_if_memory_is_short(start, tmp_path):
+    (tmp_path / "meminfo").write_text("MemTotal: 4000000 kB\nMemAvailable: 1000 kB\n")
+    prefix = ["unshare", "--mount", "sh", "-c", f'mount --bind {tmp_path}/meminfo /proc/meminfo && exec "$@"', "-"]
+    if subprocess.run([*prefix, "true"], capture_output=True).returncode:
+        pytest.skip("mount namespaces are not permitted")
+    primary, replica = start("apus", *OPTIONS), start("apus", *OPTIONS, start=False)
+    replica.prefix = prefix
+    assert replica.start().call("DEBUG", "POPULATE", KEYS, "old", SIZE) == "OK"
+    write(primary, seed=1)
+
+    follow(replica, primary)
+
+    assert "The old data are removed first" in replica.log()
+    assert contents(replica) == contents(primary)
 
 
 def test_the_append_only_file_and_replicas_of_the_replica_follow(start, workers, pair):

@@ -62,14 +62,8 @@ struct MemoryReport {
         unwrittenChanges = call.node.storage.appendOnlyFile.bufferedByteCount
         busLinks = call.node.cluster?.unsentByteCount ?? 0
         used = startup + keyspace + clients + backlog + slowReplicas + unwrittenChanges
-        resident = Self.residentByteCount()
+        resident = SystemMemory.residentByteCount
         peak = call.node.peakMemory.max(used, ordering: .relaxed).newValue
         system = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
-    }
-
-    private static func residentByteCount() -> Int {
-        guard let text = Files.read("/proc/self/statm")?.text else { return 0 }
-        let fields = text.split(separator: " ")
-        return fields.count > 1 ? (Int(fields[1]) ?? 0) * sysconf(Int32(_SC_PAGESIZE)) : 0
     }
 }

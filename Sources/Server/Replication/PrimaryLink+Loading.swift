@@ -14,22 +14,50 @@ extension PrimaryLink {
     func load(_ snapshot: IncomingSnapshot, _ configuration: Configuration, continuesHistory: Bool)
         throws(PrimaryLinkError)
     {
-        let mode = configuration.snapshotLoading
-        let needsFile = mode == .withoutFileIfEmpty ? try hasData() : mode == .afterRemoval
+        let old = try describeData()
+        var mode = configuration.snapshotLoading
+        // The new data probably need as much memory as the old ones.
+        if mode == .besideOldData, old.byteCount > SystemMemory.availableByteCount {
+            log.warning("The memory is too small for the old and the new data. The old data are removed first")
+            mode = .afterRemoval
+        }
+        let needsFile = mode == .withoutFileIfEmpty ? !old.isEmpty : mode == .afterRemoval
         let file = needsFile ? try snapshot.store() : nil
         log.notice("MASTER <-> REPLICA sync: Loading DB in memory")
         if mode == .besideOldData {
-            try loadBesideOldData(snapshot, servesOldData: continuesHistory)
+            let isUseful = continuesHistory || old.isUseful && configuration.compatibleVersion != .redis70
+            try loadBesideOldData(snapshot, servesOldData: isUseful)
         } else {
             try loadAfterRemoval(snapshot, storedIn: file)
-            if let file { snapshot.keep(file) }  // Clients need not wait for the sync.
+        }
+        if let file {
+            snapshot.keep(file)  // Clients need not wait for the sync.
+        } else if !configuration.savePoints.isEmpty {
+            storage.saver.schedule()  // The RDB file still has the old data.
         }
     }
 
-    private func hasData() throws(PrimaryLinkError) -> Bool {
-        let hasKeys = Atomic<Bool>(false)
-        try whenAllValuesAreHere { hasKeys.store($0.call.keyspaces.contains { $0.totalCount > 0 }, ordering: .relaxed) }
-        return hasKeys.load(ordering: .relaxed) || !core.scripts.librarySources.isEmpty
+    private struct OldData {
+        var byteCount = 0
+        var isEmpty = true
+        /// Whether there are keys that clients may ask for. The keys of another shard do not count.
+        var isUseful = false
+    }
+
+    private func describeData() throws(PrimaryLinkError) -> OldData {
+        let result = Mutex(OldData())
+        try whenAllValuesAreHere { executor in
+            let (keyspaces, map) = (executor.call.keyspaces, executor.core.conditions.current.slotMap)
+            let hasKeys = keyspaces.contains { $0.totalCount > 0 }
+            let old = OldData(
+                byteCount: keyspaces.reduce(0) { $0 + $1.usedBytes },
+                isEmpty: !hasKeys && executor.core.scripts.librarySources.isEmpty,
+                isUseful: map.map { map in keyspaces.contains { $0.slotsWithKeys.contains(where: map.isMine) } }
+                    ?? hasKeys
+            )
+            result.withLock { $0 = old }
+        }
+        return result.withLock { $0 }
     }
 
     // MARK: Removing the old data first

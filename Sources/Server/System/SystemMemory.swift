@@ -1,0 +1,25 @@
+// How much memory the process has, and how much more it can get, according to the kernel.
+
+internal import Glibc
+internal import Protocol
+
+enum SystemMemory {
+    static var residentByteCount: Int {
+        (number(in: "/proc/self/statm", at: 1) ?? 0) * sysconf(Int32(_SC_PAGESIZE))
+    }
+
+    /// The bytes that the process can still allocate, within the memory of the machine and the limit of its container.
+    /// `Int.max` if the kernel tells neither.
+    static var availableByteCount: Int {
+        let machine = number(in: "/proc/meminfo", after: "MemAvailable:").map { min($0, .max >> 10) << 10 }
+        let limit = number(in: "/sys/fs/cgroup/memory.max") ?? number(in: "/sys/fs/cgroup/memory/memory.limit_in_bytes")
+        return min(machine ?? .max, limit.map { $0 - residentByteCount } ?? .max)
+    }
+
+    /// Returns the word with this index in a file, if it is a number. With `label`, the words after the label count.
+    private static func number(in path: String, after label: Substring? = nil, at index: Int = 0) -> Int? {
+        guard let words = Files.read(path)?.text.split(whereSeparator: \.isWhitespace) else { return nil }
+        let rest = label.map { label in words.drop { $0 != label }.dropFirst() } ?? words[...]
+        return rest.dropFirst(index).first.flatMap { Int($0) }
+    }
+}
