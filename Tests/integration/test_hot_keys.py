@@ -109,7 +109,7 @@ def test_no_window_is_complete_after_a_reset(start, line):
 
 
 def test_a_full_synchronization_deletes_the_counts(start):
-    primary, replica = start("apus", "--repl-diskless-sync-delay", 0), start("apus", *SAMPLE_ALL)
+    primary, replica = start("apus", "--repl-diskless-sync-delay", 0), start("apus", *SAMPLE_ALL, "--repl-diskless-load", "disabled")
     freeze(replica, "GET a")
 
     replica.call("REPLICAOF", *primary.address)

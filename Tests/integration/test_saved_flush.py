@@ -36,7 +36,7 @@ def test_the_file_keeps_the_functions(start, kind):
 def test_a_replica_saves_too_and_its_file_has_no_offset(start, workers):
     primary = start("apus", "--repl-diskless-sync-delay", 0)
     primary.call("SET", "flushed-key", "v")
-    replica = start("apus", *SAVE_POINT, "--replicaof", *primary.address, workers=workers)
+    replica = start("apus", *SAVE_POINT, "--repl-diskless-load", "disabled", "--replicaof", *primary.address, workers=workers)
     replica.wait_for_link()
     replica.call("SAVE")
 

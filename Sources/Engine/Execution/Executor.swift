@@ -11,7 +11,6 @@
 //     serve      run blocked commands that wait for the changed keys (`Executor+Waiting`)
 //     release    unlock, at the end of the run or before other partitions are locked
 
-internal import CSystem
 public import Cluster
 public import Commands
 internal import Keyspace
@@ -101,8 +100,13 @@ public final class Executor {
     /// Chooses the accesses that HOTKEYS counts.
     var sampler: SeededGenerator
     public var latency = LatencyMonitor()
+    /// How long the slices of maintenance have locked a partition.
+    public private(set) var maintenanceSlices = LatencyHistogram()
     /// Nil while `cluster-slot-stats-enabled` is off.
     public internal(set) var slotStatistics: SlotStatistics?
+
+    /// Work that waits for the worker's next tick.
+    var workOfTick: [@Sendable (Executor) -> Void] = []
 
     /// The session whose commands are running.
     public internal(set) var session: Session?
@@ -246,6 +250,7 @@ public final class Executor {
     /// Resets the counters of INFO.
     public func resetStatistics() {
         statistics.reset()
+        maintenanceSlices = LatencyHistogram()
         slotStatistics?.reset()
         call.resetStatistics()
         core.scripts.resetStatistics()
@@ -481,7 +486,7 @@ public final class Executor {
 
     /// Reads the counter, so that the next command's duration does not include the work before this call.
     @inline(__always)
-    func readCounter() { lastEnd = apus_ticks() }
+    func readCounter() { lastEnd = core.ticks.now() }
 
     /// Counts and logs a call that has failed or was slow.
     @inline(never)

@@ -7,6 +7,10 @@ public import Configuration
 public import Engine
 public import Keyspace
 internal import Protocol
+internal import Synchronization
+
+/// Each reading advances this counter by a microsecond, so time limits end at the same point when a seed is repeated.
+private let tickCounter = Atomic<UInt64>(0)
 
 /// A node with a simulated clock and seeded random numbers, so that tests can be repeated.
 public final class TestNode {
@@ -50,15 +54,23 @@ public final class TestNode {
     }
 
     /// - Parameter others: additional commands that the engine does not have.
-    public init(workers: Int = 1, cluster: Bool = false, seed: UInt64 = 4711, others: [Command] = []) {
+    public convenience init(workers: Int = 1, cluster: Bool = false, seed: UInt64 = 4711, others: [Command] = []) {
+        self.init(Self.table(adding: others), workers: workers, cluster: cluster, seed: seed)
+    }
+
+    static func table(adding others: [Command] = []) -> CommandTable {
+        CommandTable(families: [
+            StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
+            HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
+            SortCommands.all, TransactionCommands.all, PubSubCommands.all,
+            others,
+        ])
+    }
+
+    init(_ table: CommandTable, workers: Int, cluster: Bool, seed: UInt64) {
         core = Core(
-            table: CommandTable(families: [
-                StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
-                HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
-                SortCommands.all, TransactionCommands.all, PubSubCommands.all,
-                others,
-            ]),
-            ticks: Ticks(perMicrosecond: 1000),
+            table: table,
+            ticks: Ticks(perMicrosecond: 1000) { tickCounter.add(1000, ordering: .relaxed).newValue },
             databaseCount: 2,
             isClusterEnabled: cluster,
             seed: seed,

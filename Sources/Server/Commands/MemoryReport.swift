@@ -58,18 +58,12 @@ struct MemoryReport {
         tables = keyspaces.reduce(0) { $0 + $1.tableBytes }
         clients = budget.clientBytes
         startup = budget.baseBytes
-        (backlog, slowReplicas) = call.node.changeLog.memory
-        unwrittenChanges = call.node.appendOnlyFile.bufferedByteCount
+        (backlog, slowReplicas) = call.node.storage.changeLog.memory
+        unwrittenChanges = call.node.storage.appendOnlyFile.bufferedByteCount
         busLinks = call.node.cluster?.unsentByteCount ?? 0
         used = startup + keyspace + clients + backlog + slowReplicas + unwrittenChanges
-        resident = Self.residentByteCount()
+        resident = SystemMemory.residentByteCount
         peak = call.node.peakMemory.max(used, ordering: .relaxed).newValue
         system = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
-    }
-
-    private static func residentByteCount() -> Int {
-        guard let text = Files.read("/proc/self/statm")?.text else { return 0 }
-        let fields = text.split(separator: " ")
-        return fields.count > 1 ? (Int(fields[1]) ?? 0) * sysconf(Int32(_SC_PAGESIZE)) : 0
     }
 }

@@ -1,0 +1,120 @@
+// Creates the cluster's thread, and does on a worker what that thread must not do: find and delete keys, pause writes.
+
+internal import Cluster
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Keyspace
+internal import Protocol
+internal import Synchronization
+
+extension Node {
+    /// Publishes `map` to the workers, which notify their subscribed clients of the differences. Thread: the cluster's.
+    func publish(_ map: SlotMap) {
+        let previous = core.conditions.change { conditions -> SlotMap? in
+            defer { conditions.slotMap = map }
+            return conditions.slotMap
+        }
+        slotMigrations.ownersDidChange(map)
+        guard let previous, previous.topologyHash != map.topologyHash else { return }
+        onAllWorkers { $0.tellTopology(map, since: previous) }
+    }
+
+    /// Tells the cluster's thread which slots have keys after loading. That thread may assign some of these slots to
+    /// this node, and has the keys deleted in slots that other nodes own.
+    func reportLoadedSlots() {
+        guard let cluster else { return }
+        core.onFirstWorker { executor in
+            executor.withPartitions(executor.core.partitions.all) {
+                let slots = SlotSet(executor.call.keyspaces.flatMap { $0.slotsWithKeys })
+                if !slots.isEmpty { cluster.tell { $0.state.keysWereLoaded(of: slots, at: $0.now) } }
+            }
+        }
+    }
+
+    func dropAllKeys() {
+        core.post(
+            .perform { executor in
+                executor.withPartitions(executor.core.partitions.all) {
+                    executor.abortSnapshot()
+                    executor.databaseDidChange(nil)
+                    for keyspace in executor.call.keyspaces { keyspace.flushAll(lazily: true) }
+                    executor.core.hotKeys.reset(at: executor.now)
+                    // Otherwise, the append-only file and the replication offset would still stand for the old keys.
+                    executor.call.propagate("FLUSHALL", "ASYNC")
+                }
+            },
+            to: 0
+        )
+    }
+
+    /// Pauses all writes for a failover that an administrator asked for. A worker does this, because the cluster's
+    /// thread must not wait for locks.
+    func pauseWrites(milliseconds: Double, _ port: ClusterPort) {
+        let milliseconds = Int64(exactly: milliseconds.rounded()) ?? 0
+        core.post(
+            .perform { executor in
+                let node = executor.worker.node
+                executor.withPartitions(executor.core.partitions.all) {
+                    executor.pause(.write, until: executor.now &+ milliseconds, for: .failover)
+                }
+                node.reportPausedOffset(executor, port)
+            },
+            to: 0
+        )
+    }
+
+    /// Reports the offset after the last change before the pause. Long commands that began before the pause may still
+    /// change data, so the report waits for them.
+    private func reportPausedOffset(_ executor: Executor, _ port: ClusterPort) {
+        guard core.conditions.current.pauses[.failover] != nil else { return }
+        var offset: Int64?
+        _ = executor.withAllValues { offset = storage.changeLog.endOffset }
+        guard let offset else {
+            return executor.afterNextTick { $0.worker.node.reportPausedOffset($0, port) }
+        }
+        port.tell { $0.state.handle(.writesPaused(at: UInt64(clamping: offset)), at: $0.now) }
+    }
+
+    /// Ends the pause that `pauseWrites` has begun, or is about to begin.
+    func resumeWrites() { core.post(.perform { $0.core.endPause(for: .failover) }, to: 0) }
+
+    /// Restores the cluster's state from nodes.conf, or creates a new node if the file is empty. Ends the process if
+    /// the file cannot be used.
+    func makeClusterThread(_ port: ClusterPort, _ configuration: Configuration) -> ClusterThread {
+        let path = configuration.clusterConfigFile
+        let clusterConfiguration = ClusterConfiguration(configuration)
+        let seed = UInt64.random(in: .min ... .max)
+        let wallClock = Clock.unixMilliseconds()
+        let offset = wallClock - Clock.bootMilliseconds()
+        let now = Instant(milliseconds: wallClock)
+        do {
+            guard let file = try NodesFile(path: path, log) else {
+                log.warning(
+                    "Sorry, the cluster configuration file \(path) is already used by a different Redis Cluster node. "
+                        + "Please make sure that different nodes use different cluster configuration files."
+                )
+                exit(1)
+            }
+            let random = SeededGenerator(seed: seed)
+            var state: ClusterState
+            nodesFile = file
+            let bytes = try file.load()
+            if !bytes.isEmpty {
+                let saved = try NodesConfiguration(parsing: bytes, busUsesTLS: clusterConfiguration.usesTLS)
+                state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
+                log.notice("Node configuration loaded, I'm \(state.myself.id)")
+                if !configuration.savesEachChange { state.yieldAfterRestart() }
+                replication.writeQuorum.isYielding = state.isYielding
+            } else {
+                state = ClusterState(configuration: clusterConfiguration, random: random, at: now)
+                log.notice("No cluster configuration found, I'm \(state.myself.id)")
+            }
+            return ClusterThread(node: self, port: port, file: file, state: state, clockOffset: offset, configuration)
+        } catch {
+            log.warning("Unrecoverable error: corrupted or unreadable cluster config file \(path): \(error)")
+            exit(1)
+        }
+    }
+}

@@ -1,0 +1,108 @@
+// The source's part in a slot migration. `SlotMigration` has all steps.
+
+internal import Cluster
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Protocol
+internal import Synchronization
+
+/// Moves slots to another node.
+///
+/// Thread: `slot-export`, from `run` on. Other threads send events and set `isRecording`.
+final class SlotExport: Sendable {
+    enum Event: Sendable {
+        /// A command has changed a key in the migrating slots.
+        case change([UInt8], database: Int)
+        case snapshotDidEnd(SystemError?)
+        /// All changes before the pause were sent as events before this one.
+        case writesArePaused(until: Int64)
+        case ownershipIsGranted
+        case ownersDidChange(SlotMap)
+        /// The migration was ended by another thread.
+        case ended
+    }
+
+    let migration: SlotMigration
+    let events: Mailbox<Event>
+    /// Whether writes to the migrating slots are sent as events.
+    let isRecording = Atomic<Bool>(false)
+    private let request: SlotExportRequest
+    private let migrations: SlotMigrations
+    private let poller: Poller
+
+    init(_ migration: SlotMigration, _ request: SlotExportRequest, _ migrations: SlotMigrations) {
+        (self.migration, self.request, self.migrations) = (migration, request, migrations)
+        let poller = Poller()
+        self.poller = poller
+        events = Mailbox { poller.wake() }
+    }
+
+    /// Returns false, and fails the migration, if no thread can be started.
+    func start() -> Bool {
+        let isStarted = Thread.tryStart("slot-export") { [self] in run() }
+        if !isStarted { migration.move(to: .failed, "Unable to start a thread") }
+        return isStarted
+    }
+
+    private func run() {
+        migrations.log.notice("\(migration.description): begins. The target is node \(request.target)")
+        do throws(SlotMigrationFailure) {
+            let conversation = SlotExportConversation(self, try connect(), migrations)
+            defer { conversation.end() }
+            try conversation.run(events, poller)
+        } catch {
+            migration.move(to: .failed, error.message)
+        }
+        let progress = migration.progress
+        migrations.log.notice("\(migration.description): \(progress.state.rawValue). \(progress.message)")
+        migrations.didEnd(self)
+    }
+
+    /// Connects to the target, authenticates if configured, and sends CLUSTER SYNCSLOTS ESTABLISH with the slot ranges.
+    private func connect() throws(SlotMigrationFailure) -> SlotExportConnection {
+        let configuration = migrations.storage.configuration.current
+        let port = configuration.tls.encryptsReplication ? request.tlsPort : request.port
+        let address = SocketAddress(host: request.host, port: port)
+        let connection: PrimaryConnection
+        do throws(PrimaryLinkError) {
+            connection = try PrimaryConnection(
+                address,
+                migrations.replication.encryption.replicationConnector(configuration),
+                timeoutSeconds: configuration.replicationTimeoutSeconds
+            )
+        } catch .tls(let error) {
+            throw SlotMigrationFailure("Unable to connect to target node: \(error)")
+        } catch {
+            let reason = if case .system(let error) = error { error.reason } else { "Connection timed out" }
+            throw SlotMigrationFailure("Unable to connect to target node: \(reason)")
+        }
+        if let authentication = configuration.authentication {
+            migration.move(to: .readsAuthenticationReply)
+            let reply = try ask(authentication, on: connection)
+            guard reply.hasPrefix("+") else {
+                throw SlotMigrationFailure("Failed to AUTH to target node: \(reply)")
+            }
+        }
+        migration.move(to: .readsReply)
+        let reply = try ask(migration.beginning.map { Array($0.utf8) }, on: connection)
+        guard reply == "+OK" else {
+            throw SlotMigrationFailure("Received error during handshake to target: \(reply)")
+        }
+        let (transport, received) = connection.release()
+        return SlotExportConnection(transport, received: received)
+    }
+
+    private func ask(
+        _ words: [[UInt8]],
+        on connection: PrimaryConnection
+    ) throws(SlotMigrationFailure) -> String {
+        do throws(PrimaryLinkError) {
+            return try connection.ask(words)
+        } catch .timeout {
+            throw .silence
+        } catch {
+            throw .lostTarget
+        }
+    }
+}

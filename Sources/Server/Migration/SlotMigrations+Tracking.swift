@@ -1,0 +1,71 @@
+// A replica follows the slot migrations to its primary. Their keys arrive like all others, but clients must not see them
+// before the primary owns the slots.
+
+internal import Cluster
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Keyspace
+internal import Protocol
+internal import Synchronization
+
+extension SlotMigrations {
+    /// Hides the keys of slots that the primary is importing. Some of them may have arrived already. Thread: the first
+    /// worker's, while no command is running.
+    func track(_ migration: SlotMigration, _ executor: Executor) {
+        add(migration, limit: storage.configuration.withLock { $0.slotMigrationLogLength })
+        executor.withPartitions(core.partitions.all) {
+            for slot in migration.slots { executor.call.keyspace(ofSlot: slot).hide(slot) }
+        }
+    }
+
+    func endTracking(_ result: SlotMigrationResult, _ executor: Executor, then next: @escaping @Sendable () -> Void) {
+        guard let migration = tracked(result.name) else { return next() }
+        endTracking(migration, result.state, result.message, executor, then: next)
+    }
+
+    /// Ends a migration to the primary. If it has failed, the keys are deleted.
+    private func endTracking(
+        _ migration: SlotMigration,
+        _ result: SlotMigrationState,
+        _ message: String,
+        _ executor: Executor,
+        then next: @escaping @Sendable () -> Void = {}
+    ) {
+        guard migration.move(to: result, message) else { return next() }
+        let reveal: @Sendable (Executor) -> Void = { executor in
+            executor.withPartitions(executor.core.partitions.all) {
+                for slot in migration.slots { executor.call.keyspace(ofSlot: slot).reveal(slot) }
+            }
+            next()
+        }
+        // `dropKeys` skips slots that this node or its primary owns.
+        if result == .succeeded { reveal(executor) } else { core.dropKeys(of: migration.slots, log, then: reveal) }
+    }
+
+    /// Ends the migrations to the former primary, after this node has become a primary. Thread: the first worker's.
+    func endTracking(_ executor: Executor) {
+        for migration in all where migration.current == .followsPrimary {
+            endTracking(migration, .failed, "The primary has failed", executor)
+            storage.changeLog.append(words: migration.end)  // Other replicas of the former primary hide the slots, too.
+        }
+    }
+}
+
+extension SlotMigration {
+    /// A migration to the primary of this node, as announced in the replication stream.
+    convenience init(tracking name: NodeID, _ ranges: SlotRanges) {
+        self.init(name: name, isExport: false, ranges, from: nil, to: nil, .followsPrimary)
+    }
+
+    /// The migration as the value of an auxiliary field in an RDB file: `name 0-10 20-30`.
+    var fact: String { "\(name) \(ranges)" }
+
+    convenience init?(fact: String) {
+        let words = fact.split(separator: " ")
+        guard let name = words.first.flatMap({ NodeID(String($0)) }), let ranges = SlotRanges(words.dropFirst()) else {
+            return nil
+        }
+        self.init(tracking: name, ranges)
+    }
+}

@@ -1,0 +1,152 @@
+// All atomic slot migrations of a node: those that are running, and the log of those that have ended.
+
+internal import Cluster
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Protocol
+internal import Synchronization
+
+/// Thread: any.
+final class SlotMigrations: Sendable {
+    private struct State {
+        /// Newest first.
+        var log: [SlotMigration] = []
+        /// The exports whose threads are running.
+        var exports: [SlotExport] = []
+        /// The exports that begin when others have ended, oldest first.
+        var waiting: [(migration: SlotMigration, request: SlotExportRequest)] = []
+    }
+
+    let replication: Replication
+    /// Passes the changes of slots that are being moved to their exports.
+    let changes: SlotChangeFeed
+    /// Closes the connection to the source of an import. Runs on the worker that has this connection.
+    let closeSource: @Sendable (SlotMigration, Executor) -> Void
+    private let state = Mutex(State())
+    /// The limit for concurrent exports. Each export needs a thread and several descriptors.
+    private static let greatestExportCount = 8
+
+    init(_ replication: Replication, closeSource: @escaping @Sendable (SlotMigration, Executor) -> Void) {
+        (self.replication, self.closeSource) = (replication, closeSource)
+        changes = SlotChangeFeed(replication.core.table)
+    }
+
+    var storage: Storage { replication.storage }
+    var core: Core { replication.core }
+    var log: Log { replication.log }
+    var cluster: ClusterPort? { replication.cluster }
+
+    /// All migrations, newest first.
+    var all: [SlotMigration] { state.withLock { $0.log } }
+
+    /// The slots that are being moved from this node, or to it.
+    func slots(isExport: Bool) -> SlotSet {
+        var slots = SlotSet()
+        for migration in all where migration.isExport == isExport && !migration.current.isFinal {
+            slots.formUnion(migration.slots)
+        }
+        return slots
+    }
+
+    /// Refuses to move slots in another way while an atomic migration is running.
+    func requireNone() throws(ClusterError) {
+        guard slots(isExport: false).isEmpty else { throw .importIsRunning }
+        guard slots(isExport: true).isEmpty else { throw .exportIsRunning }
+    }
+
+    /// Adds a new migration. The log keeps the newest `limit`, and older ones that are still running.
+    func add(_ migration: SlotMigration, limit: Int) {
+        state.withLock { state in
+            state.log.insert(migration, at: 0)
+            state.log = state.log.enumerated().filter { $0 < limit || !$1.current.isFinal }.map(\.element)
+        }
+    }
+
+    /// The migrations to this node that are running.
+    var imports: [SlotMigration] { all.filter { !$0.isExport && $0.source != nil && !$0.current.isFinal } }
+
+    func tracked(_ name: NodeID) -> SlotMigration? { all.first { $0.name == name && $0.current == .followsPrimary } }
+
+    /// Ends the records of migrations to the primary, because all data of this node are replaced.
+    func forgetTracked() {
+        for migration in all where migration.current == .followsPrimary {
+            migration.move(to: .failed, "Data was replaced")
+        }
+    }
+
+    /// The running imports that are past `waitsForSource`, as values of auxiliary fields for an RDB file.
+    var facts: [String] {
+        all.filter { !$0.isExport && !$0.current.isFinal && $0.current != .waitsForSource }.map(\.fact)
+    }
+
+    // MARK: Exports
+
+    func add(_ migration: SlotMigration, _ request: SlotExportRequest) {
+        state.withLock { $0.waiting.append((migration, request)) }
+        startExports()
+    }
+
+    func didEnd(_ export: SlotExport) {
+        state.withLock { $0.exports.removeAll { $0 === export } }
+        startExports()
+    }
+
+    private func startExports() {
+        state.withLock { state in
+            while state.exports.count < Self.greatestExportCount, !state.waiting.isEmpty {
+                let (migration, request) = state.waiting.removeFirst()
+                guard !migration.current.isFinal else { continue }
+                let export = SlotExport(migration, request, self)
+                if export.start() { state.exports.append(export) }
+            }
+        }
+    }
+
+    /// Ends all exports, except those whose target may already own the slots. Returns the number of cancelled exports.
+    func cancelExports() -> Int {
+        let exports = all.filter { $0.isExport && !$0.current.isFinal && $0.current != .isGranted }
+        for migration in exports { end(migration, .cancelled) }
+        return exports.count
+    }
+
+    private func end(_ migration: SlotMigration, _ result: SlotMigrationState, _ message: String = "") {
+        guard migration.move(to: result, message) else { return }
+        state.withLock { $0.exports }.first { $0.migration === migration }?.events.post(.ended)
+    }
+
+    // MARK: Events that end migrations
+
+    /// Passes changes to the exports. A flush such as FLUSHALL ends all migrations. Partitions are locked.
+    func record(_ effects: Effects) {
+        let isFlush = changes.record(effects)
+        guard isFlush else { return }
+        let message = "Data was flushed"
+        for migration in all where migration.isExport { end(migration, .failed, message) }
+        for migration in imports { abandonImport(migration, SlotMigrationFailure(message), evenIfGranted: true) }
+    }
+
+    /// Called when a new slot map is published. Thread: the cluster's.
+    func ownersDidChange(_ map: SlotMap) {
+        for export in state.withLock({ $0.exports }) { export.events.post(.ownersDidChange(map)) }
+        for migration in imports {
+            guard let source = migration.source, !map.isPrimary || !map.isOwner(source, of: migration.slots) else {
+                continue
+            }
+            abandonImport(migration, .lostSlots)
+        }
+    }
+}
+
+extension SlotMap {
+    /// Whether the node with this id owns all of `slots`.
+    func isOwner(_ id: NodeID, of slots: SlotSet) -> Bool {
+        var known: NodeIndex?
+        return slots.allSatisfy { slot in
+            guard let owner = owner(of: slot) else { return false }
+            if owner != known, endpoint(of: owner)?.id != id { return false }
+            known = owner
+            return true
+        }
+    }
+}

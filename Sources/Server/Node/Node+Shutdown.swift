@@ -1,0 +1,225 @@
+// Ends the process. Before that, replicas get the last changes, the data are saved, and a replica takes over this node's
+// slots if that is wanted.
+
+internal import Cluster
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Keyspace
+internal import Protocol
+internal import Synchronization
+
+/// A shutdown that has begun.
+struct PlannedShutdown: Sendable {
+    /// Distinguishes this shutdown from an aborted one whose messages may still arrive.
+    let id = UInt64.random(in: .min ... .max)
+    let options: ShutdownOptions
+    /// When the shutdown stops waiting for replicas, in Unix milliseconds.
+    let deadline: Int64
+    /// The clients that have sent SHUTDOWN. They get a reply only if the process goes on.
+    var clients: [Ticket]
+    /// Whether the shutdown is past the step that saves the data, and cannot be aborted any more.
+    var isFinal = false
+}
+
+extension Node {
+    /// Calls `shutDown` as soon as no long command or MIGRATE is using keys.
+    func shutDownWhenPossible(_ options: ShutdownOptions, _ executor: Executor) {
+        whenAllValuesAreHere(executor) { $0.shutDown(options, for: nil, $1) }
+    }
+
+    /// Begins a shutdown. Without NOW, it first pauses writes until the replicas have all changes, for at most
+    /// `shutdown-timeout`. All partitions must be locked, so that no command is interrupted.
+    func shutDown(_ options: ShutdownOptions, for client: Ticket?, _ executor: Executor) {
+        let timeout = options.contains(.now) ? 0 : Int64(executor.worker.configuration.shutdownTimeoutSeconds) * 1000
+        let new = PlannedShutdown(options: options, deadline: executor.now + timeout, clients: [])
+        let hasBegun = shutdown.withLock { shutdown in
+            defer {
+                shutdown = shutdown ?? new
+                if let client { shutdown?.clients.append(client) }
+            }
+            return shutdown != nil
+        }
+        guard !hasBegun else { return }
+        log.warning("User requested shutdown...")
+        let waits = timeout > 0 && !areReplicasCurrent
+        // A failover needs the pause, too: nothing may change after the data are saved.
+        guard waits || options.contains(.failover) else { return finish(new, executor) }
+        if waits { log.notice("Waiting for replicas before shutting down.") }
+        executor.pause(.write, until: .max, for: .shutdown)
+        executor.learnConditions()
+        waitForReplicas(new, executor)
+    }
+
+    /// Ends the process while a slow script runs. Its changes were not recorded, so the files have none of them.
+    func shutDownBesideScript(_ configuration: Configuration) -> Never {
+        log.warning("User requested shutdown...")
+        if let reason = storage.appendOnlyFile.finish(seconds: 10) { log.warning(reason) }
+        endProcess(configuration)
+    }
+
+    /// Waits until the replicas have all changes, or until the deadline. All partitions must be locked.
+    private func waitForReplicas(_ plan: PlannedShutdown, _ executor: Executor) {
+        guard !areReplicasCurrent, executor.now < plan.deadline else { return finish(plan, executor) }
+        // A long command that had begun before the pause may have changed data in the meantime, so the replicas are
+        // checked again after the wait.
+        wait(plan, until: plan.deadline, for: { $0.areReplicasCurrent }, executor) { $0.waitForReplicas(plan, $1) }
+    }
+
+    /// Asks the replicas for their offsets, and runs `next` on the first worker with all partitions locked when
+    /// `condition` is true or at `deadline`.
+    private func wait(
+        _ plan: PlannedShutdown,
+        until deadline: Int64,
+        for condition: @escaping @Sendable (Node) -> Bool,
+        _ executor: Executor,
+        then next: @escaping @Sendable (Node, Executor) -> Void
+    ) {
+        replication.askForOffsets()
+        storage.confirmationWaits.add(Self.shutdownWait, until: deadline, now: executor.now) { [self] isLate in
+            guard isLate || condition(self) else { return false }
+            core.post(
+                .perform { executor in
+                    executor.worker.node.whenAllValuesAreHere(executor) { node, executor in
+                        guard node.shutdown.withLock({ $0?.id == plan.id }) else { return }
+                        next(node, executor)
+                    }
+                },
+                to: 0
+            )
+            return true
+        }
+    }
+
+    /// Lets the process go on. Returns false if no shutdown has begun, or if it is too late.
+    func abortShutdown() -> Bool {
+        guard shutdown.withLock({ $0?.isFinal == false }) else { return false }
+        log.warning("Shutdown manually aborted.")
+        cancelShutdown()
+        return true
+    }
+
+    /// The client id under which the shutdown waits in `ConfirmationWaits`. No real client has it.
+    private static let shutdownWait: Int64 = -1
+
+    /// Whether all replicas have confirmed the last change, or this node is a replica itself.
+    private var areReplicasCurrent: Bool {
+        let end = storage.changeLog.lastChangeOffset
+        return replication.primary != nil || replication.replicas.allSatisfy { $0.offset >= end }
+    }
+
+    /// Runs `body` with all partitions locked, as soon as no long command or MIGRATE is using keys.
+    private func whenAllValuesAreHere(_ executor: Executor, _ body: @escaping @Sendable (Node, Executor) -> Void) {
+        guard !executor.withAllValues({ body(self, executor) }) else { return }
+        executor.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, body) }
+    }
+
+    /// Saves the data, lets a replica take over if that is wanted, and ends the process. Without FORCE, the process
+    /// goes on if saving fails, or with SAFE on a primary that has slots. All partitions must be locked.
+    private func finish(_ plan: PlannedShutdown, _ executor: Executor) {
+        guard executor.seesExactOffset else {
+            return wait(plan, until: executor.now, for: { _ in true }, executor) { $0.finish(plan, $1) }
+        }
+        reportReplicas(now: executor.now)
+        let (options, configuration) = (plan.options, executor.worker.configuration)
+        if options.contains(.safe), !options.contains(.force), replication.primary == nil,
+            core.conditions.current.slotMap?.hasSlots == true
+        {
+            log.warning("This is a voting primary. Shutting down may cause the cluster to go down. Can't exit.")
+            return cancelShutdown()
+        }
+        guard save(options, configuration, executor) || options.contains(.force) else {
+            log.warning("Errors trying to shut down the server. Check the logs for more information.")
+            return cancelShutdown()
+        }
+        shutdown.withLock { $0?.isFinal = true }
+        guard options.contains(.failover), let successor = appointSuccessor() else { endProcess(configuration) }
+        let position = storage.changeLog.endOffset
+        let hasHeard: @Sendable (Node) -> Bool = { node in
+            node.replication.replicas.allSatisfy { $0.nodeID != successor || $0.offset >= position }
+        }
+        wait(plan, until: executor.now + 1000, for: hasHeard, executor) { node, _ in node.endProcess(configuration) }
+    }
+
+    /// Asks a replica with all changes to take over this node's slots. Returns its node ID, or nil if none was asked.
+    private func appointSuccessor() -> NodeID? {
+        guard cluster != nil, replication.primary == nil else { return nil }
+        let (end, replicas) = (storage.changeLog.lastChangeOffset, replication.replicas)
+        let successor = replicas.first { $0.nodeID != nil && $0.phase == .online && $0.offset >= end }
+        // All replicas get the command, and a replica that has not sent its node ID would not understand the command.
+        guard let id = successor?.nodeID, replicas.allSatisfy({ $0.nodeID != nil }) else {
+            log.warning("Unable to find a replica to perform the auto failover on shutdown.")
+            return nil
+        }
+        log.notice("Perform auto failover to replica \(id) on shutdown.")
+        storage.changeLog.append(command: "CLUSTER", "FAILOVER", "FORCE", "REPLICAID", id.description)
+        return id
+    }
+
+    private func endProcess(_ configuration: Configuration) -> Never {
+        supervisor.reportEnd(log)
+        ReplacementFile.removeIncomplete()
+        nodesFile?.sync()
+        listeners.close()
+        if !configuration.unixSocket.isEmpty { Files.remove(configuration.unixSocket) }
+        if isPIDFileWritten.load(ordering: .relaxed) {
+            log.notice("Removing the pid file.")
+            Files.remove(configuration.pidFilePath)
+        }
+        log.warning("\(Product.name) is now ready to exit, bye bye...")
+        _exit(0)  // Not exit(): it would destroy objects that other threads still use.
+    }
+
+    private func reportReplicas(now: Int64) {
+        let (end, replicas) = (storage.changeLog.lastChangeOffset, replication.replicas)
+        let lagging = replicas.filter { $0.offset < end }
+        for replica in lagging {
+            log.warning(
+                "Lagging replica \(replica.address.description) reported offset \(end - replica.offset) behind master, "
+                    + "lag=\(replica.lag(at: now)), state=\(replica.state)."
+            )
+        }
+        guard !replicas.isEmpty else { return }
+        log.notice("\(replicas.count - lagging.count) of \(replicas.count) replicas are in sync when shutting down.")
+    }
+
+    /// Returns whether everything that must be saved is on the disk.
+    private func save(_ options: ShutdownOptions, _ configuration: Configuration, _ executor: Executor) -> Bool {
+        var isSaved = true
+        // Partly loaded data are not saved, because they would replace a complete file.
+        let saves = options.contains(.save) || !options.contains(.noSave) && !configuration.savePoints.isEmpty
+        if saves, !storage.isLoading || storage.loading.withLock({ $0.keepsOldData }) {
+            log.notice("Saving the final RDB snapshot before exiting.")
+            do throws(SystemError) {
+                try storage.saver.saveNow(configuration, executor)
+            } catch {
+                log.warning("Error trying to save the DB, can't exit. \(error)")
+                isSaved = false
+            }
+        }
+        guard isSaved || options.contains(.force) else { return false }
+        executor.worker.markReceivedPosition()
+        if let reason = storage.appendOnlyFile.finish(seconds: 10) {
+            log.warning("\(reason), can't exit.")
+            isSaved = false
+        }
+        return isSaved
+    }
+
+    private func cancelShutdown() {
+        let clients = shutdown.withLock { shutdown in
+            defer { shutdown = nil }
+            return shutdown?.clients ?? []
+        }
+        storage.confirmationWaits.remove(Self.shutdownWait)
+        isEnding.store(false, ordering: .relaxed)
+        core.endPause(for: .shutdown)
+        let reply = Array("-ERR Errors trying to SHUTDOWN. Check logs.\r\n".utf8)
+        for client in clients { core.post(.answer(client, reply), to: client.worker) }
+    }
+}
+
+extension Configuration {
+    /// The path of the PID file. Like Redis, a daemon has a default path.
+    var pidFilePath: String { pidFile.isEmpty && daemonizes ? "/var/run/redis.pid" : pidFile }
+}

@@ -1,0 +1,167 @@
+// The node: one process, its workers, and their shared state besides the keys.
+
+internal import CSystem
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Keyspace
+internal import Protocol
+internal import Synchronization
+
+/// The objects that exist once per process.
+///
+/// Thread: any. Properties are constant, atomic, or guarded by a lock once the threads have started.
+final class Node: @unchecked Sendable {
+    /// The absolute path of redis.conf; nil without one.
+    let configurationPath: String?
+    let log: Log
+    let supervisor: Supervisor
+    let oomScore: OOMScore
+    let stallReporter = StallReporter()
+    private let title: ProcessTitle?
+    let startedAt = Clock.unixMilliseconds()
+    /// 40 hexadecimal digits, new at every start.
+    let runID: String
+    let core: Core
+    private(set) var workers: [Worker] = []
+    let listeners: Listeners
+    let encryption: Encryption
+    let migrationThread = MigrationThread()
+    /// Whether the workers skip their ticks (DEBUG PAUSE-CRON).
+    let areTicksPaused = Atomic<Bool>(false)
+    // These three are created in `init`, because two threads could otherwise create one at the same time.
+    private(set) lazy var storage = Storage(core, log, configuration, host: self)
+    private(set) lazy var replication = Replication(storage, encryption, cluster, host: self)
+    private(set) lazy var slotMigrations = SlotMigrations(replication) { $1.worker.closeSource(of: $0) }
+    /// The channel for requests to the cluster's thread; nil without cluster mode.
+    let cluster: ClusterPort?
+    var nodesFile: NodesFile?
+
+    let configuration: ConfigurationStore
+    /// Each client has a copy of its user. Do not lock `configuration` while this is locked.
+    let users: Mutex<UserTable>
+    /// Held while the ACL file is written, so that an older state cannot replace a newer one.
+    let usersFileLock = Mutex(())
+    /// The worker of each accepted client, by the client's id.
+    let clientWorkers = Mutex<[Int64: Int]>([:])
+    let isPIDFileWritten = Atomic<Bool>(false)
+    /// Whether a signal has asked the process to end.
+    let isEnding = Atomic<Bool>(false)
+    /// The shutdown that has begun; nil if there is none.
+    let shutdown = Mutex<PlannedShutdown?>(nil)
+    /// The highest used memory that a `MemoryReport` has seen.
+    let peakMemory = Atomic<Int>(0)
+
+    private let lastClientID = Atomic<Int64>(0)
+    private let clientCount = Atomic<Int>(0)
+    private let lastWorker = Atomic<Int>(0)
+
+    /// - Parameters:
+    ///   - families: all commands.
+    ///   - title: the process's title; nil to leave it unchanged.
+    init(
+        configuration: Configuration,
+        path: String? = nil,
+        families: [[Command]],
+        log: Log,
+        title: ProcessTitle? = nil
+    ) {
+        self.configuration = ConfigurationStore(configuration)
+        configurationPath = path
+        self.log = log
+        supervisor = Supervisor(configuration.supervision)
+        oomScore = OOMScore(log: log)
+        self.title = title
+        runID = randomID()
+
+        let renamed = configuration.renamedCommands.map { ($0.from, $0.to) }
+        let pollers = (0..<configuration.workerCount).map { _ in Poller() }
+        core = Core(
+            table: CommandTable(families: families, renamings: renamed),
+            ticks: .calibrated(),
+            databaseCount: configuration.databases,
+            clusterDatabaseCount: configuration.clusterDatabases,
+            isClusterEnabled: configuration.isClusterEnabled,
+            seed: configuration.hashSeed.isEmpty
+                ? .random(in: 0 ... .max) : configuration.hashSeed.withBytes { CRC64.checksum(of: $0) },
+            hugePages: !configuration.avoidsHugePages,
+            wakeups: pollers.map { poller in { poller.wake() } }
+        )
+        encryption = Encryption(core, log)
+        cluster = configuration.isClusterEnabled ? ClusterPort() : nil
+        users = Mutex(UserTable(RuleContext(core.table, configuration)))
+        core.conditions.change { $0.isLoading = true }
+        listeners = Listeners(poller: pollers[0])
+        workers = pollers.enumerated().map { index, poller in
+            Worker(index: index, node: self, core: core, poller: poller, configuration: configuration)
+        }
+        workers[0].executor.withPartitions(core.partitions.all) { apply(configuration, workers[0].executor) }
+        for worker in workers { worker.configurationDidChange(configuration) }
+        _ = slotMigrations
+    }
+
+    /// Applies `configuration` to the keys and the process. The workers adopt it themselves. All partitions must be
+    /// locked.
+    func apply(_ configuration: Configuration, _ executor: Executor) {
+        log.adopt(configuration)
+        apus_report_crashes(configuration.reportsCrashes)
+        title?.show(
+            configuration.processTitle(program: CommandLine.arguments[0], configurationPath: configurationPath)
+        )
+        for keyspace in executor.call.keyspaces { keyspace.apply(configuration) }
+        executor.setKeyEvents(configuration.keyspaceEvents)
+        executor.setImportMode(configuration.isImportModeOn)
+        core.hotKeys.adopt(configuration, at: Clock.unixMilliseconds())
+        executor.limitTracking(to: configuration.trackingTableMaxKeys)
+        applyMemoryLimit(configuration, executor)
+        cluster?.configurationDidChange(configuration)
+        storage.adopt(configuration, executor)
+        replication.updateWriteRefusal(configuration)
+        replication.updateRole(configuration)
+    }
+
+    /// Applies `maxmemory`. A replica ignores it by default, because the primary decides which keys are evicted.
+    func applyMemoryLimit(_ configuration: Configuration, _ executor: Executor) {
+        let ignoresLimit = configuration.replicaIgnoresMaxMemory && replication.primary != nil
+        core.memory.setLimit(ignoresLimit ? 0 : configuration.maxMemory)
+        executor.limitDidChange()
+    }
+
+    /// Lets each worker run `body` soon.
+    func onAllWorkers(_ body: @escaping @Sendable (Worker) -> Void) {
+        for worker in workers { core.post(.perform { body($0.worker) }, to: worker.index) }
+    }
+
+    // MARK: Clients
+
+    func nextClientID() -> Int64 { lastClientID.add(1, ordering: .relaxed).newValue }
+
+    var newestClientID: Int64 { lastClientID.load(ordering: .relaxed) }
+
+    /// The number of the worker that gets the next client.
+    func nextWorker() -> Int { lastWorker.wrappingAdd(1, ordering: .relaxed).newValue % workers.count }
+
+    /// Returns the error for a new connection that is refused. Returns nil if it is accepted, and counts it.
+    func refusal(of peer: SocketAddress, isUnixSocket: Bool, _ configuration: Configuration) -> String? {
+        if configuration.isProtectedModeOn, !isUnixSocket, !peer.isLoopback, defaultUser.acceptsAnyPassword {
+            return """
+                -DENIED Apus runs in protected mode: no password is set for the default user, and so only connections \
+                from this machine itself are taken. To accept others, set a password (requirepass), or switch the mode \
+                off from this machine with 'CONFIG SET protected-mode no'.\r\n
+                """
+        }
+        guard clientCount.add(1, ordering: .relaxed).newValue <= configuration.maxClients else {
+            clientCount.subtract(1, ordering: .relaxed)
+            return core.isClusterEnabled
+                ? "-ERR max number of clients + cluster connections reached\r\n"
+                : "-ERR max number of clients reached\r\n"
+        }
+        return nil
+    }
+
+    var connectedClientCount: Int { clientCount.load(ordering: .relaxed) }
+
+    func clientDidOpen() { clientCount.add(1, ordering: .relaxed) }
+    func clientDidClose() { clientCount.subtract(1, ordering: .relaxed) }
+}

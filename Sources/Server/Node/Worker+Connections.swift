@@ -1,0 +1,324 @@
+// Accepts a worker's clients, reads and runs their requests, and closes them.
+
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Protocol
+internal import Synchronization
+
+extension Worker {
+    // MARK: Accepting
+
+    /// Accepts waiting connections, and distributes them to the workers. Only the first worker gets these events.
+    func acceptClients(from token: Poller.Token) {
+        isAcceptingLate = false
+        guard !busyListeners.contains(token) else { return }
+        for count in 1... {
+            do {
+                guard let (file, kind) = try node.listeners.accept(token) else { return }
+                distribute(file, kind)
+                let limit = kind == .tls ? configuration.tlsConnectionsPerTurn : configuration.connectionsPerTurn
+                if count >= limit { break }
+            } catch {
+                // The poller reports only new connections. The waiting ones are accepted later by `tick`, when
+                // descriptors are free again.
+                isAcceptingLate = true
+                return node.log.warning("Accepting client connection: \(error.reason)")
+            }
+        }
+        // More connections may wait, and the poller reports them only once.
+        busyListeners.insert(token)
+        core.post(.performWithoutKeys { $0.worker.continueAccepting(from: token) }, to: index)
+    }
+
+    private func continueAccepting(from token: Poller.Token) {
+        busyListeners.remove(token)
+        acceptClients(from: token)
+    }
+
+    /// Passes a new connection to the next worker, after its handshake if it uses TLS.
+    private func distribute(_ file: Int32, _ kind: Listeners.Kind) {
+        let target = node.nextWorker()
+        if kind == .tls {
+            let room = configuration.maxClients - node.connectedClientCount
+            node.encryption.secureClient(file, of: target, room: room) { [core] transport in
+                core.post(.performWithoutKeys { $0.worker.adopt(transport, isUnixSocket: false) }, to: target)
+            }
+        } else if target == index {
+            adopt(Transport(file: file), isUnixSocket: kind == .unix)
+        } else {
+            core.post(
+                .performWithoutKeys { $0.worker.adopt(Transport(file: file), isUnixSocket: kind == .unix) },
+                to: target
+            )
+        }
+    }
+
+    private func adopt(_ transport: Transport, isUnixSocket: Bool) {
+        let file = transport.file
+        let unixAddress = SocketAddress(host: configuration.unixSocket, port: 0)
+        guard let peer = isUnixSocket ? unixAddress : Socket.peer(of: file),
+            let local = isUnixSocket ? unixAddress : Socket.local(of: file)
+        else {
+            Glibc.close(file)
+            return
+        }
+        if let refusal = node.refusal(of: peer, isUnixSocket: isUnixSocket, configuration) {
+            counters.refused += 1
+            transport.offer(refusal)
+            return transport.close()
+        }
+        if !isUnixSocket {
+            Socket.tune(file, keepAlive: configuration.tcpKeepAliveSeconds)
+            if peer.isLoopback { Socket.expectNoCongestion(file) }
+        }
+        let client = Client(
+            id: node.nextClientID(),
+            worker: index,
+            transport: transport,
+            peer: peer,
+            local: local,
+            isUnixSocket: isUnixSocket,
+            now: executor.now,
+            isAuthenticated: false
+        )
+        resetUser(of: client)
+        client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
+        counters.accepted += 1
+        guard poller.watch(file, token: client.token) else {
+            Glibc.close(file)
+            node.clientDidClose()
+            return
+        }
+        clients[client.id] = client
+        node.clientWorkers.withLock { $0[client.id] = index }
+        if let tls = transport.tls {
+            authenticate(client, byCertificateOf: tls)
+            // The first request may have come with the handshake. No event reports it.
+            client.isReadable = true
+            makeReady(client)
+        }
+        noteMemory(of: client)
+    }
+
+    // MARK: Events
+
+    @inline(__always)
+    func handle(_ client: Client, _ readiness: Poller.Readiness) {
+        // Messages that were published before the client's next command must come before its reply.
+        if client.mayGetPushes {
+            handleMessages()
+            keepPushes(for: client)
+        }
+        guard !client.isClosed else { return }
+        if readiness.contains(.peerClosed) || readiness.contains(.failed) { client.isPeerClosed = true }
+        if readiness.contains(.readable) || client.isPeerClosed { client.isReadable = true }
+        if readiness.contains(.writable) { client.replica?.isSocketFull = false }
+        if readiness.contains(.writable), client.pending != nil {
+            flush(client)
+            if client.isClosed { return }
+        }
+        if client.isReadable { serve(client) }
+    }
+
+    /// Continues with a client that has more to do, or that was suspended.
+    func continueServing(_ client: Client) {
+        keepPushes(for: client)
+        if client.pending != nil { flush(client) }
+        if client.isClosed { return }
+        if client.obstacles.contains(.closing), client.pending == nil, client.suspension == nil { return close(client) }
+        noteMemory(of: client)
+        if client.isClosed { return }
+        if !client.input.isEmpty, !isHeld(client) { runKept(client) }
+        if !client.isClosed, client.isReadable { serve(client) }
+    }
+
+    /// Whether the worker must not read from a client now, because a command or reply waits, or it is closing.
+    private func isHeld(_ client: Client) -> Bool {
+        client.suspension != nil || client.isPostponed || client.held != nil
+            || client.obstacles.contains(.closing)
+    }
+
+    /// Reads and runs requests.
+    private func serve(_ client: Client) {
+        if client.obstacles.contains(.killed) { return close(client) }
+        if isHeld(client) {
+            // Read nothing now; only check whether the connection must be closed.
+            let isDone = client.pending == nil && client.suspension == nil
+            let isLeft = client.isPeerClosed && client.endsWithPeer
+            if isLeft || client.obstacles.contains(.closing) && isDone { close(client) }
+            return
+        }
+        let wanted =
+            client.input.isEmpty
+            ? Self.readByteCount : client.partial.readSize(having: client.input.count, usual: Self.readByteCount)
+        let count: Int
+        if client.input.isEmpty {
+            count = unsafe client.receive(into: readBuffer, capacity: wanted)
+            if count > 0 { received(client, count, wanted: wanted) }
+            if count > 0 { runFresh(client, unsafe Bytes(base: readBuffer, count: count)) }
+        } else {
+            count = unsafe client.input.fill(atMost: wanted) { unsafe client.receive(into: $0, capacity: $1) }
+            if count > 0 { received(client, count, wanted: wanted) }
+            // The memory is counted now, because the bytes are removed after they have run.
+            if count > 0 { noteMemory(of: client) }
+            if count > 0, !client.isClosed { runKept(client) }
+        }
+        guard !client.isClosed else { return }
+        if count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR) { return close(client) }
+        if count < 0 { client.isReadable = false }
+        if client.isEncrypted, client.transport.tls?.hasMoreInput == true { client.isReadable = true }
+        if client.isReadable, !isHeld(client) { makeReady(client) }
+    }
+
+    @inline(__always)
+    private func received(_ client: Client, _ count: Int, wanted: Int) {
+        // A short read has emptied the socket. The end of the stream may still follow.
+        client.isReadable = count == wanted || client.isPeerClosed
+        client.receivedByteCount &+= Int64(count)
+        counters.receivedBytes &+= Int64(count)
+        client.lastInteraction = executor.now
+    }
+
+    func makeReady(_ client: Client) {
+        guard !client.isReady else { return }
+        client.isReady = true
+        ready.append(client)
+    }
+
+    // MARK: Running
+
+    @inline(__always)
+    private func run(_ client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+        if executor.isStalled {
+            return client.sendsChanges ? (0, .postponed(.busy)) : executor.runWhileStalled(client, input)
+        }
+        return client.sendsChanges ? runChanges(of: client, input) : executor.run(client, input)
+    }
+
+    private func runChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+        client.isPrimary ? applyChanges(of: client, input) : runImport(of: client, input)
+    }
+
+    /// Runs bytes from the read buffer, and keeps only those that cannot run yet.
+    @inline(__always)
+    private func runFresh(_ client: Client, _ input: Bytes) {
+        client.borrowedByteCount = input.count
+        let (consumed, interruption) = run(client, input)
+        client.borrowedByteCount = 0
+        if consumed < input.count { client.input.append(input[consumed..<input.count]) }
+        finish(client, interruption)
+    }
+
+    /// Runs the requests in the client's own query buffer.
+    private func runKept(_ client: Client) {
+        let (consumed, interruption) = run(client, client.input.bytes)
+        // Closing frees the query buffer. The primary's connection is closed if a confirmation cannot be sent.
+        guard !client.isClosed else { return executor.reply.clear() }
+        client.input.consume(consumed)
+        finish(client, interruption)
+    }
+
+    private func finish(_ client: Client, _ interruption: Interruption?) {
+        if executor.hasRecordedInRun { client.changeOffset = node.storage.changeLog.endOffset }
+        sendReplies(to: client)
+        pushDeferred(to: client)
+        if client.isClosed { return }
+        noteMemory(of: client)
+        if client.isClosed { return }
+        switch interruption {
+        case .mustSendReplies: makeReady(client)
+        case .postponed(.busy):
+            client.isDelayed = true
+            postpone(client, in: &blocked)
+        case .postponed(.conditions): postpone(client, in: &postponed)
+        case .suspended: if client.isPeerClosed, client.endsWithPeer { close(client) }
+        case .closes:
+            client.obstacles.insert(.closing)
+            if client.pending == nil || client.obstacles.contains(.killed) { close(client) }
+        case nil: checkQueryLimit(client)
+        }
+    }
+
+    private func postpone(_ client: Client, in list: inout [Client]) {
+        guard !client.isPeerClosed || !client.endsWithPeer else { return close(client) }
+        client.isPostponed = true
+        list.append(client)
+    }
+
+    private func checkQueryLimit(_ client: Client) {
+        // As in Redis 8 and Valkey, the commands of a transaction count, too.
+        let queued = client.obstacles.contains(.transaction) && !executor.followsRedis70 ? client.transaction : nil
+        let byteCount = client.input.count + (queued?.byteCount ?? 0)
+        guard byteCount > executor.settings.queryBufferByteCount, !client.sendsChanges else { return }
+        counters.queryLimitDisconnections += 1
+        node.log.warning(
+            "Closing client that reached max query buffer length: \(client.description(for: node.log)) (qbuf initial bytes: "
+                + "\(node.log.userData(quoted(client.input.bytes, limit: 64))))"
+        )
+        close(client)
+    }
+
+    // MARK: Closing
+
+    /// Closes a client's connection at once, or after its running command.
+    func kill(_ client: Client) {
+        guard executor.session !== client else {
+            client.obstacles.insert(.killed)
+            return
+        }
+        close(client)
+    }
+
+    func close(_ client: Client) {
+        guard !client.isClosed else { return }
+        guard !mustOutliveStall(client) else {
+            return core.post(.perform { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }, to: index)
+        }
+        client.isClosed = true
+        if client.waitsForConfirmation { node.storage.confirmationWaits.remove(client.id) }
+        executor.abandon(client)
+        clients[client.id] = nil
+        node.clientWorkers.withLock { $0[client.id] = nil }
+        core.memory.clientsDidGrow(by: -client.countedByteCount)
+        topologySubscribers.remove(client.id)
+        if client.isMonitor { removeMonitor(client) }
+        if client.isReplica { unregister(client) }
+        if let link = client.primaryLink { primaryDidClose(client, link) }
+        if let current = client.slotImport { node.slotMigrations.abandonImport(current.migration, .lostSource) }
+        closed.append(client)
+        // Events may refer to the object until the turn ends. Its query and reply buffers are freed now.
+        client.pending = nil
+        client.input.release()
+        if client.isPostponed {
+            postponed.removeAll { $0 === client }
+            blocked.removeAll { $0 === client }
+        }
+        poller.unwatch(client.file)
+        client.transport.close()
+        node.clientDidClose()
+    }
+
+    // MARK: Monitors
+
+    func addMonitor(_ client: Client) {
+        guard !client.isMonitor else { return }
+        client.isMonitor = true
+        client.obstacles.insert(.onlyListens)
+        let address = client.sessionAddress
+        core.conditions.change { $0.monitors.append(address) }
+    }
+
+    func removeMonitor(_ client: Client) {
+        guard client.isMonitor else { return }
+        client.isMonitor = false
+        client.obstacles.remove(.onlyListens)
+        let address = client.sessionAddress
+        core.conditions.change { $0.monitors.removeAll { $0 == address } }
+    }
+}
+
+extension Executor {
+    /// The worker that the executor belongs to.
+    var worker: Worker { unsafe unsafeDowncast(host, to: Worker.self) }
+}

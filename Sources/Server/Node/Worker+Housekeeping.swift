@@ -1,0 +1,228 @@
+// Periodic work of a worker. At each tick, it maintains its share of the partitions, and checks timeouts and memory.
+// The first worker also starts saves and does the periodic work of replication. In idle turns a worker continues with
+// unfinished work. Maintenance locks one partition at a time, for a short slice of work.
+
+internal import CSystem
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Keyspace
+internal import Protocol
+internal import Synchronization
+
+/// The state of a worker's housekeeping.
+struct Housekeeping {
+    /// The partitions that this worker maintains.
+    let partitions: [Int]
+    /// Partitions with unfinished work.
+    var unfinished = PartitionSet.none
+    /// Whether partitions of long commands have memory to free.
+    var areWorkspacesUnfinished = false
+    var nextTick: Int64 = 0
+    /// When the next work is due, in Unix milliseconds.
+    var nextTime: Int64 = 0
+    var defragmenter = Defragmenter()
+    var defragmenting = PartitionSet.none
+    /// The second of the last check for idle clients.
+    var lastSecond: Int64 = 0
+    /// The bytes that the worker had received at the last slice of a snapshot.
+    var receivedBytes: Int64 = 0
+
+    init(worker: Int, of core: Core) {
+        partitions = Array(stride(from: worker, to: core.partitions.count, by: core.workerCount))
+    }
+}
+
+extension Worker {
+    /// Does the work that is due.
+    func doPeriodicWork() {
+        if executor.now >= housekeeping.nextTick { tick() }
+        housekeeping.nextTime = min(housekeeping.nextTick, defragment())
+    }
+
+    private func tick() {
+        let configuration = configuration  // Otherwise, each call below would make a copy of its own.
+        housekeeping.nextTick = executor.now + Int64(1000 / max(1, configuration.hz))
+        guard !node.areTicksPaused.load(ordering: .relaxed) else { return }
+        if isAcceptingLate { node.listeners.tokens.forEach { acceptClients(from: $0) } }
+        executor.reply.clear(keeping: 64 << 10)  // A buffer that large replies have grown counts towards `maxmemory`.
+        executor.runWorkOfTick()
+        checkHeldReplies()
+        executor.expireLocalKeys()
+        executor.sweepScripts()
+        if index == 0 {
+            executor.endDuePauses()
+            node.encryption.credentials.reloadIfDue(configuration.tls, log: node.log)
+            maintainWorkspaces()
+            node.storage.confirmationWaits.answer(now: executor.now)
+            if !node.storage.isLoading {
+                node.storage.saver.saveIfDue(configuration, now: executor.now)
+                node.storage.appendOnlyFile.rewriteIfDue(configuration, now: executor.now)
+                node.replication.tick(executor, configuration)
+            }
+        }
+        // A worker with few partitions does more slices for each.
+        for _ in 0..<max(2, 8 / housekeeping.partitions.count) {
+            housekeeping.partitions.forEach { maintain($0) }
+        }
+        if executor.now / 1000 != housekeeping.lastSecond {
+            housekeeping.lastSecond = executor.now / 1000
+            closeIdleClients()
+            if !replicas.isEmpty { checkReplicas() }
+            confirmToPrimary()
+            checkImports()
+            if index == 0 { measureMemory() }
+            decideDefragmentation()
+        }
+        checkClientMemory()
+        rates.note(commands: executor.statistics.total, counters, at: executor.now)
+    }
+
+    // MARK: Partitions
+
+    /// Does a slice of each kind of work on a partition, and notes whether more is left.
+    ///
+    /// - Returns: false if the partition was busy.
+    @discardableResult
+    private func maintain(_ partition: Int) -> Bool {
+        let (tolerance, resizes) = (11 - configuration.activeExpireEffort, configuration.isActiveRehashingOn)
+        let result = executor.maintain(partition, tolerating: tolerance, resizesTables: resizes)
+        if result == .done {
+            housekeeping.unfinished.remove(partition)
+        } else {
+            housekeeping.unfinished.insert(partition)
+        }
+        return result != .busy
+    }
+
+    /// Does unfinished work in an idle turn. Returns whether more can be done at once.
+    func doIdleWork() -> Bool {
+        // If a slow command has locked the partition, the next tick tries again.
+        let isFree = housekeeping.unfinished.first.map { maintain($0) } ?? false
+        let isShort = executor.reclaimInIdleTime()
+        if housekeeping.areWorkspacesUnfinished { maintainWorkspaces() }
+        return isShort || housekeeping.areWorkspacesUnfinished || isFree && !housekeeping.unfinished.isEmpty
+    }
+
+    /// Copies a slice of the running snapshot. Returns whether more can be copied at once.
+    ///
+    /// Short slices delay single requests less. A busy worker has fewer turns, so it needs longer slices.
+    func continueSnapshot() -> Bool {
+        let isBusy = counters.receivedBytes &- housekeeping.receivedBytes > 512
+        housekeeping.receivedBytes = counters.receivedBytes
+        return executor.continueSnapshot(of: housekeeping.partitions, budget: isBusy ? 256 : 32)
+    }
+
+    private func maintainWorkspaces() { housekeeping.areWorkspacesUnfinished = executor.maintainWorkspaces() }
+
+    // MARK: Clients
+
+    private func closeIdleClients() {
+        let limit = configuration.timeoutSeconds
+        for client in Array(clients.values) {
+            if client.pending != nil { checkOutputLimit(client) }
+            guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
+                !client.isSubscriber, client.suspension == nil, !client.isPostponed,
+                (executor.now - client.lastInteraction) / 1000 > Int64(limit)
+            else { continue }
+            node.log.verbose("Closing idle client")
+            close(client)
+        }
+    }
+
+    // MARK: Memory
+
+    /// Measures the memory that neither partitions nor clients have counted. This is the base overhead of the process.
+    ///
+    /// Changes that wait for replicas or for the append-only file do not count. Each eviction adds such a change, so
+    /// counting them would cause more evictions.
+    private func measureMemory() {
+        let (log, file) = (node.storage.changeLog.memory, node.storage.appendOnlyFile.bufferedByteCount)
+        var (counted, keys) = (core.memory.clientBytes + log.backlog + log.slowReplicas + file, 0)
+        for partition in 0..<core.partitions.count {
+            let isFree = executor.tryWithPartitions(.only(partition)) {
+                let keyspace = executor.call.keyspace(ofSlot: partition)
+                counted += keyspace.usedBytes - keyspace.mappedBytes
+                keys += keyspace.usedBytes
+            }
+            guard isFree else { return }
+        }
+        node.storage.keyByteCount.store(keys, ordering: .relaxed)
+        core.memory.noteBase(max(0, apus_allocated_bytes() - counted))
+        if core.memory.room >= 0 { core.memory.noteExceeded(false, at: Clock.monotonicNanoseconds()) }
+    }
+
+    // MARK: Defragmentation
+
+    /// Starts a defragmentation pass if enough memory is lost.
+    private func decideDefragmentation() {
+        guard housekeeping.defragmenter.policy.isOn else { return }
+        var (unused, used) = (0, 0)
+        for partition in housekeeping.partitions {
+            _ = executor.tryWithPartitions(.only(partition)) {
+                let fragmentation = executor.call.keyspace(ofSlot: partition).fragmentation
+                (unused, used) = (unused + fragmentation.unused, used + fragmentation.used)
+            }
+        }
+        guard housekeeping.defragmenter.decide(unused: unused, used: used, at: Clock.monotonicNanoseconds()) else {
+            return
+        }
+        for partition in housekeeping.partitions {
+            executor.withPartitions(.only(partition)) {
+                executor.call.keyspace(ofSlot: partition).beginDefragmentation()
+            }
+            housekeeping.defragmenting.insert(partition)
+        }
+    }
+
+    /// Does a slice of the defragmentation pass if one is due.
+    ///
+    /// - Returns: the time of the next call, in Unix milliseconds.
+    private func defragment() -> Int64 {
+        guard !housekeeping.defragmenting.isEmpty else { return .max }
+        let start = Clock.monotonicNanoseconds()
+        if housekeeping.defragmenter.maySpend(at: start) {
+            let limit = max(1, housekeeping.defragmenter.policy.sliceNanoseconds)
+            var now = start
+            while now - start < limit, let partition = housekeeping.defragmenting.first {
+                let result = executor.defragment(partition)
+                if result == .done { housekeeping.defragmenting.remove(partition) }
+                now = Clock.monotonicNanoseconds()
+                if result == .busy { break }
+            }
+            housekeeping.defragmenter.noteSpent(now - start)
+            executor.noteStall("active-defrag-cycle", microseconds: (now - start) / 1000)
+            guard !housekeeping.defragmenting.isEmpty else {
+                endDefragmentation(at: now)
+                return .max
+            }
+        }
+        return executor.now + (housekeeping.defragmenter.pause + 999_999) / 1_000_000
+    }
+
+    private func endDefragmentation(at now: Int64) {
+        var unused = 0
+        for partition in housekeeping.partitions {
+            _ = executor.tryWithPartitions(.only(partition)) {
+                unused += executor.call.keyspace(ofSlot: partition).fragmentation.unused
+            }
+        }
+        housekeeping.defragmenter.passEnded(unused: unused, at: now)
+    }
+
+    // MARK: Configuration
+
+    /// Adopts another configuration.
+    func configurationDidChange(_ configuration: Configuration) {
+        self.configuration = configuration
+        executor.settings = ExecutionSettings(configuration, core.ticks)
+        executor.payloadRules = node.storage.readingRules(configuration)
+        executor.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
+        housekeeping.defragmenter.policy = DefragmentationPolicy(configuration, workerCount: core.workerCount)
+        mayHoldReplies = configuration.savesEachChange || configuration.replicaWriteQuorum > 0
+        for client in clients.values {
+            client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
+        }
+        checkClientMemory()
+    }
+}

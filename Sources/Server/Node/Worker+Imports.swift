@@ -1,0 +1,173 @@
+// The target's part in a slot migration. `SlotMigration` has all steps.
+//
+// The source is a client of a worker. Its commands run like those of other clients, but only on the slots that it
+// moves. Replies are discarded; the source gets only `SlotMigrationMessage`s.
+
+internal import Cluster
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Keyspace
+internal import Protocol
+internal import Synchronization
+
+extension Worker {
+    /// Makes a client the source of a migration, after the cluster's thread has accepted it.
+    func beginImport(_ migration: SlotMigration, on id: Int64) {
+        node.log.notice("\(migration.description): begins. The source is node \(migration.source?.description ?? "")")
+        migration.update { $0.importer = index }
+        executor.withPartitions(core.partitions.all) {
+            for slot in migration.slots {
+                let keyspace = executor.call.keyspace(ofSlot: slot)
+                if keyspace.count(inSlot: slot) > 0 { _ = executor.flush(slot: slot, lazily: true) }
+                keyspace.hide(slot)
+            }
+            node.storage.changeLog.migrationsDidChange(by: 1, executor)
+            node.storage.changeLog.append(words: migration.beginning)
+        }
+        executor.wakeReaders()
+        guard let client = clients[id] else { return node.slotMigrations.abandonImport(migration, .lostSource) }
+        client.slotImport = SlotImport(migration)
+    }
+
+    /// Runs commands of the source.
+    func runImport(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+        guard let current = client.slotImport, !current.migration.hasEnded else { return (input.count, .closes) }
+        current.migration.noteSignOfLife()
+        executor.importMap = current.map
+        let errorCount = executor.errorCount
+        let result = executor.run(client, input)
+        executor.importMap = nil
+        if executor.errorCount != errorCount {
+            node.log.warning("\(current.migration.description): \(node.log.userData(executor.reply.unsent.firstError))")
+            node.slotMigrations.abandonImport(current.migration, .command)
+        }
+        executor.reply.clear()
+        for message in current.messages { message.command.withBytes { executor.reply.append($0) } }
+        current.messages = []
+        executor.wakeReaders()
+        return current.migration.hasEnded ? (input.count, .closes) : result
+    }
+
+    /// Handles a CLUSTER SYNCSLOTS message of the source. Called while `runImport` runs that command.
+    func receive(_ word: String, from client: Client) {
+        guard let current = client.slotImport, word != "CAPA" else { return }
+        let migration = current.migration
+        guard let message = SlotMigrationMessage(word: word) else {
+            return node.slotMigrations.abandonImport(migration, .unknownMessage)
+        }
+        guard let next = migration.current.after(message) else {
+            return node.slotMigrations.abandonImport(migration, .transition)
+        }
+        let isFirst = migration.move(to: next)
+        let id = client.id
+        switch message {
+        case .acknowledgement: if isFirst { current.messages.append(.acknowledgement) }
+        case .snapshotEnd:
+            let limit = executor.now + Self.longestCatchUp
+            core.post(.perform { $0.worker.requestPause(id, at: limit) }, to: index)
+        case .pause: core.post(.perform { $0.worker.requestOwnership(id) }, to: index)
+        case .ownershipGrant:
+            node.slotMigrations.takeSlots(of: migration, before: current.ownershipRequestTime + Self.longestTaking)
+        case .pauseRequest, .ownershipRequest: break
+        }
+    }
+
+    func closeSource(of migration: SlotMigration) {
+        if let client = clients.values.first(where: { $0.slotImport?.migration === migration }) { close(client) }
+    }
+
+    // MARK: Steps
+
+    /// The maximum time for processing the changes that have arrived during the snapshot, in milliseconds. After it, the
+    /// source is asked to pause writes even if some changes were not processed yet.
+    private static let longestCatchUp: Int64 = 5000
+    /// This node takes the slots only within this many milliseconds after its request, well before the source's pause
+    /// ends.
+    private static let longestTaking: Int64 = 1000
+
+    /// Asks the source to pause writes, when all its commands were processed or at the time `limit`. Catching up first
+    /// keeps the pause short.
+    private func requestPause(_ id: Int64, at limit: Int64) {
+        guard let client = clients[id], client.slotImport?.migration.current == .receivesChanges else { return }
+        guard !client.isReadable || executor.now >= limit else {
+            return core.post(.perform { $0.worker.requestPause(id, at: limit) }, to: index)
+        }
+        afterConfirmation(of: client, within: 10_000) { $0.tell($1, .pauseRequest) }
+    }
+
+    private func requestOwnership(_ id: Int64) {
+        guard let client = clients[id] else { return }
+        afterConfirmation(of: client, within: 500) { worker, client in
+            client.slotImport?.ownershipRequestTime = Clock.bootMilliseconds()
+            worker.tell(client, .ownershipRequest)
+        }
+    }
+
+    /// Calls `next` when the online replicas and the append-only file of this node have all imported keys, or after
+    /// `limit` milliseconds. The wait protects the keys in case this node fails after it has taken the slots.
+    ///
+    /// The migration fails instead if `replica-write-quorum` or `appendfsync always` is not satisfied by then.
+    private func afterConfirmation(
+        of client: Client,
+        within limit: Int64,
+        _ next: @escaping @Sendable (Worker, Client) -> Void
+    ) {
+        let (node, id, home) = (node, client.id, index)
+        let (logOffset, fileOffset) = (node.storage.changeLog.endOffset, node.storage.appendOnlyFile.endOffset)
+        let (quorum, needsSync) = (configuration.replicaWriteQuorum, node.storage.appendOnlyFile.holdsReplies)
+        if !node.replication.replicas.isEmpty { node.replication.askForOffsets() }
+        node.storage.confirmationWaits.add(id, until: executor.now + limit, now: executor.now) { isLate in
+            let isWritten =
+                node.storage.appendOnlyFile.hasWritten(fileOffset) && node.replication.haveAllConfirmed(logOffset)
+            let isSynced = !needsSync || node.storage.appendOnlyFile.syncedOffset >= fileOffset
+            let isSafe = isSynced && node.replication.countConfirmed(logOffset) >= quorum
+            guard isWritten && isSafe || isLate else { return false }
+            node.core.post(
+                .perform { executor in
+                    guard let client = executor.worker.clients[id], let current = client.slotImport else { return }
+                    guard isSafe else { return node.slotMigrations.abandonImport(current.migration, .unconfirmed) }
+                    next(executor.worker, client)
+                },
+                to: home
+            )
+            return true
+        }
+    }
+
+    private func tell(_ client: Client, _ message: SlotMigrationMessage) {
+        message.command.withBytes { client.keep($0) }
+        flush(client)
+    }
+
+    /// Tells each source that this node is still alive, and ends migrations whose source is silent. Called once per
+    /// second.
+    func checkImports() {
+        for client in Array(clients.values) {
+            guard let migration = client.slotImport?.migration else { continue }
+            if migration.hasEnded {
+                close(client)
+            } else if executor.now - migration.progress.heardAt > Int64(configuration.replicationTimeoutSeconds) * 1000
+            {
+                node.slotMigrations.abandonImport(migration, .silence)
+            } else if migration.current != .waitsForSource {
+                tell(client, .acknowledgement)
+            }
+        }
+    }
+}
+
+extension Bytes {
+    /// The first line that is an error reply.
+    var firstError: String {
+        var start = 0
+        while start < count {
+            var end = start
+            while end < count, self[end] != UInt8(ascii: "\r") { end += 1 }
+            if self[start] == UInt8(ascii: "-") { return self[start..<end].text }
+            start = end + 2
+        }
+        return "a command has failed"
+    }
+}

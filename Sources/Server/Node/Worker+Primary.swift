@@ -1,0 +1,162 @@
+// Runs the changes that the primary sends. Its connection is a client of the first worker, with more rights and without
+// replies.
+
+internal import Cluster
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Keyspace
+internal import Protocol
+internal import Synchronization
+
+extension Worker {
+    /// Takes over the connection to the primary.
+    func adopt(_ stream: PrimaryStream) {
+        guard node.replication.isCurrent(stream.link), let client = adoptPrimary(stream) else {
+            stream.transport.close()
+            return stream.link.didClose()
+        }
+        let former = node.storage.changeLog.history.id
+        executor.withPartitions(core.partitions.all) {
+            let database = stream.isNew ? node.storage.loading.withLock { $0.streamDatabase } : nil
+            node.storage.changeLog.follow(stream.history, at: stream.offset, snapshotDatabase: database, executor)
+        }
+        if stream.isNew {
+            let imports = node.storage.loading.withLock { $0.slotImports }.compactMap { SlotMigration(fact: $0) }
+            for migration in imports { node.slotMigrations.track(migration, executor) }
+            importsOfPrimary = imports
+        }
+        markReceivedPosition()
+        client.database = node.storage.changeLog.selectedDatabase
+        if stream.isNew || stream.history != former {
+            // The replicas must synchronize again. Those of this worker are disconnected before INFO shows this node as
+            // connected.
+            disconnectReplicas()
+            node.disconnectReplicas()
+        }
+        let now = executor.now
+        node.replication.changeStatus(stream.link) { status in
+            (status.phase, status.downSince) = (.connected, nil)
+            (status.lastContact, status.upToDateAt) = (now, now)
+        }
+        node.replication.updateRole(configuration)
+        node.log.notice("MASTER <-> REPLICA sync: Finished with success")
+        confirmToPrimary()
+        client.isReadable = true
+        makeReady(client)
+    }
+
+    private func adoptPrimary(_ stream: PrimaryStream) -> Client? {
+        let client = Client(
+            id: node.nextClientID(),
+            worker: index,
+            transport: stream.transport,
+            peer: stream.link.address,
+            local: Socket.local(of: stream.transport.file) ?? SocketAddress(host: "", port: 0),
+            isUnixSocket: false,
+            now: executor.now,
+            isAuthenticated: true
+        )
+        guard poller.watch(stream.transport.file, token: client.token) else { return nil }
+        node.clientDidOpen()
+        client.primaryLink = stream.link
+        stream.received.withBytes { client.input.append($0) }
+        clients[client.id] = client
+        primary = client
+        return client
+    }
+
+    // MARK: The stream
+
+    /// Runs commands of the primary, and adds them to the change log as they were received.
+    func applyChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+        executor.isFollowing = true
+        defer { executor.isFollowing = false }
+        node.storage.appendOnlyFile.holdChanges()
+        defer { node.storage.appendOnlyFile.releaseChanges() }
+        var (offset, interruption): (Int, Interruption?) = (0, nil)
+        var hasWritten = false
+        while interruption == nil {
+            let rest = input[offset..<input.count]
+            let count = client.streamScanner.nextPart(of: rest, isInTransaction: client.transaction != nil)
+            guard count > 0 else { break }
+            let errorCount = executor.errorCount
+            let result = executor.run(client, rest[0..<count])
+            if executor.errorCount > errorCount { changeDidFail(isFromPrimary: true) }
+            hasWritten = hasWritten || executor.hasRecordedInRun
+            executor.reply.clear()
+            interruption = result.interruption
+            if case .closes = interruption {
+                // Some commands may not have run, so change the replication ID to force a full resynchronization.
+                node.storage.changeLog.renameHistory()
+                return (input.count, interruption)
+            }
+            log(rest[0..<result.consumed], of: client)
+            offset += result.consumed
+            // The end of the line has not arrived yet.
+            if result.consumed == 0 { break }
+        }
+        node.replication.receivedBytes.add(offset, ordering: .relaxed)
+        if hasWritten {
+            markReceivedPosition()
+            endIfDiskFails()
+        }
+        let waitingByteCount = client.unloggedChanges.count + input.count - offset
+        node.replication.receivedOffset.store(
+            node.storage.changeLog.endOffset + Int64(waitingByteCount),
+            ordering: .relaxed
+        )
+        if !replicas.isEmpty { feedReplicas() }
+        executor.wakeReaders()
+        if mustConfirmOffset { confirmToPrimary() }
+        return (offset, interruption)
+    }
+
+    /// Adds commands that have run to the change log. A transaction is added only after its EXEC has run. So if the
+    /// connection breaks before that, the primary sends the whole transaction again.
+    private func log(_ changes: Bytes, of client: Client) {
+        client.unloggedChanges.append(changes)
+        guard client.transaction == nil else { return }
+        client.unloggedChanges.withBytes { node.storage.changeLog.append(received: $0, selected: client.database) }
+        client.unloggedChanges.removeAll(keepingCapacity: true)
+    }
+
+    /// Notes the position of a replica in its append-only file, so that it can continue there after a restart. On a
+    /// replica, only the first worker may call this, while no command of the primary is running.
+    func markReceivedPosition() {
+        importsOfPrimary.removeAll { $0.current.isFinal }
+        // A suspended command is in the change log, but has not ended. The file does not tell which slots are hidden.
+        guard primary?.suspension == nil, importsOfPrimary.isEmpty else { return }
+        node.storage.changeLog.markReceivedPosition()
+    }
+
+    /// Sends REPLCONF ACK to the primary, or closes the connection after `repl-timeout` of silence. Called after
+    /// connecting, once per second, and when the primary asks.
+    func confirmToPrimary() {
+        guard let primary, !primary.isClosed, let link = primary.primaryLink else { return }
+        let (now, contact) = (executor.now, primary.lastInteraction)
+        // While this node does not read, as during CLIENT PAUSE, the silence is not the primary's fault.
+        let isListening = !primary.isPostponed && primary.suspension == nil && !primary.isReadable
+        if isListening, (now - contact) / 1000 > Int64(configuration.replicationTimeoutSeconds) {
+            node.log.warning("MASTER timeout: no data nor PING received...")
+            return close(primary)
+        }
+        node.replication.changeStatus(link) { ($0.lastContact, $0.upToDateAt) = (contact, contact) }
+        mustConfirmOffset = false
+        var words = ["REPLCONF", "ACK", "\(node.storage.changeLog.endOffset)"]
+        primary.syncProgress.update(node.storage.appendOnlyFile, streamOffset: node.storage.changeLog.endOffset)
+        if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }
+        ChangeGroup.command(words).withBytes { primary.keep($0) }
+        flush(primary)
+    }
+
+    func primaryDidClose(_ client: Client, _ link: PrimaryLink) {
+        if primary === client { primary = nil }
+        let now = executor.now
+        node.log.warning("Connection with master lost.")
+        node.replication.changeStatus(link) { ($0.phase, $0.downSince) = (.connect, now) }
+        node.replication.updateRole(configuration)
+        link.didClose()
+    }
+}

@@ -1,0 +1,47 @@
+// Waits until replicas or the disk have confirmed changes: for WAIT, WAITAOF, slot imports and the shutdown.
+
+internal import Commands
+internal import Engine
+internal import Protocol
+internal import Synchronization
+
+/// Thread: any. Its lock is taken before those of the change log, the append-only file and `Replication`.
+final class ConfirmationWaits: Sendable {
+    private struct Wait {
+        let clientID: Int64
+        /// In Unix milliseconds.
+        let deadline: Int64
+        let attempt: Attempt
+    }
+
+    /// Returns whether the wait has ended. It is always true if `isLate`.
+    typealias Attempt = @Sendable (_ isLate: Bool) -> Bool
+
+    /// Returns the reply, or nil if the client must still wait. It is never nil if `isLate`.
+    typealias Reply = @Sendable (_ isLate: Bool) -> [UInt8]?
+
+    private let waits = Mutex<[Wait]>([])
+
+    /// Makes the client of `call` wait until `reply` returns something.
+    func add(_ call: Call, until deadline: Int64?, _ reply: @escaping Reply) {
+        let (core, ticket) = (call.executor.core, call.leaveGap())
+        add(call.session.id, until: deadline ?? .max, now: call.now) { isLate in
+            guard let reply = reply(isLate) else { return false }
+            core.post(.answer(ticket, reply), to: ticket.worker)
+            return true
+        }
+    }
+
+    /// Calls `attempt` now and at each call of `answer`, until it returns true.
+    func add(_ clientID: Int64, until deadline: Int64, now: Int64, _ attempt: @escaping Attempt) {
+        waits.withLock { $0.append(Wait(clientID: clientID, deadline: deadline, attempt: attempt)) }
+        // A confirmation may have come just before.
+        answer(now: now)
+    }
+
+    /// Removes the waits of `clientID` without answering them.
+    func remove(_ clientID: Int64) { waits.withLock { $0.removeAll { $0.clientID == clientID } } }
+
+    /// Ends the waits whose changes are confirmed, and those whose time is over.
+    func answer(now: Int64) { waits.withLock { $0.removeAll { $0.attempt($0.deadline <= now) } } }
+}

@@ -1,0 +1,70 @@
+// Runs the commands of an append-only file. One thread reads the file, and the first worker runs the commands.
+
+internal import Commands
+internal import Engine
+internal import Persistence
+internal import Protocol
+
+/// Thread: the one that reads the file, which must not be a worker. `run` belongs to the first worker.
+final class LogReplay: @unchecked Sendable {
+    private let core: Core
+    private let host: any StorageHost
+    private let session: Session
+    /// The name of the file, for errors.
+    private let file: String
+    private let commands = ReplyBuffer()
+    private let tasks: LoadingTasks<LoadingFailure>
+
+    private static let batchByteCount = 64 << 10
+
+    init(_ storage: Storage, file: String) {
+        (core, host, self.file) = (storage.core, storage.host, file)
+        tasks = LoadingTasks(core, limit: 4)
+        session = host.makeReplaySession()
+    }
+
+    func add(_ arguments: Arguments) throws(LoadingFailure) {
+        guard arguments.count > 0, core.table.command(recordedAs: arguments) != nil else {
+            let name = arguments.count > 0 ? arguments[0].text : ""
+            throw .text("Unknown command '\(name)' reading the append only file \(file)")
+        }
+        commands.array(arguments.count)
+        for index in 0..<arguments.count { commands.bulk(arguments[index]) }
+        if commands.count > Self.batchByteCount { try pass() }
+    }
+
+    /// Waits until all commands have run, and discards an incomplete transaction.
+    func finish() throws(LoadingFailure) {
+        try pass()
+        try tasks.run(on: 0) { [self] in $0.abandon(session) }
+        try tasks.finish()
+    }
+
+    private func pass() throws(LoadingFailure) {
+        guard !commands.isEmpty else { return }
+        let batch = commands.unsent.array
+        commands.clear()
+        try tasks.run(on: 0) { [self] (executor) throws(LoadingFailure) in try run(batch, executor) }
+    }
+
+    private func run(_ batch: [UInt8], _ executor: Executor) throws(LoadingFailure) {
+        executor.isReplaying = true
+        defer { executor.isReplaying = false }
+        try batch.withBytes { (commands) throws(LoadingFailure) in
+            var offset = 0
+            while offset < commands.count {
+                let errorCount = executor.errorCount
+                let (consumed, interruption) = executor.run(session, commands[offset..<commands.count])
+                if executor.errorCount > errorCount { host.replayDidFail(executor) }
+                executor.reply.clear()
+                offset += consumed
+                switch interruption {
+                case .closes: throw .text("\(file): a command was refused")
+                // Another worker has locked the partition, for example to maintain it.
+                case .postponed(.busy): continue
+                default: guard consumed > 0 else { throw .text("\(file): a command cannot run while data are loaded") }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,154 @@
+// Replaces the data of a replica by a snapshot of its primary.
+
+internal import Cluster
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Keyspace
+internal import Synchronization
+
+extension PrimaryLink {
+    /// Replaces all data in the way that `repl-diskless-load` selects.
+    ///
+    /// - Parameter continuesHistory: whether the present data are an older state of those of the primary.
+    func load(_ snapshot: IncomingSnapshot, _ configuration: Configuration, continuesHistory: Bool)
+        throws(PrimaryLinkError)
+    {
+        let old = try describeData()
+        var mode = configuration.snapshotLoading
+        // The new data probably need as much memory as the old ones.
+        if mode == .besideOldData, old.byteCount > SystemMemory.availableByteCount {
+            log.warning("The memory is too small for the old and the new data. The old data are removed first")
+            mode = .afterRemoval
+        }
+        let needsFile = mode == .withoutFileIfEmpty ? !old.isEmpty : mode == .afterRemoval
+        let file = needsFile ? try snapshot.store() : nil
+        log.notice("MASTER <-> REPLICA sync: Loading DB in memory")
+        if mode == .besideOldData {
+            let isUseful = continuesHistory || old.isUseful && configuration.compatibleVersion != .redis70
+            try loadBesideOldData(snapshot, servesOldData: isUseful)
+        } else {
+            try loadAfterRemoval(snapshot, storedIn: file)
+        }
+        if let file {
+            snapshot.keep(file)  // Clients need not wait for the sync.
+        } else if !configuration.savePoints.isEmpty {
+            storage.saver.schedule()  // The RDB file still has the old data.
+        }
+    }
+
+    private struct OldData {
+        var byteCount = 0
+        var isEmpty = true
+        /// Whether there are keys that clients may ask for. The keys of another shard do not count.
+        var isUseful = false
+    }
+
+    private func describeData() throws(PrimaryLinkError) -> OldData {
+        let result = Mutex(OldData())
+        try whenAllValuesAreHere { executor in
+            let (keyspaces, map) = (executor.call.keyspaces, executor.core.conditions.current.slotMap)
+            let hasKeys = keyspaces.contains { $0.totalCount > 0 }
+            let old = OldData(
+                byteCount: keyspaces.reduce(0) { $0 + $1.usedBytes },
+                isEmpty: !hasKeys && executor.core.scripts.librarySources.isEmpty,
+                isUseful: map.map { map in keyspaces.contains { $0.slotsWithKeys.contains(where: map.isMine) } }
+                    ?? hasKeys
+            )
+            result.withLock { $0 = old }
+        }
+        return result.withLock { $0 }
+    }
+
+    // MARK: Removing the old data first
+
+    private func loadAfterRemoval(_ snapshot: IncomingSnapshot, storedIn file: ReplacementFile?)
+        throws(PrimaryLinkError)
+    {
+        withdrawFromElections()
+        try replaceData { [self] in removeData($0) }
+        defer { storage.endLoading() }
+        do throws(PrimaryLinkError) {
+            if let file { try snapshot.load(file) } else { try snapshot.load(isStaged: false) }
+        } catch {
+            // Clients must not see a part of the data.
+            core.onFirstWorker { [self] executor in
+                executor.withPartitions(core.partitions.all) { removeData(executor) }
+            }
+            throw error
+        }
+    }
+
+    /// Makes sure that this node does not replace its primary while it has only a part of the data.
+    private func withdrawFromElections() {
+        replication.changeStatus(self) { $0.upToDateAt = nil }
+        let isDone = Semaphore()
+        guard let cluster = replication.cluster else { return }
+        cluster.tell { context in
+            context.state.handle(.upToDate(nil), at: context.now)
+            isDone.signal()
+        }
+        isDone.wait()
+    }
+
+    /// Removes all data, and refuses commands that need data until `endLoading`.
+    private func removeData(_ executor: Executor) {
+        storage.beginLoading(executor)
+        core.scripts.removeLibraries()
+        for keyspace in executor.call.keyspaces {
+            keyspace.flushAll(lazily: storage.configuration.current.replicaFlushesLazily)
+            keyspace.revealAll()
+        }
+    }
+
+    // MARK: Exchanging the data at the end
+
+    /// Loads the snapshot beside the old data, and exchanges both in one step. If anything fails before, the old data and their
+    /// history stay. So this node can replace its primary meanwhile, as if only the connection were broken.
+    ///
+    /// - Parameter servesOldData: whether clients can use the old data until the end.
+    private func loadBesideOldData(_ snapshot: IncomingSnapshot, servesOldData: Bool) throws(PrimaryLinkError) {
+        try whenAllValuesAreHere { [self] executor in
+            storage.beginLoading(executor, servesPresentData: servesOldData)
+            storage.loading.withLock { $0.keepsOldData = true }
+        }
+        var hasNewData = false
+        defer { storage.endLoading(hasNewData: hasNewData) }
+        do throws(PrimaryLinkError) {
+            try snapshot.load(isStaged: true)
+            try replaceData { executor in
+                for keyspace in executor.call.keyspaces { keyspace.adoptStaged() }
+                executor.core.scripts.adoptStaged()
+                // Clients may watch or wait for keys that only exist now.
+                executor.databaseDidChange(nil)
+            }
+            hasNewData = true
+        } catch {
+            core.onFirstWorker { [self] executor in
+                executor.withPartitions(core.partitions.all) {
+                    for keyspace in executor.call.keyspaces { keyspace.discardStaged() }
+                    core.scripts.discardStaged()
+                }
+            }
+            log.notice("MASTER <-> REPLICA sync: The old data stay")
+            throw error
+        }
+    }
+
+    // MARK: Both
+
+    /// Calls `replace`, which replaces all data, while nothing else uses them. Then discards the backlog and the
+    /// replication ID, restarts the append-only file, and disconnects the replicas.
+    private func replaceData(_ replace: @escaping @Sendable (Executor) -> Void) throws(PrimaryLinkError) {
+        try whenAllValuesAreHere { [self] executor in
+            executor.abortSnapshot()
+            storage.saver.discardRunningSave()
+            executor.databaseDidChange(nil)
+            replace(executor)
+            replication.host.dataWereReplaced()
+            storage.changeLog.forget(executor)
+            storage.appendOnlyFile.beginAnew(executor)
+        }
+        replication.host.disconnectReplicas()
+    }
+}

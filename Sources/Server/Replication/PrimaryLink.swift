@@ -1,0 +1,222 @@
+// The connection to the primary: connects, agrees on a common history, and receives a snapshot if there is none. Then a
+// worker takes over the connection, and runs the primary's changes like the commands of a client.
+
+internal import Cluster
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Keyspace
+internal import Protocol
+internal import Synchronization
+
+enum PrimaryLinkError: Error, CustomStringConvertible {
+    case system(SystemError)
+    case tls(TLSError)
+    case timeout
+    case closed
+    case refused(String)
+    case authentication(String)
+    case unexpected(String)
+    case loading(LoadingFailure)
+    /// This link was replaced or stopped.
+    case stopped
+
+    init(_ error: SystemError) { self = error.code == ETIMEDOUT ? .timeout : .system(error) }
+
+    var description: String {
+        switch self {
+        case .system(let error): error.description
+        case .tls(let error): error.description
+        case .timeout: "Timeout connecting to the MASTER... It does not answer"
+        case .closed: "the primary has closed the connection"
+        case .refused(let reply): "the primary refuses: \(reply)"
+        case .authentication(let reply): "Unable to AUTH to MASTER: \(reply)"
+        case .unexpected(let line): "the primary sent an unexpected line: \(line)"
+        case .loading(let failure): "Failed trying to load the MASTER synchronization DB from disk: \(failure)"
+        case .stopped: "stopped"
+        }
+    }
+}
+
+/// The connection to the primary after PSYNC has succeeded.
+struct PrimaryStream: Sendable {
+    let link: PrimaryLink
+    let transport: Transport
+    /// The first bytes of the stream, which came with the last reply.
+    let received: [UInt8]
+    /// The primary's replication ID.
+    let history: String
+    /// The offset before `received`.
+    let offset: Int64
+    /// Whether this was a full resynchronization, not a partial one.
+    let isNew: Bool
+}
+
+/// Follows one primary until it is stopped. If the connection breaks, it connects again.
+///
+/// Thread: any. Connecting and loading run on its own thread.
+final class PrimaryLink: Sendable {
+    let address: SocketAddress
+    let replication: Replication
+    /// Whether the other node is a replica that must first become a primary (FAILOVER).
+    private let asksForPromotion: Bool
+    private let isStopped = Atomic<Bool>(false)
+    /// Whether a worker has the connection.
+    private let isHandedOver = Atomic<Bool>(false)
+    private let poller = Poller()
+
+    init(to address: SocketAddress, _ replication: Replication, asksForPromotion: Bool) {
+        (self.address, self.replication, self.asksForPromotion) = (address, replication, asksForPromotion)
+    }
+
+    func start() { Thread.start("replication") { [self] in run() } }
+
+    func stop() {
+        isStopped.store(true, ordering: .sequentiallyConsistent)
+        poller.wake()
+    }
+
+    /// Called when the worker has closed the connection.
+    func didClose() {
+        isHandedOver.store(false, ordering: .sequentiallyConsistent)
+        poller.wake()
+    }
+
+    var storage: Storage { replication.storage }
+    var core: Core { replication.core }
+    var log: Log { replication.log }
+
+    /// Whether this node still follows the primary with this link.
+    var isCurrent: Bool {
+        !isStopped.load(ordering: .sequentiallyConsistent) && replication.isCurrent(self)
+    }
+
+    private func run() {
+        while isCurrent, storage.isLoading || storage.isStaging { sleep(milliseconds: 10) }
+        while isCurrent {
+            log.notice("Connecting to MASTER \(address.description)")
+            do throws(PrimaryLinkError) {
+                try connect()
+                while isCurrent, isHandedOver.load(ordering: .sequentiallyConsistent) { sleep(milliseconds: -1) }
+                replication.changeStatus(self) { $0.phase = .connect }
+            } catch {
+                guard isCurrent else { return }
+                log.warning("Replication: \(error)")
+                replication.changeStatus(self) { $0.phase = .connect }
+                sleep(milliseconds: 1000)
+            }
+        }
+    }
+
+    private func sleep(milliseconds: Int32) {
+        for index in 0..<poller.wait(milliseconds: milliseconds) { _ = poller.event(at: index) }
+    }
+
+    /// Synchronizes with the primary, and passes the connection to a worker.
+    private func connect() throws(PrimaryLinkError) {
+        let configuration = storage.configuration.current
+        replication.changeStatus(self) { $0.phase = .connecting }
+        let connection = try PrimaryConnection(
+            address,
+            replication.encryption.replicationConnector(configuration),
+            timeoutSeconds: configuration.replicationTimeoutSeconds
+        )
+        connection.isWanted = { self.isCurrent }
+        replication.changeStatus(self) { $0.phase = .handshake }
+        try introduce(on: connection, configuration)
+        // Long commands that began before this node became a replica may still add changes. No other node has these
+        // changes, so the position from which this node continues must include them.
+        if !asksForPromotion { try whenAllValuesAreHere() }
+        let (history, offset) = storage.changeLog.resumePosition
+        let isFailover = asksForPromotion && replication.failover != nil
+        let position = [history ?? "?", history == nil ? "-1" : "\(offset + 1)"]
+        let reply = try connection.ask(["PSYNC"] + position + (isFailover ? ["FAILOVER"] : []))
+        if isFailover {
+            guard reply.hasPrefix("+CONTINUE") || reply.hasPrefix("+FULLRESYNC") else {
+                log.warning("Failover target rejected psync request: \(reply)")
+                replication.endFailover(returnsToPrimary: true)
+                throw .refused(reply)
+            }
+            replication.endFailover(returnsToPrimary: false)
+        }
+        let words = reply.split(separator: " ").map(String.init)
+        if words.first == "+CONTINUE" {
+            log.notice("Successful partial resynchronization with master.")
+            return handOver(connection, history: words.count > 1 ? words[1] : history ?? "", at: offset)
+        }
+        guard words.count == 3, words[0] == "+FULLRESYNC", let start = Int64(words[2]),
+            ChangeLog.validOffsets.contains(start)
+        else {
+            throw .refused(reply)
+        }
+        log.notice("Full resync from master: \(words[1]):\(start)")
+        replication.changeStatus(self) { $0.phase = .sync }
+        try load(
+            IncomingSnapshot(on: connection, self, configuration),
+            configuration,
+            continuesHistory: words[1] == history
+        )
+        handOver(connection, history: words[1], at: start, isNew: true)
+    }
+
+    /// Runs `body` on the first worker when no long command is running, because such a command borrows the values of
+    /// its keys.
+    func whenAllValuesAreHere(
+        _ body: @escaping @Sendable (Executor) -> Void = { _ in }
+    ) throws(PrimaryLinkError) {
+        let isDone = Atomic<Bool>(false)
+        while true {
+            guard isCurrent else { throw .stopped }
+            core.onFirstWorker { [self] executor in
+                _ = executor.withAllValues {
+                    // This node may have become a primary since the last check.
+                    guard isCurrent else { return }
+                    body(executor)
+                    isDone.store(true, ordering: .releasing)
+                }
+            }
+            if isDone.load(ordering: .acquiring) { return }
+            usleep(1000)
+        }
+    }
+
+    private func introduce(on connection: PrimaryConnection, _ configuration: Configuration) throws(PrimaryLinkError) {
+        let greeting = try connection.ask("PING")
+        guard greeting == "+PONG" || greeting.hasPrefix("-NOAUTH") || greeting.hasPrefix("-NOPERM") else {
+            throw .refused(greeting)
+        }
+        if let authentication = configuration.authentication {
+            let reply = try connection.ask(authentication)
+            guard reply == "+OK" else { throw .authentication(reply) }
+        }
+        _ = try connection.ask("REPLCONF", "listening-port", "\(configuration.replicaPort)")
+        if !configuration.replicaAnnouncedHost.isEmpty {
+            _ = try connection.ask("REPLCONF", "ip-address", configuration.replicaAnnouncedHost)
+        }
+        _ = try connection.ask("REPLCONF", "capa", "eof", "capa", "psync2")
+        // Valkey then sends the newest RDB version that this server reads. Older servers refuse the option.
+        _ = try connection.ask("REPLCONF", "version", Product.snapshotReaderVersion)
+        // With this node's id, the primary can ask this replica to take over its slots.
+        if let id = core.conditions.current.slotMap?.ownID {
+            _ = try connection.ask("REPLCONF", "set-cluster-node-id", id.description)
+        }
+    }
+
+    /// Lets the first worker continue with the connection.
+    ///
+    /// - Parameter isNew: whether this was a full resynchronization, not a partial one.
+    private func handOver(_ connection: PrimaryConnection, history: String, at offset: Int64, isNew: Bool = false) {
+        isHandedOver.store(true, ordering: .sequentiallyConsistent)
+        let (transport, received) = connection.release()
+        let stream = PrimaryStream(
+            link: self,
+            transport: transport,
+            received: received,
+            history: history,
+            offset: offset,
+            isNew: isNew
+        )
+        core.post(.perform { [host = replication.host] in host.adopt(stream, $0) }, to: 0)
+    }
+}

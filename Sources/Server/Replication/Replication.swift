@@ -1,0 +1,366 @@
+// The node's part in replication: its replicas and its primary.
+
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Glibc
+internal import Keyspace
+internal import Protocol
+internal import Synchronization
+
+/// The connection to the primary, for INFO and ROLE.
+struct PrimaryLinkStatus: Sendable {
+    enum Phase: String, Sendable {
+        case connect, connecting, handshake, sync, connected
+    }
+
+    var phase = Phase.connect
+    /// When the primary was last heard from, in Unix milliseconds; nil if never.
+    var lastContact: Int64?
+    /// When this node last had all data of the primary, in Unix milliseconds; nil if something may be missing.
+    var upToDateAt: Int64?
+    /// When the connection was lost, in Unix milliseconds.
+    var downSince: Int64?
+    /// The number of bytes of the snapshot that were received.
+    var receivedByteCount = 0
+    var snapshotByteCount = -1
+}
+
+/// The functions that `Replication` needs from the rest of the node. Those with an executor run on its worker.
+protocol ReplicationHost: AnyObject, Sendable {
+    /// Takes over the connection to the primary.
+    func adopt(_ stream: PrimaryStream, _ executor: Executor)
+    func disconnectPrimary(_ executor: Executor)
+    /// This node has got another primary, or has become a primary. All partitions are locked.
+    func roleDidChange(isReplica: Bool, _ executor: Executor)
+    /// A snapshot of the primary has replaced all data. All partitions are locked.
+    func dataWereReplaced()
+    /// Continues with the replica `id` after its snapshot.
+    func snapshotWasSent(to id: Int64, from offset: Int64, isComplete: Bool, _ executor: Executor)
+    func disconnectReplicas()
+}
+
+/// Thread: any.
+final class Replication: Sendable {
+    /// How often replicas have connected, by the kind of their synchronization.
+    struct Synchronizations: Sendable {
+        var full = 0
+        var partial = 0
+        /// Replicas that asked for a partial one, but needed a snapshot.
+        var refusedPartial = 0
+    }
+
+    private struct State {
+        var synchronizations = Synchronizations()
+        /// When writes were first slowed down for the present slow replica, in Unix milliseconds.
+        var slowdownStart: Int64?
+        var replicas: [Int64: ReplicaReport] = [:]
+        /// When the last replica left, in Unix milliseconds; nil if no backlog is waiting to expire.
+        var aloneSince: Int64?
+        /// Replicas that wait for a snapshot, and when the first one came.
+        var receivers: [SnapshotReceiver] = []
+        var firstRequest: Int64 = 0
+        var isSendingSnapshot = false
+        var rates = (received: Rate(), sent: Rate())
+        var primary: SocketAddress?
+        var link: PrimaryLink?
+        var status = PrimaryLinkStatus()
+        var lastPing: Int64 = 0
+        var failover: PlannedFailover?
+    }
+
+    let storage: Storage
+    let encryption: Encryption
+    /// Nil without cluster mode.
+    let cluster: ClusterPort?
+    unowned let host: any ReplicationHost
+    let writeQuorum = WriteQuorum()
+    private let state = Mutex(State())
+    /// The offset up to which the primary's stream was received. A part of it may not be applied yet.
+    let receivedOffset = Atomic<Int64>(0)
+    /// The bytes of snapshots and changes that came from the primary, and that went to replicas.
+    let receivedBytes = Atomic<Int>(0)
+    let sentBytes = Atomic<Int>(0)
+
+    init(_ storage: Storage, _ encryption: Encryption, _ cluster: ClusterPort?, host: any ReplicationHost) {
+        (self.storage, self.encryption, self.cluster, self.host) = (storage, encryption, cluster, host)
+    }
+
+    var core: Core { storage.core }
+    var log: Log { storage.log }
+    var rates: (received: Rate, sent: Rate) { state.withLock { $0.rates } }
+
+    // MARK: Replicas
+
+    /// The replicas, in the order of their client ids.
+    var replicas: [ReplicaReport] { state.withLock { $0.replicas.sorted { $0.key < $1.key }.map(\.value) } }
+
+    var synchronizations: Synchronizations { state.withLock { $0.synchronizations } }
+    func resetStatistics() {
+        state.withLock { ($0.synchronizations, $0.rates) = (Synchronizations(), (Rate(), Rate())) }
+        receivedBytes.store(0, ordering: .relaxed)
+        sentBytes.store(0, ordering: .relaxed)
+    }
+
+    func count(_ kind: WritableKeyPath<Synchronizations, Int>) {
+        state.withLock { $0.synchronizations[keyPath: kind] += 1 }
+    }
+
+    func note(_ report: ReplicaReport, of id: Int64) {
+        state.withLock { state in
+            state.replicas[id] = report
+            state.aloneSince = nil
+        }
+    }
+
+    func change(_ id: Int64, _ body: (inout ReplicaReport) -> Void) {
+        state.withLock { if $0.replicas[id] != nil { body(&$0.replicas[id]!) } }
+    }
+
+    func removeReplica(_ id: Int64, now: Int64) {
+        state.withLock { state in
+            guard state.replicas.removeValue(forKey: id) != nil else { return }
+            state.receivers.removeAll { $0.clientID == id }
+            if state.replicas.isEmpty { state.aloneSince = now }
+        }
+    }
+
+    /// The number of online replicas that have confirmed `offset`.
+    ///
+    /// - Parameter isSynced: whether a replica only counts if it has synced everything before `offset` to its disk.
+    func countConfirmed(_ offset: Int64, isSynced: Bool = false) -> Int {
+        state.withLock { state in
+            state.replicas.values.count { replica in
+                replica.phase == .online && (isSynced ? replica.syncedOffset ?? -1 : replica.offset) >= offset
+            }
+        }
+    }
+
+    /// The offset that the given number of replicas have confirmed; nil if there are too few.
+    func offset(confirmedBy count: Int) -> Int64? {
+        let offsets = state.withLock { $0.replicas.values.filter { $0.phase == .online }.map(\.offset) }
+        return offsets.count < count ? nil : offsets.sorted(by: >)[count - 1]
+    }
+
+    /// Whether every online replica has confirmed `offset`.
+    func haveAllConfirmed(_ offset: Int64) -> Bool {
+        state.withLock { $0.replicas.values.allSatisfy { $0.phase != .online || $0.offset >= offset } }
+    }
+
+    /// The number of online replicas that were heard from in the last `seconds`.
+    func countGood(within seconds: Int, now: Int64) -> Int {
+        state.withLock { $0.replicas.values.count { $0.phase == .online && $0.lag(at: now) <= Int64(seconds) } }
+    }
+
+    // MARK: Snapshots for replicas
+
+    var isSendingSnapshot: Bool {
+        get { state.withLock { $0.isSendingSnapshot } }
+        set { state.withLock { $0.isSendingSnapshot = newValue } }
+    }
+
+    func add(_ receiver: SnapshotReceiver, now: Int64) {
+        state.withLock { state in
+            if state.receivers.isEmpty { state.firstRequest = now }
+            state.receivers.append(receiver)
+        }
+    }
+
+    /// Removes and returns the replicas that wait for a snapshot. The caller has reserved the snapshot.
+    func takeReceivers() -> [SnapshotReceiver] {
+        state.withLock { state in
+            defer { state.receivers = [] }
+            return state.receivers
+        }
+    }
+
+    /// Whether a snapshot for waiting replicas should begin now. A diskless one waits up to
+    /// `repl-diskless-sync-delay`, so that more replicas can share it.
+    private func isSnapshotDue(_ configuration: Configuration, now: Int64) -> Bool {
+        state.withLock { state in
+            guard !state.receivers.isEmpty else { return false }
+            let delay = configuration.isReplicationDiskless ? Int64(configuration.disklessDelaySeconds) * 1000 : 0
+            let most = configuration.disklessReplicaLimit
+            return now - state.firstRequest >= delay || most > 0 && state.receivers.count >= most
+                || state.receivers.contains(where: \.wantsOnlySnapshot)
+        }
+    }
+
+    /// Starts a snapshot for waiting replicas. Called several times per second.
+    func serveReceivers(_ configuration: Configuration, now: Int64) {
+        guard isSnapshotDue(configuration, now: now), storage.reserveSnapshot() else { return }
+        let receivers = takeReceivers()
+        guard !receivers.isEmpty else { return storage.releaseSnapshot() }
+        SnapshotDelivery(to: receivers, self, configuration).start()
+    }
+
+    // MARK: Failover
+
+    /// The failover that FAILOVER has begun.
+    var failover: PlannedFailover? { state.withLock { $0.failover } }
+    func begin(_ failover: PlannedFailover) { state.withLock { $0.failover = failover } }
+    func setFailoverStep(_ step: PlannedFailover.Step) { state.withLock { $0.failover?.step = step } }
+
+    func takeFailover() -> PlannedFailover? {
+        state.withLock { state in
+            defer { state.failover = nil }
+            return state.failover
+        }
+    }
+
+    // MARK: Periodic work
+
+    /// Called several times per second on the first worker.
+    func tick(_ executor: Executor, _ configuration: Configuration) {
+        let now = executor.now
+        state.withLock { state in
+            state.rates.received.note(Int64(receivedBytes.load(ordering: .relaxed)), at: now)
+            state.rates.sent.note(Int64(sentBytes.load(ordering: .relaxed)), at: now)
+        }
+        serveReceivers(configuration, now: now)
+        continueFailover(executor)
+        slowDownWrites(executor)
+        if configuration.minReplicasToWrite > 0 || configuration.replicaWriteQuorum > 0 {
+            updateWriteRefusal(configuration)
+        }
+        let (isPingDue, isForgotten) = state.withLock { state in
+            let isDue = now - state.lastPing >= Int64(configuration.replicaPingSeconds) * 1000
+            if isDue { state.lastPing = now }
+            let ttl = Int64(configuration.backlogLifetimeSeconds) * 1000
+            let isOld = state.aloneSince.map { ttl > 0 && state.link == nil && now - $0 > ttl } ?? false
+            if isOld { state.aloneSince = nil }
+            return (isDue && !state.replicas.isEmpty && state.primary == nil, isOld)
+        }
+        if isPingDue, executor.core.conditions.current.pauses.isEmpty { storage.changeLog.append(command: "PING") }
+        guard isForgotten else { return }
+        log.notice(
+            "Replication backlog freed after \(configuration.backlogLifetimeSeconds) seconds without replicas"
+        )
+        executor.withPartitions(executor.core.partitions.all) { storage.changeLog.forget(executor) }
+    }
+
+    /// Pauses writes half of the time while a replica lags by more than half of its output buffer limit. The slowdown
+    /// ends after five seconds, even if the replica has not caught up.
+    private func slowDownWrites(_ executor: Executor) {
+        let now = executor.now
+        let pressure = storage.changeLog.pressure
+        let isHigh = pressure > 0.5
+        let (isNew, start) = state.withLock { state in
+            let isNew = state.slowdownStart == nil && isHigh
+            if isNew { state.slowdownStart = now } else if pressure < 0.25 { state.slowdownStart = nil }
+            return (isNew, state.slowdownStart)
+        }
+        if isNew { log.warning("A replica falls behind. Writes are slowed down for up to 5 seconds") }
+        guard let start, isHigh, now - start < 5000 else { return }
+        let phase = (now - start) % 200
+        guard phase < 100 else { return }
+        executor.withPartitions(executor.core.partitions.all) {
+            executor.pause(.write, until: now + 100 - phase, for: .slowReplica)
+            executor.learnConditions()
+        }
+    }
+
+    /// Refuses writes while the disk fails, and while a primary has too few replicas.
+    func updateWriteRefusal(_ configuration: Configuration) {
+        let hasReplicas = primary != nil || hasEnoughReplicas(configuration, now: Clock.unixMilliseconds())
+        let text =
+            storage.writeRefusal(configuration) ?? (hasReplicas ? nil : "NOREPLICAS Not enough good replicas to write.")
+        if core.conditions.current.writeRefusal != text { core.conditions.change { $0.writeRefusal = text } }
+    }
+
+    /// Whether writes are possible (`min-replicas-to-write`, `replica-write-quorum`).
+    private func hasEnoughReplicas(_ configuration: Configuration, now: Int64) -> Bool {
+        // As in Redis, a lag of 0 switches the check off.
+        let needed = configuration.minReplicasMaxLagSeconds == 0 ? 0 : configuration.minReplicasToWrite
+        return (needed == 0 || countGood(within: configuration.minReplicasMaxLagSeconds, now: now) >= needed)
+            && (configuration.replicaWriteQuorum == 0 || offset(confirmedBy: configuration.replicaWriteQuorum) != nil)
+    }
+
+    // MARK: The primary
+
+    /// Shows the new primary in INFO before `follow` is carried out.
+    func announce(_ primary: SocketAddress?) {
+        state.withLock { ($0.primary, $0.status) = (primary, PrimaryLinkStatus()) }
+    }
+
+    /// The address of the primary; nil if this node is a primary itself.
+    var primary: SocketAddress? { state.withLock { $0.primary } }
+    var status: PrimaryLinkStatus { state.withLock { $0.status } }
+
+    func changeStatus(_ link: PrimaryLink, _ body: (inout PrimaryLinkStatus) -> Void) {
+        state.withLock { if $0.link === link { body(&$0.status) } }
+    }
+
+    /// Whether `link` is the current connection to the primary.
+    func isCurrent(_ link: PrimaryLink) -> Bool { state.withLock { $0.link === link } }
+
+    /// All partitions must be locked. Only the first worker may call this, because it has the connection to the present
+    /// primary.
+    private func switchRole(to primary: SocketAddress?, _ executor: Executor, asksForPromotion: Bool) {
+        let link = primary.map { PrimaryLink(to: $0, self, asksForPromotion: asksForPromotion) }
+        let old = state.withLock { state in
+            defer { (state.primary, state.link, state.status) = (primary, link, PrimaryLinkStatus()) }
+            // After a promotion, the other replicas get the whole `repl-backlog-ttl` to connect.
+            if state.aloneSince != nil { state.aloneSince = Clock.unixMilliseconds() }
+            return state.link
+        }
+        if !executor.core.isClusterEnabled {
+            // For CONFIG GET and REWRITE. In a cluster, nodes.conf has the role.
+            let address = primary.map { PrimaryAddress(host: $0.host, port: $0.port) }
+            storage.configuration.withLock { $0.primary = address }
+        }
+        old?.stop()
+        host.disconnectPrimary(executor)
+        log.setRole(primary == nil ? "M" : "S")
+        if primary == nil {
+            storage.changeLog.lead()
+            host.disconnectReplicas()
+        }
+        core.conditions.change { $0.primaryAddress = primary.map { "\($0.host):\($0.port)" } }
+        updateRole(storage.configuration.current)
+        executor.learnConditions()
+        executor.applyExpiryMode()
+        host.roleDidChange(isReplica: primary != nil, executor)
+        link?.start()
+    }
+
+    /// Makes this node a replica of `primary`, or a primary if it is nil.
+    ///
+    /// - Parameters:
+    ///   - asksForPromotion: whether the other node is a replica that must first become a primary.
+    ///   - next: a function that runs afterwards.
+    func follow(
+        _ primary: SocketAddress?,
+        asksForPromotion: Bool = false,
+        then next: @escaping @Sendable () -> Void = {}
+    ) {
+        core.post(
+            .perform { [self] executor in
+                executor.withPartitions(core.partitions.all) {
+                    switchRole(to: primary, executor, asksForPromotion: asksForPromotion)
+                }
+                next()
+            },
+            to: 0
+        )
+    }
+
+    /// Publishes what clients may do while this node is a replica.
+    func updateRole(_ configuration: Configuration) {
+        let isReplica = primary != nil
+        let isStale = isReplica && !configuration.replicaServesStaleData && status.phase != .connected
+        let isReadOnly = isReplica && configuration.isReplicaReadOnly
+        writeQuorum.update(size: configuration.replicaWriteQuorum, isPrimary: !isReplica)
+        let present = core.conditions.current
+        guard (present.isReplica, present.isStale, present.isReadOnly) != (isReplica, isStale, isReadOnly) else {
+            return
+        }
+        core.conditions.change { ($0.isReplica, $0.isStale, $0.isReadOnly) = (isReplica, isStale, isReadOnly) }
+    }
+
+    /// Asks the replicas to confirm their offsets at once.
+    func askForOffsets() {
+        storage.changeLog.append(command: "REPLCONF", "GETACK", "*")
+        core.wake(workers: storage.changeLog.readingWorkers)
+    }
+}

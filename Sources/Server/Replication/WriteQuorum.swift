@@ -1,0 +1,69 @@
+// `replica-write-quorum`: a reply confirms a change only when enough replicas have it.
+//
+// Replies wait until then (`Worker+HeldReplies`), also those of reads, since a read may show a change that could still be
+// lost. `ClusterState+WriteQuorum` has the matching rules for failovers.
+
+internal import Commands
+internal import Configuration
+internal import Engine
+internal import Synchronization
+
+/// Thread: any.
+final class WriteQuorum: Sendable {
+    /// The number of replicas that must have a change; 0 if replies do not wait for replicas, as on a replica.
+    private let size = Atomic<Int>(0)
+    /// Enough replicas have all changes before this offset of the change log.
+    private let confirmed = Atomic<Int64>(.max)
+    /// The offset up to which the replicas were last asked to confirm the changes.
+    private let asked = Atomic<Int64>(0)
+
+    private let yielding = Atomic<Bool>(false)
+
+    /// Whether this node waits until a replica has replaced it. Replicas must not copy this node's data then, because
+    /// it may be old.
+    var isYielding: Bool {
+        get { yielding.load(ordering: .relaxed) }
+        set { yielding.store(newValue, ordering: .relaxed) }
+    }
+
+    var isOn: Bool { size.load(ordering: .relaxed) > 0 }
+
+    /// Whether replies must wait, because too few replicas are known to have the last change.
+    func isMissing(_ log: ChangeLog) -> Bool {
+        isOn && !hasConfirmed(log.lastChangeOffset)
+    }
+
+    func hasConfirmed(_ offset: Int64) -> Bool { offset <= confirmed.load(ordering: .acquiring) }
+
+    /// Adopts the configured size, and the role of this node.
+    func update(size configured: Int, isPrimary: Bool) {
+        let new = isPrimary ? configured : 0
+        let old = size.exchange(new, ordering: .relaxed)
+        if configured == 0 {
+            confirmed.store(.max, ordering: .releasing)
+        } else if old == 0, new > 0 {
+            // A new primary does not know which of its changes the other replicas have.
+            confirmed.store(0, ordering: .releasing)
+        }
+    }
+
+    /// After a replica's ACK, advances `confirmed` if possible, and wakes the workers to send held replies.
+    func replicaDidConfirm(_ replication: Replication) {
+        let size = size.load(ordering: .relaxed)
+        guard size > 0, let offset = replication.offset(confirmedBy: size), !hasConfirmed(offset) else { return }
+        confirmed.store(offset, ordering: .releasing)
+        replication.core.wakeWorkers()
+        askReplicas(replication)
+    }
+
+    /// Asks the replicas to confirm the last changes at once. Otherwise they do so once per second.
+    ///
+    /// - Parameter isRepeated: whether to ask even if too few replicas have answered the last REPLCONF GETACK.
+    func askReplicas(_ replication: Replication, isRepeated: Bool = false) {
+        let end = replication.storage.changeLog.lastChangeOffset
+        guard isMissing(replication.storage.changeLog), isRepeated || hasConfirmed(asked.load(ordering: .relaxed))
+        else { return }
+        asked.store(end, ordering: .relaxed)
+        replication.askForOffsets()
+    }
+}

@@ -1,0 +1,64 @@
+// The connection between workers and the cluster's thread: workers send requests, and it answers with bytes.
+
+internal import Cluster
+internal import Configuration
+internal import Engine
+internal import Protocol
+internal import Synchronization
+
+/// The operations that requests can use on the cluster's thread.
+protocol ClusterContext: AnyObject {
+    var state: ClusterState { get set }
+    var now: Instant { get }
+    /// Adopts another configuration.
+    func configure(_ configuration: Configuration)
+    /// Bytes that wait to be sent on a link, and the capacity of their buffer.
+    func sendBuffer(of link: LinkID) -> (used: Int, allocated: Int)
+    /// The text of CLUSTER NODES.
+    func nodesText(for view: ClientView) -> String
+    /// Cached replies about the topology.
+    var replies: ClusterReplyCache { get }
+}
+
+/// Work for the cluster's thread.
+struct ClusterRequest: Sendable {
+    /// Identifies the client that waits for the reply; nil if none is wanted.
+    let ticket: Ticket?
+    /// The version of RESP for the reply.
+    let version: UInt8
+    /// Whether the request depends on the present keys, so that writes wait until it is carried out.
+    let holdsWrites: Bool
+    let body: @Sendable (any ClusterContext, ReplyBuffer) -> Void
+}
+
+/// Thread: any.
+final class ClusterPort: Sendable {
+    let mailbox: Mailbox<ClusterRequest>
+    /// The cluster's thread sleeps in this poller, and a request wakes it.
+    let poller = Poller()
+    private let links = Atomic<Int>(0)
+    private let unsent = Atomic<Int>(0)
+
+    init() { mailbox = Mailbox { [poller] in poller.wake() } }
+
+    /// The number of links on the cluster bus.
+    var linkCount: Int {
+        get { links.load(ordering: .relaxed) }
+        set { links.store(newValue, ordering: .relaxed) }
+    }
+
+    /// The capacity of the send buffers of the cluster bus, in bytes. Updated ten times per second.
+    var unsentByteCount: Int {
+        get { unsent.load(ordering: .relaxed) }
+        set { unsent.store(newValue, ordering: .relaxed) }
+    }
+
+    func configurationDidChange(_ configuration: Configuration) {
+        tell { $0.configure(configuration) }
+    }
+
+    /// Runs `body` on the cluster's thread, without a reply.
+    func tell(_ body: @escaping @Sendable (any ClusterContext) -> Void) {
+        mailbox.post(ClusterRequest(ticket: nil, version: 2, holdsWrites: false) { context, _ in body(context) })
+    }
+}
