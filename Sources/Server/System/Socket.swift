@@ -94,6 +94,7 @@ enum Socket {
     /// Starts to connect to the address `host`. The descriptor becomes writable when the attempt has succeeded or
     /// failed.
     static func connect(host: String, port: Int, from source: String, multipath: Bool) throws(SystemError) -> Int32 {
+        try requireSpareDescriptors(for: "creating socket")
         let (file, address, length) = try resolved(host, port, passive: false, multipath: multipath)
         var storage = address
         if !source.isEmpty { bindSource(file, source) }
@@ -109,6 +110,7 @@ enum Socket {
 
     /// Accepts the next connection as a non-blocking socket; nil if none waits.
     static func accept(_ listener: Int32) throws(SystemError) -> Int32? {
+        try requireSpareDescriptors(for: "accept")
         while true {
             let file = apus_accept(listener)
             if file >= 0 { return file }
@@ -118,6 +120,15 @@ enum Socket {
             default: throw SystemError("accept")
             }
         }
+    }
+
+    /// Throws EMFILE if a new connection would get one of the last eight descriptors. They are kept for files: anybody
+    /// can open connections, and a node that cannot save nodes.conf must end.
+    private static func requireSpareDescriptors(for operation: String) throws(SystemError) {
+        let lowestFree = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0)
+        guard lowestFree >= 0 else { return }  // The operation reports the error.
+        close(lowestFree)
+        guard Int(lowestFree) + 8 < sysconf(Int32(_SC_OPEN_MAX)) else { throw SystemError(operation, code: EMFILE) }
     }
 
     /// Sets TCP_NODELAY, and enables keepalive probes after `keepAlive` idle seconds (0: no probes).
