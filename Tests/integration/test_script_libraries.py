@@ -14,7 +14,12 @@ CALLS = 25 * differential.ROUNDS
 #: Lua code that describes the results of a call as a text, with sorted tables.
 SHOW = """
     local function show(value)
-        if type(value) == 'number' then return value ~= value and 'nan' or string.format('%.17g', value) end
+        if type(value) == 'number' then
+            if value - value ~= 0 then return value ~= value and 'nan' or tostring(value) end
+            -- LuaJIT rounds ties of decimal digits in another way (docs/scripts.md), so the exact bits are shown.
+            local fraction, exponent = math.frexp(value)
+            return string.format('%.0f*2^%d', fraction * 2^53, exponent - 53)
+        end
         if type(value) == 'userdata' then return 'null' end
         if type(value) ~= 'table' then return type(value) .. ' ' .. tostring(value) end
         local parts = {}
