@@ -66,6 +66,8 @@ public struct Conditions: Sendable {
     public var isLoading = false
     /// Whether new data are being loaded beside the present ones, which clients can use meanwhile.
     public var isStaging = false
+    /// Whether new data are being loaded beside the present ones, even if clients cannot use these.
+    public var keepsOldData = false
     /// Until this time, a loading delays commands instead of refusing them. In Unix milliseconds.
     public var loadingDelayEnd: Int64 = 0
     var slowScripts: [SlowScript] = []

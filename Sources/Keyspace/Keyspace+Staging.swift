@@ -7,11 +7,12 @@ extension Keyspace {
     /// The number of the staged database that `adoptStaged` will exchange for `database`.
     public func staged(_ database: Int) -> Int { databaseCount + database }
 
-    /// Replaces the content of all databases by that of the staged ones. `collectGarbage` frees the old keys. No snapshot may
-    /// be running.
-    public func adoptStaged() {
+    /// Replaces the content of all databases by that of the staged ones. No snapshot may be running.
+    ///
+    /// - Parameter lazily: whether `collectGarbage` frees the old keys later.
+    public func adoptStaged(lazily: Bool) {
         precondition(snapshotWalk == nil, "a snapshot needs the old keys")
-        flushAll(lazily: true)
+        flushAll(lazily: lazily)
         revealAll()
         for database in 0..<databaseCount { swap(database, staged(database)) }
     }

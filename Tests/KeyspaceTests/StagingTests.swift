@@ -50,7 +50,7 @@ import Testing
         _ = keyspace.defragmentSlice(budget: 100)
         #expect(keyspace.usedBytes > before + (before - empty) / 2)
 
-        keyspace.adoptStaged()
+        keyspace.adoptStaged(lazily: true)
 
         keyspace.checkInvariants()
         #expect((keyspace.totalCount, keyspace.hiddenCount, keyspace.volatileHashCount(in: 0)) == (550, 0, 50))

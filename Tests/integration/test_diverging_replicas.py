@@ -103,6 +103,7 @@ def test_an_error_that_a_script_catches_is_no_failure(start):
 @pytest.mark.parametrize("ignores", ["yes", "no"])
 def test_a_replica_cannot_save(start, ignores):
     primary, replica = connected_nodes(start, 1, "--replica-ignore-disk-write-errors", ignores, "--save", "3600 1")
+    wait_for(lambda: replica.client().info("persistence")["rdb_saves"] > 0, what="the replica has saved the snapshot")
     (replica.folder / "dump.rdb").unlink()
     (replica.folder / "dump.rdb").mkdir()
     replica.call("BGSAVE")

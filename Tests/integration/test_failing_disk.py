@@ -285,6 +285,7 @@ def test_a_replica_keeps_its_data_until_it_can_store_those_of_its_primary(disk, 
     machine = disk()
     replica = machine.node
     machine.start()
+    assert replica.call("CONFIG", "SET", "repl-diskless-load", "disabled") == "OK"
     for number in machine.faults():
         replica.call("SET", "old", number)
         primary.call("SET", "new", number)

@@ -40,7 +40,7 @@ def test_diskless_loading_needs_no_file_and_keeps_nothing_of_a_broken_transfer(s
 @pytest.mark.parametrize(("deletes", "files"), [("no", ["dump.rdb"]), ("yes", [])])
 def test_the_snapshot_becomes_the_rdb_file_unless_rdb_del_sync_files_is_set(start, primary, deletes, files):
     primary.call("CONFIG", "SET", "rdb-key-save-delay", 0)
-    replica = follow(start, primary, "--rdb-del-sync-files", deletes)
+    replica = follow(start, primary, "--repl-diskless-load", "disabled", "--rdb-del-sync-files", deletes)
 
     wait_for_replica(replica, primary)
 

@@ -77,7 +77,7 @@ def test_clients_read_the_old_data_until_the_new_ones_are_complete(pair):
     assert 0 < fields["loading_loaded_bytes"] <= fields["master_sync_read_bytes"]
     assert (fields["master_link_status"], fields["db0"]["keys"]) == ("down", len([key for key in before if key[0] == 0]))
     assert replica.call("SET", "a", 1).startswith("READONLY")
-    for line in "BGSAVE", "REPLICAOF NO ONE", "CONFIG SET repl-diskless-load disabled", "PSYNC ? -1":
+    for line in "BGSAVE", "CONFIG SET repl-diskless-load disabled", "PSYNC ? -1":
         assert replica.call(*line.split()) == LOADING, line
     with replica.wire() as wire:
         assert wire.call("MULTI") == "OK"
@@ -229,6 +229,23 @@ def test_data_of_another_history_are_served_during_the_loading_except_as_redis_7
 
     finish(replica, primary)
     assert contents(replica) == contents(primary) != before
+
+
+@pytest.mark.parametrize("is_empty", [False, True], ids=["with data", "empty"])
+def test_a_replica_can_be_promoted_during_the_loading_and_has_its_old_data(start, workers, is_empty):
+    primary, replica = (start("apus", *OPTIONS, *more, workers=workers) for more in ((), SLOWLY))
+    assert primary.call("DEBUG", "POPULATE", 10 * KEYS, "key", SIZE) == "OK"
+    if not is_empty:
+        write(replica, seed=1)
+    before = contents(replica)
+    assert replica.call("REPLICAOF", "127.0.0.1", primary.port) == "OK"
+    wait_for(lambda: replica.client().info("persistence").get("loading_loaded_bytes"), what="the replica is loading")
+
+    assert replica.call("REPLICAOF", "NO", "ONE") == "OK"
+
+    replica.wait_for_log("The old data stay")
+    assert contents(replica) == before
+    assert replica.call("SET", "a", 1) == "OK"
 
 
 def test_an_empty_replica_refuses_clients_and_then_saves_the_new_data(start):

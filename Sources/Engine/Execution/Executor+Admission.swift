@@ -65,11 +65,11 @@ extension Executor {
         if obstacles.contains(.onlySubscribes), !command.isForSubscribers {
             return refuse(command, session, Self.refusalOfSubscriber(command))
         }
-        if self.obstacles.contains(.loading), !runsWhileLoading(command, session) {
+        if self.obstacles.contains(.loading), !runsWhileLoading(command, session), !mayEndLoading(command) {
             if now < loadingDelayEnd { return .postponed(.busy) }
             return refuse(command, session, Self.loadingText)
         }
-        if self.obstacles.contains(.staging), needsLoadedData(command, session) {
+        if self.obstacles.contains(.staging), needsLoadedData(command, session), !mayEndLoading(command) {
             return refuse(command, session, Self.loadingText)
         }
         // Replicas must confirm their offsets during a pause, too.
@@ -190,6 +190,16 @@ extension Executor {
         guard command.flags.contains(.loading) || !command.subcommands.isEmpty else { return false }
         guard command.runsTransaction, let transaction = session.transaction else { return true }
         return transaction.queued.allSatisfy { $0.command.flags.contains(.loading) }
+    }
+
+    private static let roleCommands: Set = [
+        "replicaof", "slaveof", "cluster|replicate", "cluster|reset", "cluster|forget",
+    ]
+
+    /// Whether an administrator may use this command to take a replica out of a long synchronization. That is safe while
+    /// the old data are complete.
+    private func mayEndLoading(_ command: Command) -> Bool {
+        Self.roleCommands.contains(command.name) && core.conditions.current.keepsOldData && !followsRedis70
     }
 
     /// Whether a command, or one of a transaction, must not run while other data will soon replace the present ones.

@@ -84,6 +84,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             listeners.append(listener)
             _ = poller.watch(listener, token: UInt64(listeners.count), for: .readable)
         }
+        handleMessages()
         settle()
         file.sync()
     }
@@ -137,8 +138,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// 0 while the node has no usable data, so that CLUSTER SLOTS sends no clients here. With `replica-write-quorum`, the
     /// other replicas need the true offset to tell whether they may be elected.
     private var announcedOffset: UInt64 {
-        let isEmpty = node.storage.isLoading && !node.storage.loading.withLock { $0.keepsOldData }
-        return isEmpty && configuration.replicaWriteQuorum == 0 ? 0 : UInt64(clamping: node.storage.changeLog.endOffset)
+        node.storage.lacksData && configuration.replicaWriteQuorum == 0
+            ? 0 : UInt64(clamping: node.storage.changeLog.endOffset)
     }
 
     private func reportAgeOfData() {

@@ -188,7 +188,7 @@ extension Node {
         var isSaved = true
         // Partly loaded data are not saved, because they would replace a complete file.
         let saves = options.contains(.save) || !options.contains(.noSave) && !configuration.savePoints.isEmpty
-        if saves, !storage.isLoading || storage.loading.withLock({ $0.keepsOldData }) {
+        if saves, !storage.lacksData {
             log.notice("Saving the final RDB snapshot before exiting.")
             do throws(SystemError) {
                 try storage.saver.saveNow(configuration, executor)

@@ -12,8 +12,6 @@ struct LoadingStatus: Sendable {
     var totalBytes = 0
     /// The number of bytes that were read.
     var loadedBytes = 0
-    /// Whether the former data are still complete, because the new ones are loaded beside them.
-    var keepsOldData = false
     /// The memory that the data had used when the file was written; 0 if the file does not tell.
     var usedMemory = 0
     /// The replication ID in the file, and its offset; nil if it has none.

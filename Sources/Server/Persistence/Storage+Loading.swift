@@ -25,6 +25,11 @@ enum LoadingFailure: Error, CustomStringConvertible {
 extension Storage {
     /// Whether data are being loaded, and clients cannot use any.
     var isLoading: Bool { core.conditions.current.isLoading }
+    /// Whether the data are missing or incomplete, because new ones are being loaded in their place.
+    var lacksData: Bool {
+        let conditions = core.conditions.current
+        return conditions.isLoading && !conditions.keepsOldData
+    }
     /// Whether new data are being loaded beside the present ones, which clients can use meanwhile.
     var isStaging: Bool { core.conditions.current.isStaging }
 
@@ -43,15 +48,18 @@ extension Storage {
         }
     }
 
-    /// Refuses commands that need the data until `endLoading`. All partitions must be locked.
-    ///
-    /// - Parameter servesPresentData: whether clients can use the present data meanwhile.
-    func beginLoading(_ executor: Executor, servesPresentData: Bool = false) {
+    /// What happens to the present data during a loading.
+    enum OldData { case removed, kept, served }
+
+    /// Refuses commands that need the data until `endLoading`, unless the old data are served. All partitions must be
+    /// locked.
+    func beginLoading(_ executor: Executor, oldData: OldData = .removed) {
         let now = Clock.unixMilliseconds()  // The worker may not run yet.
         loading.withLock { $0 = LoadingStatus(startTime: now) }
-        if !servesPresentData { core.hotKeys.reset(at: now) }
+        if oldData != .served { core.hotKeys.reset(at: now) }
         core.conditions.change { conditions in
-            (conditions.isLoading, conditions.isStaging) = (!servesPresentData, servesPresentData)
+            (conditions.isLoading, conditions.isStaging) = (oldData != .served, oldData == .served)
+            conditions.keepsOldData = oldData != .removed
             // Without this delay, replicas with few data would reply with errors for a moment.
             conditions.loadingDelayEnd = now + 100
         }
@@ -66,7 +74,7 @@ extension Storage {
         if hasNewData { saver.dataWereLoaded() }
         core.onFirstWorker { [self] executor in
             executor.withPartitions(core.partitions.all) {
-                core.conditions.change { ($0.isLoading, $0.isStaging) = (false, false) }
+                core.conditions.change { ($0.isLoading, $0.isStaging, $0.keepsOldData) = (false, false, false) }
                 executor.learnConditions()
                 executor.applyExpiryMode()
                 appendOnlyFile.adopt(configuration.current, executor)

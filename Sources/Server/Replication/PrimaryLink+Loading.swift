@@ -14,20 +14,12 @@ extension PrimaryLink {
     func load(_ snapshot: IncomingSnapshot, _ configuration: Configuration, continuesHistory: Bool)
         throws(PrimaryLinkError)
     {
-        let old = try describeData()
-        var mode = configuration.snapshotLoading
-        // The new data probably need as much memory as the old ones.
-        if mode == .besideOldData, old.byteCount > SystemMemory.availableByteCount {
-            log.warning("The memory is too small for the old and the new data. The old data are removed first")
-            mode = .afterRemoval
-        }
-        let needsFile = mode == .withoutFileIfEmpty ? !old.isEmpty : mode == .afterRemoval
-        let file = needsFile ? try snapshot.store() : nil
-        log.notice("MASTER <-> REPLICA sync: Loading DB in memory")
-        if mode == .besideOldData {
-            let isUseful = continuesHistory || old.isUseful && configuration.compatibleVersion != .redis70
-            try loadBesideOldData(snapshot, servesOldData: isUseful)
-        } else {
+        let mode = configuration.snapshotLoading
+        var file: ReplacementFile?
+        let isLoaded = mode == .besideOldData ? try loadBesideOldData(snapshot, configuration, continuesHistory) : false
+        if !isLoaded {
+            let needsFile = mode == .withoutFileIfEmpty ? try !describeData().isEmpty : mode != .withoutFile
+            if needsFile { file = try snapshot.store() }
             try loadAfterRemoval(snapshot, storedIn: file)
         }
         if let file {
@@ -36,6 +28,8 @@ extension PrimaryLink {
             storage.saver.schedule()  // The RDB file still has the old data.
         }
     }
+
+    private func logLoading() { log.notice("MASTER <-> REPLICA sync: Loading DB in memory") }
 
     private struct OldData {
         var byteCount = 0
@@ -65,6 +59,7 @@ extension PrimaryLink {
     private func loadAfterRemoval(_ snapshot: IncomingSnapshot, storedIn file: ReplacementFile?)
         throws(PrimaryLinkError)
     {
+        logLoading()
         withdrawFromElections()
         try replaceData { [self] in removeData($0) }
         defer { storage.endLoading() }
@@ -106,23 +101,35 @@ extension PrimaryLink {
     /// Loads the snapshot beside the old data, and exchanges both in one step. If anything fails before, the old data and their
     /// history stay. So this node can replace its primary meanwhile, as if only the connection were broken.
     ///
-    /// - Parameter servesOldData: whether clients can use the old data until the end.
-    private func loadBesideOldData(_ snapshot: IncomingSnapshot, servesOldData: Bool) throws(PrimaryLinkError) {
-        try whenAllValuesAreHere { [self] executor in
-            storage.beginLoading(executor, servesPresentData: servesOldData)
-            storage.loading.withLock { $0.keepsOldData = true }
+    /// - Returns: false, before anything is read, if the memory is too small for both.
+    private func loadBesideOldData(
+        _ snapshot: IncomingSnapshot,
+        _ configuration: Configuration,
+        _ continuesHistory: Bool
+    ) throws(PrimaryLinkError) -> Bool {
+        logLoading()
+        let old = try describeData()
+        // The new data probably need as much memory as the old ones.
+        guard old.byteCount <= SystemMemory.availableByteCount else {
+            log.warning("The memory is too small for the old and the new data. The old data are removed first")
+            return false
         }
+        let isUseful = continuesHistory || old.isUseful && configuration.compatibleVersion != .redis70
+        try whenAllValuesAreHere { [storage] in storage.beginLoading($0, oldData: isUseful ? .served : .kept) }
         var hasNewData = false
         defer { storage.endLoading(hasNewData: hasNewData) }
         do throws(PrimaryLinkError) {
             try snapshot.load(isStaged: true)
             try replaceData { executor in
-                for keyspace in executor.call.keyspaces { keyspace.adoptStaged() }
+                for keyspace in executor.call.keyspaces {
+                    keyspace.adoptStaged(lazily: configuration.replicaFlushesLazily)
+                }
                 executor.core.scripts.adoptStaged()
                 // Clients may watch or wait for keys that only exist now.
                 executor.databaseDidChange(nil)
             }
             hasNewData = true
+            return true
         } catch {
             core.onFirstWorker { [self] executor in
                 executor.withPartitions(core.partitions.all) {

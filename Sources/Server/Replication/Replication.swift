@@ -316,7 +316,11 @@ final class Replication: Sendable {
             storage.changeLog.lead()
             host.disconnectReplicas()
         }
-        core.conditions.change { $0.primaryAddress = primary.map { "\($0.host):\($0.port)" } }
+        core.conditions.change { [now = executor.now] conditions in
+            conditions.primaryAddress = primary.map { "\($0.host):\($0.port)" }
+            // The old link ends its loading in a moment, so clients wait instead of getting errors.
+            if conditions.keepsOldData { conditions.loadingDelayEnd = now + 1000 }
+        }
         updateRole(storage.configuration.current)
         executor.learnConditions()
         executor.applyExpiryMode()
