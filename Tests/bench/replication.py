@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import signal
 import statistics
 import subprocess
@@ -47,9 +48,9 @@ def reshard(source, target, slots):
     )
 
 
-def migrate_atomically(source, target, slots):
+def migrate_atomically(source, target, slots, first=0):
     with source.wire() as wire:
-        assert wire.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, slots - 1, "NODE", target.id) == "OK"
+        assert wire.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", first, first + slots - 1, "NODE", target.id) == "OK"
         wait_for(lambda: b"success" in wire.call("CLUSTER", "GETSLOTMIGRATIONS")[0], 300, 0.002, "the slots have moved")
 
 
@@ -59,6 +60,7 @@ class Replication(Benchmark):
         self.stream()
         self.full_synchronization()
         self.moving_slots()
+        self.hand_over()
 
     def start_cluster_nodes(self, server, count):
         return [
@@ -167,6 +169,24 @@ class Replication(Benchmark):
                 found.setdefault("slots", {})[server.name] = slots / seconds
                 found.setdefault("keys", {})[server.name] = moved / seconds
             self.report.compared(f"Moved per second by {title}", "what", found, ",.0f", lower_is_better=False)
+
+    def hand_over(self):
+        """Measures for how long an atomic migration pauses writes, while a client writes to the source."""
+        server = next(server for server in self.single_worker() if server.kind == "apus")
+        nodes = self.start_cluster_nodes(server, 3)
+        try:
+            join(nodes)
+            self.fill_cluster(nodes, 200_000)
+            # The key is in a slot of the first node that stays there.
+            with load.repeating(nodes[0].port, ["INCR", "b"]):
+                for first in range(0, 2100, 100):
+                    migrate_atomically(nodes[0], nodes[1], 100, first)
+                    time.sleep(0.2)
+            pauses = sorted(int(time) / 1000 for time in re.findall(r"writes were paused for (\d+) µs", nodes[0].log()))
+        finally:
+            end(nodes)
+        row = ["pause of writes"] + [f"{pause:.1f}" for pause in (statistics.median(pauses), pauses[-1])]
+        self.report.table(f"Hand-over of {len(pauses)} atomic migrations, ms", ["what", "median", "worst"], [row])
 
     def fill_cluster(self, nodes, keys):
         """Offers the same keys to each node, which accepts those of its slots."""

@@ -16,17 +16,17 @@ public enum MaintenanceResult {
 }
 
 extension Executor {
-    // Each of these budgets takes about 5 µs, or 15 µs if the memory is not in the caches.
-    private static let expiredBuckets = 4
-    private static let expiredFields = 50
-    private static let movedEntries = 32
-    private static let freedBlocks = 100
-    private static let examinedBlocks = 20
+    // Each of these budgets takes a few microseconds.
+    private static let expiredBuckets = 2
+    private static let expiredFields = 16
+    private static let movedEntries = 8
+    private static let freedBlocks = 32
+    private static let examinedBlocks = 8
 
     /// The number of slices that look for expired keys. A slice that finds few ends after one step.
-    private static let samplingSlices = 8
-    /// No step begins if it would probably end later than this. The margin is for steps that are slower than the last.
-    private static let sliceMicroseconds: Int64 = 25
+    private static let samplingSlices = 16
+    /// No step begins if it would probably end later than this. The margin is for page faults and system calls.
+    private static let sliceMicroseconds: Int64 = 15
 
     /// Does a slice of each kind of work, except for defragmentation.
     ///
@@ -63,7 +63,7 @@ extension Executor {
     public func maintainWorkspaces() -> Bool {
         var isUnfinished = false
         core.forEachIdleWorkspace { keyspace in
-            if keyspace.collectReturnedBlocks(atMost: 10 * Self.freedBlocks) || keyspace.releaseMemory(budget: 4) {
+            if keyspace.collectReturnedBlocks(atMost: 1000) || keyspace.releaseMemory(budget: 4) {
                 isUnfinished = true
             }
         }

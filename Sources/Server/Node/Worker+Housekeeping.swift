@@ -27,6 +27,8 @@ struct Housekeeping {
     var lastSecond: Int64 = 0
     /// The bytes that the worker had received at the last slice of a snapshot.
     var receivedBytes: Int64 = 0
+    /// The same at the last call of `continueMaintenance`.
+    var receivedBytesAtMaintenance: Int64 = 0
 
     init(worker: Int, of core: Core) {
         partitions = Array(stride(from: worker, to: core.partitions.count, by: core.workerCount))
@@ -97,11 +99,21 @@ extension Worker {
 
     /// Does unfinished work in an idle turn. Returns whether more can be done at once.
     func doIdleWork() -> Bool {
-        // If a slow command has locked the partition, the next tick tries again.
-        let isFree = housekeeping.unfinished.first.map { maintain($0) } ?? false
+        let canContinue = !housekeeping.unfinished.isEmpty && continueMaintenance()
         let isShort = executor.reclaimInIdleTime()
         if housekeeping.areWorkspacesUnfinished { maintainWorkspaces() }
-        return isShort || housekeeping.areWorkspacesUnfinished || isFree && !housekeeping.unfinished.isEmpty
+        return isShort || housekeeping.areWorkspacesUnfinished || canContinue
+    }
+
+    /// Returns whether more can be done at once. A busy worker has fewer turns, so it does more slices in each.
+    private func continueMaintenance() -> Bool {
+        let received =
+            counters.receivedBytes - exchange(&housekeeping.receivedBytesAtMaintenance, with: counters.receivedBytes)
+        for _ in 0...min(15, max(0, received / 2048)) {
+            // If a slow command has locked the partition, the next tick tries again.
+            guard let partition = housekeeping.unfinished.first, maintain(partition) else { return false }
+        }
+        return !housekeeping.unfinished.isEmpty
     }
 
     /// Copies a slice of the running snapshot. Returns whether more can be copied at once.
