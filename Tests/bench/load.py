@@ -2,10 +2,10 @@
 
 import contextlib
 import dataclasses
+import multiprocessing
 import selectors
 import socket
 import subprocess
-import threading
 import time
 
 
@@ -58,20 +58,24 @@ def closed_loop(port, arguments, requests, clients, pipeline, keyspace):
 
 @contextlib.contextmanager
 def repeated(action):
-    """Calls `action` again and again on another thread until the context ends."""
-    is_over = threading.Event()
+    """Calls `action` again and again until the context ends. It runs in a child process, because a thread would keep
+    Python's global lock from the measuring thread.
+    """
+    context = multiprocessing.get_context("fork")
+    is_over = context.Event()
 
     def repeat():
         while not is_over.is_set():
             action()
 
-    thread = threading.Thread(target=repeat)
-    thread.start()
+    child = context.Process(target=repeat)
+    child.start()
     try:
         yield
     finally:
         is_over.set()
-        thread.join()
+        child.join()
+    assert child.exitcode == 0, "the repeated action has failed"
 
 
 @contextlib.contextmanager

@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import signal
+import statistics
 import subprocess
 import time
 
@@ -35,6 +36,8 @@ def separate_cores(node):
     """Gives the calling thread a core of its own, and the server all others. A client on another machine would not wait
     for the server's background threads either. If this is permitted, the thread also gets real-time priority, so that it
     does not wait for the kernel's threads.
+
+    A loop with the lowest priority keeps each core awake. A virtual core can take milliseconds to wake up.
     """
     def bind(client, server):
         os.sched_setaffinity(0, client)
@@ -43,6 +46,8 @@ def separate_cores(node):
                 os.sched_setaffinity(int(task), server)
 
     cores = sorted(os.sched_getaffinity(0))
+    loop = ["chrt", "--idle", "0", "sh", "-c", "while :; do :; done"]
+    loops = [subprocess.Popen(["taskset", "-c", str(core), *loop]) for core in cores[:2]]
     bind(cores[:1], cores[1:] or cores)
     with contextlib.suppress(PermissionError):
         os.sched_setscheduler(0, os.SCHED_FIFO | os.SCHED_RESET_ON_FORK, os.sched_param(1))
@@ -51,6 +56,9 @@ def separate_cores(node):
     finally:
         os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
         bind(cores, cores)
+        for process in loops:
+            process.kill()
+            process.wait()
 
 
 def latencies(node, rate, seconds, keys, words):
@@ -58,6 +66,19 @@ def latencies(node, rate, seconds, keys, words):
     found = load.fixed_rate(node.port, rate, seconds, 10, keys, words)
     ranks = {"p50": 0.5, "p99": 0.99, "p99.9": 0.999, "worst": 1}
     return {title: found[min(len(found) - 1, int(rank * len(found)))] * 1000 for title, rank in ranks.items()}
+
+
+def alternating(node, disturbance, rounds, keys):
+    """Measures SET for a second without and then with the context `disturbance()`, several times. Returns the medians of
+    the rounds in milliseconds, by (is disturbed, percentile). So a delay of the whole machine spoils only one round.
+    """
+    found = {}
+    for _ in range(rounds):
+        for context in (contextlib.nullcontext, disturbance):
+            with context():
+                for percentile, milliseconds in latencies(node, 2000, 1, keys, (b"SET", b"y" * 100)).items():
+                    found.setdefault((context is disturbance, percentile), []).append(milliseconds)
+    return {name: statistics.median(values) for name, values in found.items()}
 
 
 def extra_memory(node, keys, value):

@@ -122,15 +122,12 @@ class Replication(Benchmark):
 
     def full_synchronization(self):
         """Measures the duration of a full synchronization, and the latency of writes on the primary during one."""
-        keys, seconds = (500_000, 5) if self.quick else (3_000_000, 15)
+        keys, rounds = (500_000, 9) if self.quick else (3_000_000, 21)
         found, duration = {}, {}
         for server in self.single_worker():
             primary, replica = (self.start(server, options=OPTIONS) for _ in range(2))
             try:
                 load.fill(primary.port, keys, b"x" * 100)
-                words = (b"SET", b"y" * 100)
-                with persistence.separate_cores(primary):
-                    quiet = persistence.latencies(primary, 2000, seconds, keys, words)
                 started = time.perf_counter()
                 follow(replica, primary)
                 duration.setdefault("seconds", {})[server.name] = time.perf_counter() - started
@@ -138,13 +135,12 @@ class Replication(Benchmark):
                 for task in os.listdir(f"/proc/{replica.process.pid}/task"):
                     with contextlib.suppress(ProcessLookupError):
                         os.sched_setscheduler(int(task), os.SCHED_IDLE, os.sched_param(0))
-                with persistence.separate_cores(primary), synchronizing(replica, primary):
-                    busy = persistence.latencies(primary, 2000, seconds, keys, words)
+                with persistence.separate_cores(primary):
+                    latencies = persistence.alternating(primary, lambda: synchronizing(replica, primary), rounds, keys)
             finally:
                 end([primary, replica])
-            for percentile in quiet:
-                found.setdefault(f"quiet: {percentile}", {})[server.name] = quiet[percentile]
-                found.setdefault(f"synchronizing: {percentile}", {})[server.name] = busy[percentile]
+            for (is_busy, percentile), milliseconds in latencies.items():
+                found.setdefault(f"{'synchronizing' if is_busy else 'quiet'}: {percentile}", {})[server.name] = milliseconds
         title = f"{keys:,} keys with values of 100 bytes"
         self.report.compared(f"SET on a primary, ms ({title})", "SET", found, ".2f")
         self.report.compared(f"Time of a full synchronization, s ({title})", "what", duration, ".1f")
