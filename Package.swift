@@ -20,8 +20,11 @@ let compactLinking =
     ["-use-ld=lld"]
     + ["-zpack-relative-relocs", "-znostart-stop-gc", "--icf=safe", "--no-export-dynamic"].flatMap { ["-Xlinker", $0] }
 
-func floor(_ name: String, on floors: Target.Dependency...) -> Target {
-    .target(name: name, dependencies: floors, swiftSettings: rules)
+/// Optimizes a target in debug builds, too, but keeps all checks. Many unit tests simulate whole clusters.
+let fastInTests: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+
+func floor(_ name: String, on floors: Target.Dependency..., settings: [SwiftSetting] = []) -> Target {
+    .target(name: name, dependencies: floors, swiftSettings: rules + settings)
 }
 
 func tests(of floor: String, with others: Target.Dependency...) -> Target {
@@ -40,9 +43,9 @@ let package = Package(
         .systemLibrary(name: "COpenSSL"),
         floor("Protocol", on: "CSystem"),
         floor("Keyspace", on: "Protocol", "CSystem"),
-        floor("Cluster", on: "Protocol"),
+        floor("Cluster", on: "Protocol", settings: fastInTests),
         floor("Scripting", on: "CLua", "Protocol"),
-        floor("Simulator", on: "Protocol", "Cluster"),
+        floor("Simulator", on: "Protocol", "Cluster", settings: fastInTests),
         floor("Persistence", on: "Protocol", "Keyspace"),
         .target(
             name: "Configuration",
