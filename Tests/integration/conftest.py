@@ -5,6 +5,7 @@ APUS_SERVER names another server to test: APUS_SERVER=redis-server runs the test
 the tests that use the fixture `workers` with 4 workers; several numbers are separated by commas.
 """
 
+import collections
 import os
 import shutil
 
@@ -17,7 +18,12 @@ from nodes import IS_APUS, ClusterNode, Node, commands_of
 WORKERS = [1, 2]
 
 
+def pytest_addoption(parser):
+    parser.addoption("--quick", action="store_true", help="runs only one case of each test that is marked as slow")
+
+
 def pytest_configure(config):
+    config.addinivalue_line("markers", "slow: with --quick, only one case runs: the first with the most workers")
     config.addinivalue_line("markers", "apus_only: tests a feature that only Apus has")
 
 
@@ -25,7 +31,21 @@ def pytest_configure(config):
 LONGEST = ("test_mixed_cluster", "test_failover", "test_administration", "test_cluster_extensions", "test_cluster_slots")
 
 
-def pytest_collection_modifyitems(items):
+def further_slow_cases(items):
+    """Returns the cases of slow tests that --quick leaves out."""
+    cases = collections.defaultdict(list)
+    for item in items:
+        if item.get_closest_marker("slow"):
+            cases[item.function].append(item)
+    by_workers = (sorted(found, key=lambda item: -(item.callspec.params.get("workers") or 0)) for found in cases.values())
+    return {item for found in by_workers for item in found[1:]}
+
+
+def pytest_collection_modifyitems(config, items):
+    if config.getoption("quick"):
+        left_out = further_slow_cases(items)
+        config.hook.pytest_deselected(items=list(left_out))
+        items[:] = [item for item in items if item not in left_out]
     items.sort(key=lambda item: item.path.stem not in LONGEST)
     if not IS_APUS:
         for item in items:

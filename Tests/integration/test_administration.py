@@ -108,6 +108,7 @@ def test_reshard_moves_slots_with_their_keys(cluster, direction):
     assert_filled(cluster)
 
 
+@pytest.mark.slow
 def test_rebalance_gives_slots_in_proportion_to_the_weights(cluster):
     """Redis has the lowest weight, so it only gives slots away. It could not read the DUMP payloads of Valkey."""
     fill(cluster)
@@ -123,6 +124,7 @@ def test_rebalance_gives_slots_in_proportion_to_the_weights(cluster):
     assert_filled(cluster)
 
 
+@pytest.mark.slow
 def test_a_node_can_be_added_filled_emptied_and_removed(cluster, start, workers):
     fill(cluster)
     newcomer = start("apus", cluster=True, workers=workers)

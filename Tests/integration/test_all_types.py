@@ -95,6 +95,7 @@ def pair(lasting, workers):
 
 
 @pytest.mark.parametrize("version", [2, 3])
+@pytest.mark.slow
 def test_random_commands_have_the_same_replies_as_in_valkey(pair, version):
     for episode in range(EPISODES):
         for node in pair:

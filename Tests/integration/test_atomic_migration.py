@@ -292,6 +292,7 @@ class TestKilledAtAnyMoment:
     """Kills a node after various delays: from the start of the migration until after its end."""
 
     @pytest.mark.parametrize("number", [0, 1], ids=["source", "target"])
+    @pytest.mark.slow
     def test_one_owner_is_left_with_all_keys_and_confirmed_writes(self, three, number):
         source, target, witness = three
         for node in (source, target):

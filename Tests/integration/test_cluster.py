@@ -417,6 +417,7 @@ class TestMixedClusters:
             wait_for_cluster(mixed)
             assert node.id == before
 
+    @pytest.mark.slow
     def test_a_dead_node_is_marked_as_failed_until_it_returns(self, mixed):
         for node in mixed:
             identifier = node.id
@@ -443,6 +444,7 @@ class TestMixedClusters:
         wait_for_cluster(mixed)
         assert_no_trouble(mixed)
 
+    @pytest.mark.slow
     def test_a_healthy_cluster_logs_no_errors(self, mixed):
         sizes = [len(node.log().splitlines()) for node in mixed]
         client = redis.RedisCluster(host="127.0.0.1", port=mixed[0].port)

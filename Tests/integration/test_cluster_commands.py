@@ -107,6 +107,7 @@ class RepeatingClients:
 
 
 @pytest.mark.parametrize("others", [["count", "transact"], ["rename", "rename", "list"], ["rename", "count", "inform"], ["rename", "kill", "list"]], ids="+".join)
+@pytest.mark.slow
 def test_cluster_commands_and_commands_about_all_clients_can_run_at_the_same_time(node, others):
     clients = RepeatingClients(node)
 

@@ -115,6 +115,7 @@ def stats(node):
     return {name: count for name, count in node.client().info("stats").items() if "active_defrag" in name}
 
 
+@pytest.mark.slow
 def test_values_are_moved_while_clients_read_them(node, control, workers):
     """A second server with nothing to move shows how long the machine itself delays a client."""
     fill(node)
@@ -153,6 +154,7 @@ def delay(wire, words, expected):
     return max(0, time.perf_counter() - began - 0.001)
 
 
+@pytest.mark.slow
 def test_values_can_be_changed_while_they_are_moved(node, workers):
     """The same changes give the same data with and without defragmentation."""
     node.call("CONFIG", "SET", "active-defrag-threshold-lower", 0)
@@ -210,6 +212,7 @@ def a_change(draw, serial):
     )
 
 
+@pytest.mark.slow
 def test_a_pass_ends_when_defragmentation_is_switched_off(node):
     fill(node)
     node.call("CONFIG", "SET", "active-defrag-cycle-min", 1)
@@ -230,6 +233,7 @@ def test_a_pass_ends_when_defragmentation_is_switched_off(node):
     assert set(stats(node).values()) == {0}
 
 
+@pytest.mark.slow
 def test_nothing_is_moved_below_active_defrag_ignore_bytes(node):
     node.call("CONFIG", "SET", "active-defrag-ignore-bytes", "1gb")
     node.call("CONFIG", "SET", "activedefrag", "yes")
@@ -242,6 +246,7 @@ def test_nothing_is_moved_below_active_defrag_ignore_bytes(node):
     wait_for(lambda: stats(node)["active_defrag_hits"], what="a pass starts with a lower limit")
 
 
+@pytest.mark.slow
 def test_memory_doctor_recommends_defragmentation(node):
     fill(node)
     wait_for(lambda: memory(node)["lazyfree_pending_objects"] == 0, what="nothing is left to be freed")

@@ -126,6 +126,7 @@ def test_a_failed_save_is_reported_and_loses_nothing(disk, name):
 
 
 @pytest.mark.parametrize("files", ["dump", "log", "old log"])
+@pytest.mark.slow
 def test_a_failed_start_is_reported_and_loses_nothing(disk, files, tmp_path):
     machine = disk(*LOG)
     node = machine.node
@@ -164,6 +165,7 @@ def test_a_failed_start_is_reported_and_loses_nothing(disk, files, tmp_path):
         node.kill()
 
 
+@pytest.mark.slow
 def test_a_failed_rewrite_loses_nothing(disk):
     machine = disk(*LOG)
     node = machine.node

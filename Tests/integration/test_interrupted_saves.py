@@ -47,6 +47,7 @@ def finish_and_restart(node):
     ["FLUSHDB"], ["FLUSHDB ASYNC", "SET {a}1 new", "FLUSHDB"], ["SWAPDB 0 1", "SELECT 1", "SADD {a}large x", "FLUSHDB", "SWAPDB 0 1"],
     ["SELECT 1", "MULTI", "SWAPDB 0 1", *(f"DEL {{a}}{number}" for number in range(5)), "EXEC"], ["CLUSTER FLUSHSLOT 15495"],
 ], ids=", ".join)
+@pytest.mark.slow
 def test_the_file_has_the_keys_that_were_flushed_during_the_save(saving, commands):
     node = saving(cluster=commands[0].startswith("CLUSTER"))
 
@@ -70,6 +71,7 @@ def test_flushslot_copies_no_keys_for_the_save(saving):
 
 
 @pytest.mark.parametrize("sort", ["SORT_RO {a}large ALPHA", "SORT {a}large ALPHA STORE {a}large"])
+@pytest.mark.slow
 def test_the_file_has_a_value_that_a_long_command_uses_during_flushslot(saving, sort):
     node = saving(cluster=True)
 

@@ -132,6 +132,7 @@ def microseconds(node, kind, *words):
 
 @pytest.mark.apus_only
 @pytest.mark.parametrize("kind", ["set", "zset"])
+@pytest.mark.slow
 def test_commands_are_quick_while_a_large_value_is_freed(node, kind):
     node.call("FLUSHALL", "SYNC")
     node.call("CONFIG", "SET", "lazyfree-lazy-user-del", "no")

@@ -40,6 +40,7 @@ class TestReshardUnderLoad:
         return nodes
 
     @pytest.mark.parametrize("source, target", PAIRS, ids=lambda kind: kind)
+    @pytest.mark.slow
     def test_no_key_is_lost_or_stale(self, request, seven, source, target):
         request.node.watched = seven
         giver = max((node for node in seven if node.kind == source), key=slot_count)

@@ -176,6 +176,7 @@ def test_an_incomplete_command_of_a_closed_connection_does_not_run(server):
     wait_for(lambda: server.client().info("clients")["connected_clients"] <= 2, what="the connection is gone")
 
 
+@pytest.mark.slow
 def test_values_can_have_many_megabytes(compare):
     value = bytes(range(256)) * (128 << 10)
 

@@ -91,6 +91,7 @@ def state(wire, words):
     return comparable(wire.pipeline([DIGEST, *(("XINFO", "STREAM", key, "FULL") for key in keys)]))
 
 
+@pytest.mark.slow
 def test_the_copy_is_equal_after_each_random_command(start, workers):
     primary, replica = connected_nodes(start, workers, *OPTIONS)
     with primary.wire() as original, replica.wire() as copy:

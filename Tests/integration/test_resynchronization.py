@@ -44,6 +44,7 @@ def primary(start, workers):
     return node
 
 
+@pytest.mark.slow
 def test_ten_replicas_at_once_share_a_snapshot(primary, start):
     replicas = [start("apus", *OPTIONS, "--enable-debug-command", "yes", workers=1) for _ in range(10)]
     writer = Writer(primary)
@@ -63,6 +64,7 @@ def test_ten_replicas_at_once_share_a_snapshot(primary, start):
         assert replica.call("DEBUG", "DIGEST") == digest
 
 
+@pytest.mark.slow
 def test_a_replica_that_does_not_read_its_snapshot_is_given_up(primary, start):
     primary.call("CONFIG", "SET", "repl-timeout", 3)
     slow, quick = [start("apus", *OPTIONS, workers=1) for _ in range(2)]

@@ -358,6 +358,7 @@ def test_an_aof_without_rdb_preamble_preserves_huge_values(start):
 
 
 @pytest.mark.parametrize("reader", ["apus", "redis", "valkey"])
+@pytest.mark.slow
 def test_commands_change_huge_values_during_a_save(start, workers, reader):
     """The file shows the state after a number of steps. A second server that runs as many steps must have the same data."""
     node = start("apus", "--rdb-key-save-delay", "10000", workers=workers)

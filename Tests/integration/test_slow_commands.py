@@ -37,6 +37,7 @@ def distant_keys(count):
 @pytest.mark.parametrize("rivals", [0, 4], ids=["alone", "with others that wait for its key"])
 @pytest.mark.parametrize("slow", SLOW)
 @pytest.mark.parametrize("count_of_workers", [2, 4])
+@pytest.mark.slow
 def test_other_clients_are_served_during_a_slow_command(start, count_of_workers, slow, rivals):
     """The test tolerates delays for the clients of one worker, but not for any others."""
     node = start("apus", workers=count_of_workers, cluster=True)

@@ -49,6 +49,7 @@ def test_the_snapshot_becomes_the_rdb_file_unless_rdb_del_sync_files_is_set(star
     assert primary.client().info("stats")["total_net_repl_output_bytes"] > KEYS * 1000
 
 
+@pytest.mark.slow
 def test_a_replica_waits_for_a_file_that_takes_longer_than_its_timeout(start, primary):
     primary.call("CONFIG", "SET", "repl-diskless-sync", "no")
     replica = follow(start, primary, "--repl-timeout", 3)

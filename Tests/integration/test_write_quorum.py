@@ -190,6 +190,7 @@ class Traffic:
 
 
 @pytest.mark.parametrize("restarts", [False, True], ids=["stays down", "restarts at once"])
+@pytest.mark.slow
 def test_histories_are_linearizable_when_the_primary_dies(shard, restarts):
     traffic = Traffic(shard, client_count=8)
     try:
@@ -248,6 +249,7 @@ def lose_packets(pairs):
 
 
 @pytest.mark.parametrize("fault", [stop, cut_off, lose_sent_packets, lose_received_packets], ids=lambda fault: fault.__name__)
+@pytest.mark.slow
 def test_histories_are_linearizable_when_the_primary_returns(start, workers, network, fault):
     shard = Shard(functools.partial(network.start_node, start), workers)
     traffic = Traffic(shard, client_count=8)
