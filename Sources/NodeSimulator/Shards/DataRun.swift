@@ -7,6 +7,8 @@ public import Simulator
 /// Three shards, whose nodes have the real state machine of the cluster and a real engine. Replication is simulated:
 /// each replica gets random parts of the changes that it lacks.
 ///
+/// A replica needs some time to connect, and a second failure may come meanwhile.
+///
 /// Clients append numbers to lists. With `replica-write-quorum 1`, a write is acknowledged when one replica has it, and
 /// no acknowledged write may be lost. Without a quorum, only writes around a failure may be lost. After each failure,
 /// all nodes of a shard must converge to the same data.
@@ -40,6 +42,12 @@ public struct DataRun {
     private var effectCounts: [Int]
     /// The primary from which each replica copies.
     private var sources: [Int?]
+    /// When each replica that has lost its source gets the data of its primary.
+    private var connectionTimes: [Moment?]
+    /// The primaries to which a replica has connected. They do not notice at once when it is cut off.
+    private var connectedPrimaries: Set<Int> = []
+    /// The node that has last acknowledged a write.
+    private var lastWriter: Int?
     /// The number of changes that each replica has confirmed to its source.
     private var confirmed: [Int]
     /// The writes of each node whose clients wait for replicas.
@@ -68,6 +76,7 @@ public struct DataRun {
         data = (0..<nodeCount).map { _ in DataNode() }
         effectCounts = Array(repeating: 0, count: nodeCount)
         sources = Array(repeating: nil, count: nodeCount)
+        connectionTimes = Array(repeating: nil, count: nodeCount)
         confirmed = effectCounts
         pending = Array(repeating: [], count: nodeCount)
     }
@@ -82,6 +91,7 @@ public struct DataRun {
             let victim = fail()
             run(for: nodeTimeout * Int.random(in: 1...5, using: &random))
             recover(victim)
+            if quorum > 0, victim == nil, Bool.random(using: &random) { crashNextWriter() }
             run(for: .seconds(60) + nodeTimeout * 20) { $0.isWell }
             if let violation = cluster.violation { return failure(violation.description) }
             guard isWell else {
@@ -128,11 +138,26 @@ public struct DataRun {
             let replica = cluster.running.first { sources[$0] == number } ?? number
             cluster.administer(replica) { state, now in try? state.failover(.agreed, at: now) }
         default:
-            cluster.crash(number, silently: Bool.random(using: &random))
-            (pending[number], sources[number], confirmed[number]) = ([], nil, 0)
+            crash(number)
             return number
         }
         return nil
+    }
+
+    private mutating func crash(_ number: Int) {
+        cluster.crash(number, silently: Bool.random(using: &random))
+        (pending[number], sources[number], confirmed[number]) = ([], nil, 0)
+        connectedPrimaries.remove(number)
+    }
+
+    /// Crashes the next primary that acknowledges a write. Its former primary may still have data of another history.
+    private mutating func crashNextWriter() {
+        lastWriter = nil
+        run(for: nodeTimeout * 2) { $0.lastWriter != nil }
+        guard let victim = lastWriter else { return }
+        crash(victim)
+        run(for: nodeTimeout * Int.random(in: 1...3, using: &random))
+        recover(victim)
     }
 
     private mutating func recover(_ victim: Int?) {
@@ -185,8 +210,17 @@ public struct DataRun {
 
     /// Gives a replica a part of the changes that it lacks, and its primary a confirmation.
     private mutating func replicate(_ number: Int, among awake: [Int]) {
-        guard let source = source(of: number, among: awake) else { return sources[number] = nil }
-        if sources[number] != source { (sources[number], confirmed[number]) = (source, 0) }
+        guard let source = source(of: number, among: awake) else {
+            return (sources[number], connectionTimes[number]) = (nil, nil)
+        }
+        if sources[number] != source {
+            guard hasConnected(number, needsSnapshot: !data[source].continues(data[number].log)) else {
+                return sources[number] = nil
+            }
+            (sources[number], confirmed[number]) = (source, 0)
+            connectedPrimaries.insert(source)
+            connectedPrimaries.remove(number)
+        }
         if !data[source].continues(data[number].log) {
             confirmed[number] = 0
             data[number] = DataNode(log: data[source].log)
@@ -200,6 +234,14 @@ public struct DataRun {
             guard data[number].apply(change) else { break }
         }
         cluster.handle(.upToDate(cluster.time(of: number)), on: number)
+    }
+
+    /// Whether the time has passed that a replica needs to connect. It keeps its old data until then.
+    private mutating func hasConnected(_ number: Int, needsSnapshot: Bool) -> Bool {
+        let longest = needsSnapshot ? Int64(nodeTimeout / .milliseconds(1)) * 2 : 50
+        let time = connectionTimes[number] ?? cluster.now + .milliseconds(Int64.random(in: 0...longest, using: &random))
+        connectionTimes[number] = time > cluster.now ? time : nil
+        return connectionTimes[number] == nil
     }
 
     /// Returns the primary that a replica can copy from.
@@ -218,7 +260,8 @@ public struct DataRun {
         writeCount += 1
         let command = "RPUSH \(key) \(writeCount)"
         for number in awake.shuffled(using: &random) {
-            guard data[number].accepts(command) else { continue }
+            // A real primary replies NOREPLICAS until its replicas have connected.
+            guard quorum == 0 || connectedPrimaries.contains(number), data[number].accepts(command) else { continue }
             let position = data[number].log.count
             pending[number].append(Write(key: key, number: writeCount, position: position, time: cluster.now))
             return release(number)
@@ -234,6 +277,7 @@ public struct DataRun {
         }
         let offsets = cluster.running.filter { sources[$0] == number }.map { confirmed[$0] }.sorted(by: >)
         let limit = quorum == 0 ? Int.max : offsets.count < quorum ? 0 : offsets[quorum - 1]
+        if pending[number][0].position <= limit { lastWriter = number }
         known += pending[number].prefix { $0.position <= limit }
         pending[number].removeAll { $0.position <= limit }
     }
