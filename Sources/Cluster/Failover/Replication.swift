@@ -20,7 +20,9 @@ struct Replication: Sendable {
     private(set) var role: Role
     /// When the data here was last equal to that of the primary. Nil on a primary, and on a replica without the data of
     /// its shard.
-    var upToDateAt: Instant?
+    var upToDateAt: Instant? { didSet { if upToDateAt != nil { hasForeignOffset = false } } }
+    /// Whether the offset may belong to another history than that of the present primary. Set only with a write quorum.
+    var hasForeignOffset = false
 
     init(role: Role) { self.role = role }
 

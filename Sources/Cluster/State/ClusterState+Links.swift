@@ -131,7 +131,7 @@ extension ClusterState {
             ip: configuration.announcedIP,
             currentEpoch: currentEpoch,
             configEpoch: nodes[primary].configEpoch,
-            replicationOffset: pausedOffset ?? replicationOffset,
+            replicationOffset: pausedOffset ?? comparableOffset,
             slots: nodes[primary].slots,
             replicaOf: nodes[.myself].replicaOf.map { nodes[$0].id },
             flags: nodes[.myself].flags.union(primaryFailed),

@@ -101,6 +101,8 @@ extension ClusterState {
     mutating func adopt(_ header: BusHeader, from index: NodeIndex) {
         nodes[index].bytesReceived = now
         noteOffset(header.replicationOffset, of: index)
+        nodes[index].leastOffsetAsPrimary =
+            header.replicaOf == nil ? min(header.replicationOffset, nodes[index].leastOffsetAsPrimary ?? .max) : nil
         if header.flags.contains(.primaryFailed) { nodes[index].primaryFailureReportedAt = now }
         let reported = header.flags.intersection(.selfReported)
         if nodes[index].flags.intersection(.selfReported) != reported {

@@ -96,6 +96,7 @@ extension ClusterState {
             replication.upToDateAt = nil
             setShard(nodes[primary].shard, of: .myself)
         }
+        distrustOffset()
         log(.notice, "This node is a replica of node \(nodes[primary].id) now")
         deferred.durableSave = true
         deferred.healthCheck = true

@@ -33,6 +33,8 @@ public struct ClusterNode: Sendable {
     /// The primary of a replica, nil if it is not known here.
     public internal(set) var replicaOf: NodeIndex?
     public internal(set) var replicationOffset: UInt64 = 0
+    /// The least offset that the node has announced since it is a primary; nil for a replica.
+    var leastOffsetAsPrimary: UInt64?
 
     let createdAt: Instant
     /// Since when this node has waited for a PONG; nil if it does not wait. A broken outbound link starts the wait too.

@@ -29,6 +29,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private var nodesText = NodesTextCache()
     let replies = ClusterReplyCache()
     private var nextTick: Int64
+    /// The changes of the primary that the first worker has not carried out yet. Until then, the status of replication
+    /// belongs to the former primary.
+    private var roleChangeCount = 0
     private var watchdog: Watchdog
     /// The difference between the wall clock and the time since boot, both at the start. `now` is the time since boot
     /// plus this offset. So no peer seems dead when someone sets the wall clock. The time since boot includes
@@ -98,6 +101,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             let sleep = port.mailbox.prepareToSleep() ? Int32(clamping: max(0, nextTick - monotonic)) : 0
             let count = poller.wait(milliseconds: sleep)
             port.mailbox.didWake()
+            reportAgeOfData()  // This comes first, so that the offset is not older.
             state.handle(.replicationOffset(announcedOffset), at: now)
             for index in 0..<count {
                 guard let (token, readiness) = poller.event(at: index) else { continue }
@@ -125,7 +129,6 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             }
             state.handle(.workersRespond(change.isAlive), at: now)
         }
-        reportAgeOfData()
         if isAcceptingLate {
             isAcceptingLate = false
             listeners.forEach(acceptLinks)
@@ -143,7 +146,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     }
 
     private func reportAgeOfData() {
-        guard let time = node.replication.status.upToDateAt else { return }
+        guard roleChangeCount == 0, let time = node.replication.status.upToDateAt else { return }
         state.handle(.upToDate(now - .milliseconds(max(0, Clock.unixMilliseconds() - time))), at: now)
     }
 
@@ -191,13 +194,18 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .deliver(let publication, let sharded): node.core.deliver(publication, sharded: sharded)
         case .becomeReplica(let source):
             let port = configuration.tls.encryptsReplication ? source.tlsPort : source.port
-            node.replication.follow(SocketAddress(host: source.ip, port: Int(port)))
-        case .startPromotion: node.replication.follow(nil)
+            follow(SocketAddress(host: source.ip, port: Int(port)))
+        case .startPromotion: follow(nil)
         case .pauseWrites(let until): node.pauseWrites(milliseconds: (until - now) / .milliseconds(1), port)
         case .resumeWrites: node.resumeWrites()
         case .renewLease(let end): node.core.conditions.leaseEnd = end.map { $0.milliseconds - clockOffset } ?? .max
         case .log(let level, let text): node.log.write(Log.Level(level)) { text }
         }
+    }
+
+    private func follow(_ primary: SocketAddress?) {
+        roleChangeCount += 1
+        node.replication.follow(primary) { [self] in port.tell { _ in self.roleChangeCount -= 1 } }
     }
 
     /// Resolves a host name on another thread, because the resolver may block.
