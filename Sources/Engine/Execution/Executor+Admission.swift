@@ -65,11 +65,11 @@ extension Executor {
         if obstacles.contains(.onlySubscribes), !command.isForSubscribers {
             return refuse(command, session, Self.refusalOfSubscriber(command))
         }
-        if self.obstacles.contains(.loading), !runsWhileLoading(command, session), !mayEndLoading(command) {
+        if self.obstacles.contains(.loading), !runsWhileLoading(command, session) {
             if now < loadingDelayEnd { return .postponed(.busy) }
             return refuse(command, session, Self.loadingText)
         }
-        if self.obstacles.contains(.staging), needsLoadedData(command, session), !mayEndLoading(command) {
+        if self.obstacles.contains(.staging), needsLoadedData(command, session) {
             return refuse(command, session, Self.loadingText)
         }
         // Replicas must confirm their offsets during a pause, too.
@@ -187,13 +187,14 @@ extension Executor {
     /// Whether a command, or each command of a transaction, can run without the data.
     private func runsWhileLoading(_ command: Command, _ session: Session) -> Bool {
         // A container only replies that there is no such subcommand.
-        guard command.flags.contains(.loading) || !command.subcommands.isEmpty else { return false }
+        guard command.flags.contains(.loading) || !command.subcommands.isEmpty else { return mayEndLoading(command) }
         guard command.runsTransaction, let transaction = session.transaction else { return true }
-        return transaction.queued.allSatisfy { $0.command.flags.contains(.loading) }
+        return transaction.queued.allSatisfy { $0.command.flags.contains(.loading) || mayEndLoading($0.command) }
     }
 
     private static let roleCommands: Set = [
-        "replicaof", "slaveof", "cluster|replicate", "cluster|reset", "cluster|forget",
+        "replicaof", "slaveof", "cluster|replicate", "cluster|reset", "cluster|forget", "cluster|failover",
+        "cluster|meet", "cluster|saveconfig",
     ]
 
     /// Whether an administrator may use this command to take a replica out of a long synchronization. That is safe while
@@ -204,9 +205,9 @@ extension Executor {
 
     /// Whether a command, or one of a transaction, must not run while other data will soon replace the present ones.
     private func needsLoadedData(_ command: Command, _ session: Session) -> Bool {
-        if command.flags.contains(.noAsyncLoading) { return true }
+        if command.flags.contains(.noAsyncLoading) { return !mayEndLoading(command) }
         guard command.runsTransaction, let transaction = session.transaction else { return false }
-        return transaction.queued.contains { $0.command.flags.contains(.noAsyncLoading) }
+        return transaction.queued.contains { $0.command.flags.contains(.noAsyncLoading) && !mayEndLoading($0.command) }
     }
 
     /// Whether a command or transaction with these flags must wait because of a pause or `awaitsDecision`.

@@ -120,8 +120,11 @@ extension Executor {
     /// Frees removed values and evicts keys until the process is within its limit or the time is over. The partitions
     /// take turns, because keys are spread evenly over them.
     private func reclaim(until deadline: UInt64) -> Room {
-        // During a pause the data must not change. Redis loads all data, even if they exceed the limit.
-        guard pauses.allSatisfy({ $0.end <= now }), !obstacles.contains(.loading) else { return .enough }
+        // During a pause the data must not change. Redis loads all data, even if they exceed the limit. Keys
+        // must not be evicted for staged keys, because the loading may still fail.
+        guard pauses.allSatisfy({ $0.end <= now }), obstacles.isDisjoint(with: [.loading, .staging]) else {
+            return .enough
+        }
         var (room, fruitless, steps) = (Room.enough, 0, 0)
         var wasBusy = false
         while core.memory.room < 0 {

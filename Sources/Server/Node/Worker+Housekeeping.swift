@@ -58,8 +58,9 @@ extension Worker {
             maintainWorkspaces()
             node.storage.confirmationWaits.answer(now: executor.now)
             if !node.storage.isLoading {
-                node.storage.saver.saveIfDue(configuration, now: executor.now)
+                // The append-only file comes first, because it records nothing while it has no base.
                 node.storage.appendOnlyFile.rewriteIfDue(configuration, now: executor.now)
+                node.storage.saver.saveIfDue(configuration, now: executor.now)
                 node.replication.tick(executor, configuration)
             }
         }

@@ -22,6 +22,8 @@ struct SavingStatus: Sendable {
     var saveCount = 0
     /// Whether a save starts as soon as no snapshot is running.
     var isScheduled = false
+    /// Whether the RDB file has data that a snapshot of the primary has replaced.
+    var isFileStale = false
     /// The number of changes that the last complete save contains.
     var savedChangeCount = 0
 
@@ -62,6 +64,9 @@ final class Saver: Sendable {
         let status = status
         guard status.startTime == nil, !storage.isSnapshotRunning.load(ordering: .relaxed) else { return }
         if status.isScheduled { return _ = start(configuration, now: now) }
+        if status.isFileStale, now - status.lastAttemptTime > Self.retryPause {
+            return _ = start(configuration, now: now)
+        }
         let changes = storage.core.changeCount - status.savedChangeCount
         let mayTry = !status.hasFailed && !status.wasGivenUp || now - status.lastAttemptTime > Self.retryPause
         guard mayTry else { return }
@@ -92,6 +97,12 @@ final class Saver: Sendable {
         guard let thread = thread.withLock({ $0 }) else { return }
         thread.cancel()
         ReplacementFile.removeIncomplete(named: Self.temporaryName)
+    }
+
+    /// Notes that all data were replaced. If an RDB file exists or is wanted, saves are tried until one has succeeded.
+    func dataWereReplaced(_ configuration: Configuration) {
+        guard !configuration.savePoints.isEmpty || Files.size(configuration.dumpPath) > 0 else { return }
+        state.withLock { ($0.isFileStale, $0.lastAttemptTime) = (true, 0) }
     }
 
     /// Lets a save start as soon as no snapshot is running.
@@ -154,7 +165,7 @@ final class Saver: Sendable {
             state.wasGivenUp = false
             if case .success = result {
                 (state.hasFailed, state.lastSaveTime, state.savedChangeCount) = (false, now, changeCount)
-                state.saveCount += 1
+                (state.saveCount, state.isFileStale) = (state.saveCount + 1, false)
             } else if case .failure(let error) = result, error.code != ECANCELED, error.code != EAGAIN {
                 if error.code == ENOBUFS { state.wasGivenUp = true } else { state.hasFailed = true }
             }
@@ -178,7 +189,7 @@ final class Saver: Sendable {
         storage.log.notice("DB saved on disk")
         state.withLock { state in
             (state.hasFailed, state.lastSaveTime) = (false, Clock.unixMilliseconds())
-            state.savedChangeCount = storage.core.changeCount
+            (state.savedChangeCount, state.isFileStale) = (storage.core.changeCount, false)
         }
     }
 

@@ -22,11 +22,9 @@ extension PrimaryLink {
             if needsFile { file = try snapshot.store() }
             try loadAfterRemoval(snapshot, storedIn: file)
         }
-        if let file {
-            snapshot.keep(file)  // Clients need not wait for the sync.
-        } else if !configuration.savePoints.isEmpty {
-            storage.saver.schedule()  // The RDB file still has the old data.
-        }
+        if let file { snapshot.keep(file) }  // Clients need not wait for the sync.
+        // After a promotion, `keep` may have replaced a newer file.
+        if file == nil || !isCurrent { storage.saver.dataWereReplaced(configuration) }
     }
 
     private func logLoading() { log.notice("MASTER <-> REPLICA sync: Loading DB in memory") }
