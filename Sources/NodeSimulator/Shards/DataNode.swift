@@ -8,7 +8,7 @@ internal import Keyspace
 internal import Protocol
 
 /// An engine that carries out the effects of the cluster's state machine, as `ClusterThread` does. Not thread-safe.
-final class DataNode: ChangeRecorder, @unchecked Sendable {
+final class DataNode {
     struct Change {
         let command: [UInt8]
         /// The hash of the log up to and including this change. Equal hashes mean that two logs are equal up to this
@@ -16,21 +16,38 @@ final class DataNode: ChangeRecorder, @unchecked Sendable {
         let hash: UInt64
     }
 
+    /// Keeps the changes of an engine. It does not refer to the engine, which would then never be freed.
+    private final class Recorder: ChangeRecorder, @unchecked Sendable {
+        var log: [Change] = []
+        var isFollowing = false
+        var readingWorkers: UInt64 { 0 }
+
+        func record(_ effects: Effects) {
+            guard !isFollowing else { return }
+            effects.forEach { _, command in append(command.array) }
+        }
+
+        private func append(_ command: [UInt8]) {
+            var hash = log.last?.hash ?? 14_695_981_039_346_656_037
+            for byte in command { hash = (hash ^ UInt64(byte)) &* 1_099_511_628_211 }
+            log.append(Change(command: command, hash: hash))
+        }
+    }
+
     private static let table = TestNode.table()
 
     private let engine = TestNode(table, workers: 1, cluster: true, seed: 1)
+    private let recorder = Recorder()
     private var client: TestClient
-    private(set) var log: [Change] = []
-    private var isFollowing = false
 
     /// - Parameter log: the changes that the process finds on its disk, or copies from its primary.
     init(log: [Change] = []) {
         client = engine.client()
-        engine.executors[0].setRecorder(self)
+        engine.executors[0].setRecorder(recorder)
         for change in log { apply(change) }
     }
 
-    var readingWorkers: UInt64 { 0 }
+    var log: [Change] { recorder.log }
     var hasLeaseEnded: Bool { engine.executors[0].hasLeaseEnded }
 
     /// Sets the clock of the engine.
@@ -60,27 +77,16 @@ final class DataNode: ChangeRecorder, @unchecked Sendable {
         return reader.say("LRANGE \(key) 0 -1")
     }
 
-    func record(_ effects: Effects) {
-        guard !isFollowing else { return }
-        effects.forEach { _, command in append(command.array) }
-    }
-
-    private func append(_ command: [UInt8]) {
-        var hash = log.last?.hash ?? 14_695_981_039_346_656_037
-        for byte in command { hash = (hash ^ UInt64(byte)) &* 1_099_511_628_211 }
-        log.append(Change(command: command, hash: hash))
-    }
-
     // MARK: Replication
 
     /// Runs a command of the primary. Returns false if it would have to wait.
     @discardableResult func apply(_ change: Change) -> Bool {
-        (isFollowing, engine.executors[0].isFollowing) = (true, true)
-        defer { (isFollowing, engine.executors[0].isFollowing) = (false, false) }
+        (recorder.isFollowing, engine.executors[0].isFollowing) = (true, true)
+        defer { (recorder.isFollowing, engine.executors[0].isFollowing) = (false, false) }
         let reply = change.command.withBytes { client.send($0) }
         precondition(reply.first != UInt8(ascii: "-"), "a replica refuses a change: \(reply.withBytes { $0.text })")
         guard !dropWaitingCommand() else { return false }
-        log.append(change)
+        recorder.log.append(change)
         return true
     }
 
