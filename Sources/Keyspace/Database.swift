@@ -27,12 +27,16 @@ struct Database {
     /// The position at which active expiry continues: a slot, and a bucket of its table.
     var expirySlot = 0
     var expiryBucket = 0
+    /// Counts of the entries that active expiry has examined last.
+    var recentExpiries = ExpiryTally()
     /// The estimated average remaining lifetime of the keys with an expiry, in milliseconds.
     var averageTTL: Int64 = 0
 
     /// The keys of the visible hashes that have fields with an expiry. Each has a time before which none of its fields
     /// expires. Nil if there are no such hashes.
     var volatileHashes: ElementTable?
+    /// The time in which `volatileHashes` is not searched, in Unix milliseconds.
+    var fieldSweepPause: Range<Int64> = 0..<0
 
     /// - Parameter tables: the tables of this database in all partitions.
     init(tables: UnsafeMutablePointer<Table>, slotMask: Int, partition: Int, of partitionCount: Int, memory: Memory) {

@@ -110,11 +110,20 @@ struct ExpiryTally {
         (examined, expired, timeToLive) = (examined / 2, expired / 2, timeToLive / 2)
     }
 
+    func exceeds(percent: Int) -> Bool { expired * 100 > examined * percent }
+
     /// The average remaining lifetime of the entries that had not expired, in milliseconds.
     var averageTimeToLive: Int64? { examined > expired ? timeToLive / Int64(examined - expired) : nil }
 }
 
 extension Keyspace {
+    /// What the steps of active expiry cost. Most of the time goes into reading entries.
+    private enum Cost {
+        static let skippedBucket = 1
+        static let table = 8
+        static let examinedBucket = 64
+    }
+
     /// Removes expired keys for one slice of work. Continues where the last slice stopped, examines about `budget`
     /// buckets, and visits no database twice.
     ///
@@ -123,19 +132,20 @@ extension Keyspace {
     ///
     /// - Parameter percent: the tolerated percentage of expired keys among all keys with an expiry.
     /// - Returns: whether another slice should follow at once, because the budget is spent and more than `percent` of
-    ///   the recently examined keys had expired.
+    ///   the recently examined keys of the database had expired. Otherwise, the next slice goes to the next database.
     public func expireSlice(budget: Int, tolerating percent: Int = 10) -> Bool {
         guard isActiveExpiryEnabled, lazyExpiry == .remove else { return false }
-        var left = budget
+        var left = min(budget, .max / Cost.examinedBucket) * Cost.examinedBucket
         for _ in 0..<databaseCount {
-            if self[expiryDatabase].volatileCount > 0 {
-                recentExpiries.add(expire(in: expiryDatabase, budget: &left))
-                guard left > 0 else { break }
+            let database = expiryDatabase
+            if self[database].volatileCount > 0 {
+                expire(in: database, budget: &left)
+                if left <= 0, self[database].recentExpiries.exceeds(percent: percent) { return true }
             }
-            expiryDatabase = (expiryDatabase + 1) % databaseCount
+            expiryDatabase = (database + 1) % databaseCount
+            guard left > 0 else { break }
         }
-        recentExpiries.halve()
-        return left <= 0 && recentExpiries.expired * 100 > recentExpiries.examined * percent
+        return false
     }
 
     /// The estimated average remaining lifetime of a database's keys with an expiry, in milliseconds. 0 if there are
@@ -148,7 +158,7 @@ extension Keyspace {
 
     /// Removes expired keys of a database from the saved position on, until the database ends or the budget is spent.
     /// Updates the estimate of the average TTL.
-    private func expire(in database: Int, budget: inout Int) -> ExpiryTally {
+    private func expire(in database: Int, budget: inout Int) {
         var tally = ExpiryTally()
         while budget > 0 {
             guard let slot = self[database].slotWithKeys(from: self[database].expirySlot) else {
@@ -158,15 +168,18 @@ extension Keyspace {
             }
             if slot != self[database].expirySlot { self[database].expiryBucket = 0 }
             self[database].expirySlot = slot
-            budget -= 1
+            budget -= Cost.table
             tally.add(expire(inSlot: slot, of: database, budget: &budget))
         }
+        self[database].recentExpiries.add(tally)
+        self[database].recentExpiries.halve()
+        // Each pass begins with new counts. Otherwise, old counts would keep a database with few expiries busy.
+        if budget > 0 { self[database].recentExpiries = ExpiryTally() }
         if let sample = tally.averageTimeToLive {
             let previous = self[database].averageTTL
             // A slice samples only a part of the database, so its sample has a weight of 1/50, as in Redis.
             self[database].averageTTL = previous == 0 ? sample : previous / 50 * 49 + sample / 50
         }
-        return tally
     }
 
     /// Removes expired keys of a slot until the budget is spent. Advances `expirySlot` at the end of the slot's table.
@@ -176,9 +189,9 @@ extension Keyspace {
         var index = self[database].expiryBucket
         while budget > 0, index < table.chainCount, self[database][slot].volatileCount > 0 {
             let chain = table.chain(index)
+            budget -= chain.mayContainVolatile ? Cost.examinedBucket : Cost.skippedBucket
             if chain.mayContainVolatile { tally.add(removeExpired(in: chain, slot: slot, of: database)) }
             index += 1
-            budget -= 1
         }
         let isDone = index >= table.chainCount || self[database][slot].volatileCount == 0
         self[database].expiryBucket = isDone ? 0 : index

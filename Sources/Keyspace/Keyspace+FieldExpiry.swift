@@ -2,8 +2,8 @@
 //
 // A volatile hash is one that has fields with an expiry. Each database lists its volatile hashes in a table of
 // elements. An element contains the key of a hash and, as its expiry, a time before which no field of the hash expires.
-// So the search for expired fields reads no other keys. The list contains keys and not addresses, because
-// defragmentation and EXPIRE move entries.
+// So the search for expired fields reads no other keys. A large hash has a later time if it must pause between two
+// searches. The list contains keys and not addresses, because defragmentation and EXPIRE move entries.
 //
 // The list contains the visible volatile hashes of the database. Code that removes a hash from the database unlists it,
 // code that inserts one lists it, and a command that may change the expiry of fields calls `noteFields`. Hashes in
@@ -32,23 +32,28 @@ extension Keyspace {
             return
         }
         // A listed time that is too early does no harm: the search then corrects it.
-        if let listed = fields.listedExpiry, listed <= fields.earliestExpiry { return }
+        if let listed = fields.listedExpiry, listed <= dueTime(of: fields) { return }
         list(fields, under: key, in: database)
     }
 
-    /// Lists a volatile hash with the time at which its next field expires. Updates this time if the hash is already
-    /// listed.
+    /// The time after which a hash is searched for expired fields.
+    private func dueTime(of fields: ElementTable) -> Int64 {
+        fields.sweepPause == 0 ? fields.earliestExpiry : max(fields.earliestExpiry, now + fields.sweepPause)
+    }
+
+    /// Lists a volatile hash, or updates its time if it is already listed.
     private func list(_ fields: ElementTable, under key: Key, in database: Int) {
         let list = self[database].volatileHashes ?? ElementTable(holdingValues: false, memory: memory)
         self[database].volatileHashes = list
+        let time = dueTime(of: fields)
         if let place = list.find(key.bytes, hash: key.hash) {
-            list.setExpiry(fields.earliestExpiry, at: place, memory: memory)
+            list.setExpiry(time, at: place, memory: memory)
         } else {
-            let element = Element(field: key.bytes, value: key.bytes[0..<0], expiry: fields.earliestExpiry)
+            let element = Element(field: key.bytes, value: key.bytes[0..<0], expiry: time)
             list.insert(element, hash: key.hash, in: environment)
             listedHashCount += 1
         }
-        fields.listedExpiry = fields.earliestExpiry
+        fields.listedExpiry = time
     }
 
     /// Lists a hash that was inserted into the database, if it is volatile and its slot is visible.
@@ -119,7 +124,12 @@ extension Keyspace {
     }
 
     private func expireFields(in database: Int, budget: inout Int) {
-        while let list = self[database].volatileHashes, let place = list.findExpired(before: now, budget: &budget) {
+        guard !self[database].fieldSweepPause.contains(now) else { return }
+        while let list = self[database].volatileHashes {
+            guard let place = list.findExpired(before: now, budget: &budget) else {
+                if budget > 0 { self[database].fieldSweepPause = now..<now + list.sweepPause }
+                return
+            }
             let key = self.key(list[place].field)
             // If the key itself has expired, `find` removes and unlists it.
             guard let entry = find(key, in: database, writing: true)?.entry else { continue }
@@ -141,10 +151,10 @@ extension Keyspace {
             guard let place = find(key, in: database, writing: true) else { return }
             return free(takeOut(place, slot: key.slot, in: database), lazily: lazyFreeing.contains(.expiry))
         }
-        if fields.volatileCount > 0 {
-            list(fields, under: key, in: database)
-        } else {
+        if fields.volatileCount == 0 {
             unlist(fields, under: key.bytes, hash: key.hash, in: database)
+        } else if budget > 0 || fields.sweepPause == 0 {
+            list(fields, under: key, in: database)  // Otherwise, the hash stays due, and its search continues.
         }
     }
 }

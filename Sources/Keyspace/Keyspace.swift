@@ -54,8 +54,6 @@ public final class Keyspace {
     public var onExpired: ((_ database: Int, _ key: Bytes) -> Void)?
     /// The database at which `expireSlice` continues.
     var expiryDatabase = 0
-    /// Counts of the entries that the last slices have examined.
-    var recentExpiries = ExpiryTally()
     /// The number of hash fields that `expireFieldsSlice` has removed.
     public internal(set) var expiredFieldCount = 0
     /// Called with the database, the key and the field before `expireFieldsSlice` removes a field. It must not change

@@ -26,6 +26,8 @@ struct LazyFreeList {
     private var values: [Aggregate] = []
     /// The number of keys and values that were freed from this list.
     var freedCount = 0
+    /// When a command has last found no values in the list, in Unix milliseconds.
+    private var idleTime: Int64 = 0
 
     var isEmpty: Bool { tables.isEmpty && values.isEmpty }
 
@@ -38,6 +40,14 @@ struct LazyFreeList {
 
     mutating func freeLater(_ value: Aggregate) {
         values.append(value)
+    }
+
+    /// Frees some values if maintenance has not kept up for a second. That happens if other workers keep the partition
+    /// locked nearly all the time. A command calls this before it adds a value.
+    mutating func catchUp(at now: Int64, memory: Memory) {
+        var left = now - idleTime > 1000 ? 10_000 : 0
+        if values.isEmpty { idleTime = now }
+        while left > 0, !values.isEmpty { collectFromValue(&left, memory) }
     }
 
     /// Frees about `budget` blocks of memory.
@@ -94,7 +104,9 @@ extension Keyspace {
 
     /// Frees the memory that the value has outside the entry. The caller must then replace the value or free the entry.
     func freeValue(of entry: Entry, lazily: Bool) {
-        if lazily, let value = entry.largeValue { lazyFreeList.freeLater(value) } else { entry.freeOutside(to: memory) }
+        guard lazily, let value = entry.largeValue else { return entry.freeOutside(to: memory) }
+        lazyFreeList.catchUp(at: now, memory: memory)
+        lazyFreeList.freeLater(value)
     }
 
     public var hasGarbage: Bool { !lazyFreeList.isEmpty }

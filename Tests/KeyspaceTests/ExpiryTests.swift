@@ -135,6 +135,31 @@ import Testing
         #expect(slices < 360 * 120)
     }
 
+    @Test func `passes quickly over keys without an expiry, and then stops asking for slices`() {
+        let keyspace = Keyspace.standalone()
+        for number in 0..<50_000 {
+            keyspace.set("key:\(number)", "x", expiry: number < 100 ? .at(1_000_001) : .discard)
+        }
+        keyspace.set("lasting", "x", expiry: .at(9_000_000))
+        keyspace.now = 1_000_002
+
+        let requests = (0..<400).map { _ in keyspace.expireSlice(budget: 2) }
+
+        #expect(keyspace.expiredCount == 100)
+        #expect(!requests.suffix(100).contains(true))
+    }
+
+    @Test func `is not held up by a large database without expired keys`() {
+        let keyspace = Keyspace.standalone()
+        for number in 0..<20_000 { keyspace.set("key:\(number)", "x", expiry: .at(9_000_000)) }
+        for number in 0..<1000 { keyspace.set("key:\(number)", "x", expiry: .at(1_000_001), in: 1) }
+        keyspace.now = 1_000_002
+
+        for _ in 0..<4 { while keyspace.expireSlice(budget: 2) {} }
+
+        #expect(keyspace.count(in: 1) == 0)
+    }
+
     @Test func `does nothing if it is disabled or if expired keys are only hidden`() {
         let keyspace = Keyspace.standalone()
         keyspace.set("k", "v", expiry: .at(1_000_001))

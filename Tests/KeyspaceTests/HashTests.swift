@@ -324,6 +324,31 @@ private struct Run {
         keyspace.checkInvariants()
     }
 
+    @Test(arguments: [1, 20_000]) func `are not searched again for each field that expires`(hashCount: Int) {
+        let keyspace = Keyspace.standalone()
+        for number in 0..<20_000 {
+            keyspace.with("\(number % hashCount)") { key in
+                let hash =
+                    keyspace.lookUp(key, in: 0).map { HashValue(entry: $0, keyspace: keyspace) }
+                    ?? keyspace.make(HashValue.self, under: key, in: 0)
+                Array("\(number)".utf8).withBytes {
+                    _ = hash.set($0, to: $0, expiry: .at(keyspace.now + Int64(number)))
+                }
+                keyspace.noteFields(of: hash, under: key, in: 0)
+            }
+        }
+
+        var slices = 0
+        for _ in 0..<200 {
+            keyspace.now += 1
+            while keyspace.expireFieldsSlice(budget: 1000) { slices += 1 }
+        }
+
+        #expect(keyspace.expiredFieldCount > 150)
+        #expect(slices < 1000, "one search takes about 25 slices")
+        keyspace.checkInvariants()
+    }
+
     @Test func `keep expired fields if active expiry is disabled or expired keys are only hidden`() {
         let keyspace = Keyspace.standalone()
         Self.filled(keyspace)

@@ -250,3 +250,20 @@ def test_a_wait_ends_when_the_cluster_is_down(cluster):
         assert source.call("CLUSTER", "DELSLOTS", 0) == "OK"
 
         assert waiting.read() == Error("CLUSTERDOWN The cluster is down")
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("line, reason, expected", [
+    ("WAIT 1 0", "TIMEOUT", 0), ("WAITAOF 0 1 0", "TIMEOUT", [0, 0]),
+    ("WAIT 1 0", "ERROR", "UNBLOCKED client unblocked via CLIENT UNBLOCK"),
+])
+def test_client_unblock_ends_the_wait_for_replicas(start, workers, line, reason, expected):
+    node = start("apus", workers=workers)
+    with node.wire() as wire:
+        number = wire.call("CLIENT", "ID")
+        wire.send(command(*line.split()))
+
+        wait_for(lambda: node.call("CLIENT", "UNBLOCK", number, reason) == 1, what="the client was blocked")
+
+        assert wire.read() == expected
+        assert node.call("CLIENT", "UNBLOCK", number) == 0

@@ -1,5 +1,7 @@
 """Large values are unlinked at once and freed incrementally. INFO counts them as in Valkey 9.1."""
 
+import subprocess
+
 import pytest
 
 from wire import command, wait_for
@@ -153,3 +155,14 @@ def test_a_stream_with_thousands_of_groups_is_freed_in_slices(start):
     node.call("UNLINK", "stream")
 
     wait_for(lambda: node.client().info("memory")["lazyfree_pending_objects"] == 0)
+
+
+@pytest.mark.apus_only
+def test_freeing_keeps_up_with_commands_that_replace_large_values(start, workers):
+    node = start("apus", workers=workers)
+    node.call("SADD", "source", *[f"member-{number:050}" for number in range(3000)])
+    load = ["redis-benchmark", "-p", str(node.port), "-c", "10", "-n", "4000", "-q", "SUNIONSTORE", "copy", "source"]
+
+    subprocess.run(load, check=True, capture_output=True)
+
+    assert node.peak_megabytes() < 300, "all copies together have 800 MB"

@@ -1,10 +1,12 @@
 """Replicas that leave their shard."""
 
+import time
+
 import pytest
 
 from nodes import join, wait_for_cluster
 from replicas import wait_for_replica
-from wire import wait_for
+from wire import command, wait_for
 
 pytestmark = pytest.mark.apus_only
 
@@ -60,3 +62,29 @@ def test_a_replica_that_moves_to_another_shard_has_only_the_keys_of_that_shard(n
     replicate(replica, other)
 
     wait_for(lambda: replica.call("KEYS", "*") == [b"b"], what="the keys are replaced")
+
+
+def test_a_replica_is_not_elected_with_the_data_of_its_former_shard(start):
+    options = ["--repl-diskless-sync-delay", 0, "--enable-debug-command", "yes"]
+    voter, target, primary, replica = nodes = [start("apus", *options, cluster=True) for _ in range(4)]
+    join([voter, target, primary])
+    primary.meet(replica)
+    wait_for_cluster(nodes)
+    replicate(replica, primary)
+    target.call("CONFIG", "SET", "repl-diskless-sync-delay", 1000)
+    identifier = target.id
+
+    # The worker learns of the new primary later than the cluster's thread.
+    with replica.wire() as mover, replica.wire() as sleeper:
+        assert mover.call("PING") == sleeper.call("PING")
+        replica.pause()
+        mover.send(command("CLUSTER", "REPLICATE", identifier))
+        time.sleep(0.02)
+        sleeper.send(command("DEBUG", "SLEEP", 0.3))
+        replica.resume()
+        assert mover.read() == sleeper.read() == "OK"
+    target.kill()
+
+    wait_for(lambda: "fail" in replica.flags(identifier), 30, what="the replica knows of the failure")
+    time.sleep(2)  # An election takes less than a second.
+    assert replica.call("ROLE")[0] == b"slave"

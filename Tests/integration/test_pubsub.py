@@ -214,3 +214,42 @@ def test_a_message_for_many_patterns_does_not_fill_the_memory(start, workers):
     status = Path(f"/proc/{node.client().info()['process_id']}/status").read_text()
     peak_kilobytes = int(status.split("VmHWM:")[1].split()[0])
     assert peak_kilobytes < 250_000
+
+
+def subscribers(node, count):
+    wires = [node.wire() for _ in range(count)]
+    for wire in wires:
+        wire.call("SUBSCRIBE", "channel")
+    return wires
+
+
+@pytest.mark.apus_only
+def test_subscribers_that_do_not_read_share_one_copy_of_each_message(start, workers):
+    node = start("apus", workers=workers)
+    wires = subscribers(node, 100)
+    messages = [bytes([number]) * size for number, size in enumerate([10, 5_000_000, 20, 30_000, 30_000, 5_000_000, 0])]
+
+    node.wire().pipeline([("MULTI",), *[("PUBLISH", "channel", message) for message in messages], ("EXEC",)])
+
+    assert [wires[0].read()[2] for _ in messages] == messages
+    wires[1].send(command("PING"))
+    assert [wires[1].read()[-1] for _ in range(len(messages) + 1)] == [*messages, b""]
+    assert node.peak_megabytes() < 200, "a copy for each would take 1000 MB"
+    for wire in wires:
+        wire.close()
+
+
+@pytest.mark.apus_only
+def test_a_publisher_waits_while_the_worker_of_a_subscriber_is_busy(start):
+    node = start("apus", "--client-output-buffer-limit", "pubsub 8mb 0 0", workers=2)
+    wires = subscribers(node, 2)  # Each worker has one of them.
+    sleeper, publisher = node.wire(), node.wire()
+    assert [wire.call("PING") for wire in (sleeper, publisher)] == ["PONG"] * 2
+
+    sleeper.send(command("EVAL", "local start = os.clock() while os.clock() - start < 1 do end", 0))
+    for _ in range(300):
+        publisher.call("PUBLISH", "channel", "x" * 1_000_000)
+
+    assert node.peak_megabytes() < 150
+    for wire in (*wires, sleeper, publisher):
+        wire.close()

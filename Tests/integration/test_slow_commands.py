@@ -91,3 +91,31 @@ class Client:
         self.is_stopping = True
         self.thread.join()
         self.wire.close()
+
+
+@pytest.fixture
+def sortable(start, workers):
+    """A server with a list that takes long to sort."""
+    node = start("apus", workers=workers)
+    node.call("EVAL", "for i = 1, 200000 do redis.call('RPUSH', 'list', math.random(1e9)) end", 0)
+    return node
+
+
+def test_a_command_that_waits_for_a_long_one_runs_after_its_client_has_stopped_sending(sortable):
+    with sortable.wire(timeout=60) as sorter, sortable.wire(timeout=60) as writer:
+        sorter.send(command("SORT", "list", "ALPHA", "STORE", "sorted"))
+        time.sleep(0.01)
+        writer.send(command("RPUSH", "list", "new") + command("SET", "other", 1))
+        writer.finish()
+
+        assert writer.until_closed() == b":200001\r\n+OK\r\n"
+
+
+def test_a_pipeline_of_long_commands_lets_others_use_its_key(sortable):
+    with sortable.wire(timeout=60) as sorter, sortable.wire(timeout=60) as writer:
+        sorter.send(command("SORT", "list", "ALPHA", "STORE", "sorted") * 100)
+        assert sorter.read() == 200_000
+
+        assert writer.call("DEL", "list") == 1
+
+        assert [sorter.read() for _ in range(99)].count(0) > 50

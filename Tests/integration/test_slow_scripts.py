@@ -7,6 +7,9 @@ from wire import Closed, command, wait_for
 pytestmark = pytest.mark.apus_only
 WORKERS = [1, 4]
 LOOP = "while true do end"
+#: Each visit of `empty` reads its whole capacity.
+EMPTY_TABLES = """local empty, many = {}, {} for i = 1, 1e5 do empty[-i] = 1 end
+    for i = 1, 1e5 do empty[-i], many[i], many[1e5 + i] = nil, empty, empty end"""
 LIBRARY = f"#!lua name=l\nredis.register_function{{function_name='loop', callback=function() {LOOP} end, flags={{'no-writes'}}}}"
 
 
@@ -38,6 +41,8 @@ def test_no_script_survives_script_kill(node):
         "string.find(string.rep('a', 1000), string.rep('a*', 20) .. 'b')", "while true do redis.pcall('INFO') end",
         "tostring(setmetatable({}, {__tostring = tostring}))", f"table.sort({{1, 2}}, function() {LOOP} end)",
         "table.insert({}, -2^31, 1)", "table.insert({}, 2^31, 1)",
+        f"{EMPTY_TABLES} return many", f"{EMPTY_TABLES} cjson.encode(many)", f"{EMPTY_TABLES} cmsgpack.pack(many)",
+        "local a = ('x'):rep(1e6) local b, t = a .. 'y', {} for i = 1, 1e5 do t[i] = i % 2 == 0 and a or b end table.sort(t)",
     ]:
         kill(node, make_busy(node, "EVAL", script))
 

@@ -248,6 +248,45 @@ def test_a_replica_can_be_promoted_during_the_loading_and_has_its_old_data(start
     assert replica.call("SET", "a", 1) == "OK"
 
 
+def test_sentinel_can_promote_a_replica_during_the_loading(pair):
+    primary, replica = pair
+    disconnect(replica, primary, [])
+    wait_for(lambda: is_staging(replica), what="the replica is loading")
+
+    replies = replica.wire().pipeline([("MULTI",), ("SLAVEOF", "NO", "ONE"), ("CLIENT", "KILL", "TYPE", "normal"), ("EXEC",)])
+
+    assert replies[-1][0] == "OK" and info(replica)["role"] == "master"
+
+
+def test_no_old_key_is_evicted_for_the_new_data(pair):
+    primary, replica = pair
+    before = replica.call("DBSIZE")
+    limit = replica.client().info("memory")["used_memory"] + KEYS * SIZE // 3
+    replica.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru", "replica-ignore-maxmemory", "no")
+    disconnect(replica, primary, [])
+    wait_for(lambda: replica.client().info("memory")["used_memory"] > limit + KEYS * SIZE // 5, what="the limit is exceeded")
+
+    assert replica.call("REPLICAOF", "NO", "ONE") == "OK"
+
+    replica.wait_for_log("The old data stay")
+    assert replica.call("SET", "{a}new", 1) == "OK"
+    assert replica.call("DBSIZE") == before + 1
+
+
+def test_the_new_data_are_saved_even_if_the_first_attempt_is_cancelled(start):
+    primary = start("apus", *OPTIONS)
+    replica = start("apus", *OPTIONS, "--save", "3600 1000000", "--rdb-key-save-delay", 5000)
+    assert primary.call("DEBUG", "POPULATE", KEYS) == "OK"
+    assert replica.call("REPLICAOF", "127.0.0.1", primary.port) == "OK"
+    wait_for(lambda: replica.client().info("persistence")["rdb_bgsave_in_progress"], what="the replica saves")
+
+    replica.call("BGSAVE", "CANCEL")
+    replica.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+
+    replica.wait_for_log("DB saved on disk")
+    assert replica.restart(signal.SIGKILL).call("DBSIZE") == KEYS
+
+
 def test_an_empty_replica_refuses_clients_and_then_saves_the_new_data(start):
     primary, replica = start("apus", *OPTIONS), start("apus", *OPTIONS, *SLOWLY, "--save", "3600 1000000")
     assert primary.call("DEBUG", "POPULATE", KEYS, "key", SIZE) == "OK"

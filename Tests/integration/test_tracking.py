@@ -264,3 +264,18 @@ def test_a_full_tracking_table_does_not_become_slower(start):
             seconds.append(time.monotonic() - begin)
 
     assert min(seconds[-4:]) < 3 * max(seconds[19:21])
+
+
+@pytest.mark.apus_only
+def test_an_invalidation_does_not_overtake_the_reply_of_a_long_command(start, workers):
+    node = start("apus", "--tracking-table-max-keys", 1, workers=workers)
+    node.call("EVAL", "for i = 1, 300000 do redis.call('RPUSH', 'list', i) end", 0)
+    with node.wire(timeout=60) as sorter, node.wire() as other:
+        for wire in sorter, other:
+            wire.pipeline([("HELLO", 3), ("CLIENT", "TRACKING", "ON")])
+
+        sorter.send(command("SORT_RO", "list", "ALPHA", "LIMIT", 0, 1))
+        time.sleep(0.01)
+        other.pipeline([("GET", f"key:{number}") for number in range(100)])
+
+        assert sorter.read() == [b"1"]

@@ -57,7 +57,7 @@ extension Executor {
         }
         if session.followsRedirections, let redirectionToPrimary, needsPrimary(command, session) {
             // During FAILOVER, the other node may not be the primary yet.
-            if isHeldBack(.write) { return .postponed(.conditions) }
+            if isHeldBack(.write) { return .postponed(reasonToHoldBack) }
             redirect(command, session, redirectionToPrimary)
             return endRefusedCommand(session, replyMark: mark)
         }
@@ -74,8 +74,9 @@ extension Executor {
         }
         // Replicas must confirm their offsets during a pause, too.
         if self.obstacles.contains(.paused), session.replyMode != .forbidden, isHeldBack(session.flags(of: command)) {
-            return .postponed(.conditions)
+            return .postponed(reasonToHoldBack)
         }
+        if self.obstacles.contains(.congested), waitsForSubscribers(command, session) { return .postponed(.busy) }
         if isQueued {
             noteRequest(command, arguments, session)
             _ = countingForSlot(command, arguments, session) {
@@ -92,6 +93,7 @@ extension Executor {
             return nil
         }
         if self.obstacles.contains(.inTransit), waitsForTransit(command, arguments, session) {
+            core.workspaces.noteWaitingCommand()
             // A command that pauses long commands must renew the pause until it runs.
             return .postponed(core.workspaces.arePaused(at: now) ? .busy : .conditions)
         }
@@ -217,6 +219,8 @@ extension Executor {
         guard !pauses.isEmpty || awaitsDecision else { return false }
         return !flags.isDisjoint(with: [.write, .mayReplicate])
     }
+
+    private var reasonToHoldBack: Postponement { pauses.contains { now < $0.end } ? .pause : .conditions }
 
     // MARK: Omitted replies
 

@@ -32,8 +32,11 @@ public enum Interruption {
 public enum Postponement {
     /// A needed partition is locked, or another short delay applies: try again soon.
     case busy
-    /// A longer delay, such as a pause or keys in transit: try again when the conditions have changed.
+    /// Another thread must finish its work, for example with keys in transit: try again when the conditions have
+    /// changed.
     case conditions
+    /// As `conditions`, but the delay is a pause, which can be very long.
+    case pause
 }
 
 /// The functions that an executor needs from its worker.

@@ -72,7 +72,7 @@ extension Executor {
             call.addChanges(long.call.changeCount)
             // The keys of a lost slot are gone, and replicas or an AOF replay must not create them again.
             if let recorder, let effects = long.call.effects, !effects.isEmpty, !isSlotLost { recorder.record(effects) }
-            core.workspaces.giveBack(long.workspace)
+            core.workspaces.giveBack(long.workspace, at: now)
             endTransit(of: long.keys)
             resumeDeferred()
         }

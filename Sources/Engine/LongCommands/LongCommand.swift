@@ -129,6 +129,7 @@ final class Workspaces: Sendable {
     private let busyCount = Atomic<Int>(0)
     /// In Unix milliseconds.
     private let pauseEnd = Atomic<Int64>(0)
+    private let hasWaitingCommands = Atomic<Bool>(false)
     private let limit: Int
 
     /// - Parameter limit: the maximum number of long commands that run at the same time.
@@ -153,7 +154,12 @@ final class Workspaces: Sendable {
         return idle.withLock { $0.popLast() } ?? Partitions(besides: partitions)
     }
 
-    func giveBack(_ workspace: Partitions) {
+    /// Notes that a command waits for keys in transit.
+    func noteWaitingCommand() { hasWaitingCommands.store(true, ordering: .relaxed) }
+
+    func giveBack(_ workspace: Partitions, at now: Int64) {
+        // The waiting commands must get a turn before the next long command borrows the same keys.
+        if hasWaitingCommands.exchange(false, ordering: .relaxed) { pauseEnd.max(now + 1, ordering: .relaxed) }
         idle.withLock { $0.append(workspace) }
         busyCount.subtract(1, ordering: .releasing)
     }

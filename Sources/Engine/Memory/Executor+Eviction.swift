@@ -117,14 +117,16 @@ extension Executor {
 
     // MARK: Reclaiming
 
+    /// During a pause the data must not change. Redis loads all data, even if they exceed the limit. Keys must not be
+    /// evicted for staged keys, because the loading may still fail.
+    private var mayReclaim: Bool {
+        pauses.allSatisfy { $0.end <= now } && obstacles.isDisjoint(with: [.loading, .staging])
+    }
+
     /// Frees removed values and evicts keys until the process is within its limit or the time is over. The partitions
     /// take turns, because keys are spread evenly over them.
     private func reclaim(until deadline: UInt64) -> Room {
-        // During a pause the data must not change. Redis loads all data, even if they exceed the limit. Keys
-        // must not be evicted for staged keys, because the loading may still fail.
-        guard pauses.allSatisfy({ $0.end <= now }), obstacles.isDisjoint(with: [.loading, .staging]) else {
-            return .enough
-        }
+        guard mayReclaim else { return .enough }
         var (room, fruitless, steps) = (Room.enough, 0, 0)
         var wasBusy = false
         while core.memory.room < 0 {
@@ -133,6 +135,8 @@ extension Executor {
             if partition == evictionPartition { evictionPartition = (partition + 1) % core.partitions.count }
             var hasFreed = false
             let isFree = tryWithPartitions(.only(partition)) {
+                confirmConditions()  // A pause may have begun before the partition was locked.
+                guard mayReclaim else { return }
                 // If the node has only one partition, it stays locked for several steps.
                 repeat {
                     hasFreed = reclaimStep(in: call.hold.keyspace(ofSlot: partition))
@@ -140,6 +144,7 @@ extension Executor {
                     steps += 1
                 } while hasFreed && core.partitions.count == 1 && core.memory.room < 0 && steps % 8 != 0
             }
+            guard mayReclaim else { return .enough }
             // A slow script may keep the partition with the removed values for a long time.
             wasBusy = !isFree && !slowScripts.isEmpty
             if isFree { fruitless = hasFreed ? 0 : fruitless + 1 }

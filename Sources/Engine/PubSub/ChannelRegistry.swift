@@ -37,6 +37,8 @@ public final class ChannelRegistry: Sendable {
         let list: SubscriberList
         let content: Content
         let number: Int
+        /// An estimate of the work: one unit for each subscriber, and one more for each 128 bytes that it gets.
+        let cost: Int
     }
 
     enum Content: Sendable {
@@ -61,12 +63,19 @@ public final class ChannelRegistry: Sendable {
     private let state = Mutex(State())
     /// The number of channels and patterns. While it is 0, a publisher needs no lock.
     private let channelCount = Atomic<Int>(0)
+    /// The cost of the deliveries that were posted and have not arrived.
+    private let backlog = Atomic<Int>(0)
     private let workerCount: Int
 
     init(workerCount: Int) { self.workerCount = workerCount }
 
     /// Whether nobody is subscribed to anything.
     var isEmpty: Bool { channelCount.load(ordering: .acquiring) == 0 }
+
+    /// Whether publishers must wait. The limit is at most 16 MB of messages, and a few milliseconds of work.
+    var isCongested: Bool { backlog.load(ordering: .relaxed) > 1 << 17 }
+
+    func didReceive(_ delivery: Delivery) { backlog.subtract(delivery.cost, ordering: .relaxed) }
 
     // MARK: Subscribing
 
@@ -139,7 +148,9 @@ public final class ChannelRegistry: Sendable {
                 }
             for (list, count) in zip(found.lists, counts) where count > 0 {
                 receiverCount += count
-                post(Delivery(list: list, content: content, number: number), list.worker)
+                let cost = count * (1 + (message.count + channel.count) / 128)
+                backlog.add(cost, ordering: .relaxed)
+                post(Delivery(list: list, content: content, number: number, cost: cost), list.worker)
             }
         }
         return receiverCount

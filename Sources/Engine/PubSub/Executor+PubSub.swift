@@ -34,11 +34,25 @@ extension Executor {
     /// Publishes a message on this node only. Returns the number of receivers.
     @discardableResult
     func deliver(_ message: Bytes, to channel: Bytes, sharded: Bool = false) -> Int {
-        core.channels.publish(message, to: channel, sharded: sharded) { post(.publish($0), to: $1) }
+        let count = core.channels.publish(message, to: channel, sharded: sharded) { post(.publish($0), to: $1) }
+        if count > 0, core.channels.isCongested { obstacles.insert(.congested) }
+        return count
+    }
+
+    /// Whether a command must wait because it may publish, and too many messages are on their way to other workers.
+    func waitsForSubscribers(_ command: Command, _ session: Session) -> Bool {
+        guard core.channels.isCongested else {
+            obstacles.remove(.congested)
+            return false
+        }
+        // A worker that loads a file delivers no messages meanwhile.
+        guard !isReplaying || isFollowing else { return false }
+        return !session.flags(of: command).isDisjoint(with: [.write, .mayReplicate])
     }
 
     /// Pushes a published message to its subscribers on this worker.
     func deliver(_ delivery: ChannelRegistry.Delivery) {
+        core.channels.didReceive(delivery)
         guard !delivery.list.subscriptions.isEmpty else { return }
         let frame = delivery.content.frame()
         for subscription in delivery.list.subscriptions where subscription.start < delivery.number {

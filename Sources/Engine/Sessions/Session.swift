@@ -141,6 +141,8 @@ open class Session {
         static let inSnapshot = Obstacles(rawValue: 1 << 12)
         /// A script is slow, or the worker is stalled.
         static let besideScript = Obstacles(rawValue: 1 << 26)
+        /// This worker has published more messages than the workers of the subscribers can deliver.
+        static let congested = Obstacles(rawValue: 1 << 19)
         /// The costs of commands are counted for each slot.
         static let countedBySlot = Obstacles(rawValue: 1 << 11)
     }

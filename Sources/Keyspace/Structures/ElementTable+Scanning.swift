@@ -73,6 +73,10 @@ extension ElementTable {
 
     // MARK: Expired elements
 
+    /// The time between two searches for expired elements, in milliseconds. A search reads the whole table. Without a
+    /// pause, a large table in which elements expire all the time would take a whole core.
+    var sweepPause: Int64 { Int64(count / 1024) }
+
     /// Continues the search for elements that expired before `now`, and removes them. Examines about `budget` elements.
     ///
     /// - Parameter onRemoval: receives the field of each element before it is removed.
@@ -96,6 +100,8 @@ extension ElementTable {
 
     /// Continues the search for an element that expired before `now`. Examines about `budget` elements. The caller must
     /// remove the element, or set another expiry, before the search continues.
+    ///
+    /// - Returns: nil if the budget is spent. If some of it is left, nil means that the search has ended.
     func findExpired(before now: Int64, budget: inout Int) -> ElementPosition? {
         while budget > 0, earliestExpiry < now {
             let index = unsafe head.pointee.sweepIndex
@@ -104,11 +110,13 @@ extension ElementTable {
                 budget -= 1
                 return place
             }
-            budget -= Self.mostElements
             unsafe head.pointee.sweepIndex += 1
-            guard unsafe head.pointee.sweepIndex >= bucketCount else { continue }
-            unsafe head.pointee.earliestExpiry = volatileCount == 0 ? .max : head.pointee.sweepEarliest
-            unsafe head.pointee.sweepIndex = 0
+            if unsafe head.pointee.sweepIndex >= bucketCount {
+                unsafe head.pointee.earliestExpiry = volatileCount == 0 ? .max : head.pointee.sweepEarliest
+                unsafe head.pointee.sweepIndex = 0
+                guard sweepPause == 0 else { break }
+            }
+            budget -= Self.mostElements
         }
         return nil
     }

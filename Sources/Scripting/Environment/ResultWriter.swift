@@ -5,6 +5,7 @@
 internal import Protocol
 
 struct ResultWriter {
+    private let machine: LuaMachine
     private let stack: LuaStack
     private let reply: ReplyBuffer
     /// The version of RESP that the script has chosen with `redis.setresp`.
@@ -15,8 +16,9 @@ struct ResultWriter {
 
     private static let depthLimit = 1000
 
-    init(_ stack: LuaStack, to reply: ReplyBuffer, scriptVersion: UInt8, byteLimit: Int) {
-        (self.stack, self.reply, self.scriptVersion, self.byteLimit) = (stack, reply, scriptVersion, byteLimit)
+    init(_ machine: LuaMachine, to reply: ReplyBuffer, scriptVersion: UInt8, byteLimit: Int) {
+        (self.machine, stack, self.reply) = (machine, machine.stack, reply)
+        (self.scriptVersion, self.byteLimit) = (scriptVersion, byteLimit)
         start = reply.mark
     }
 
@@ -25,7 +27,7 @@ struct ResultWriter {
             try write(position, depth: 0)
         } catch {
             reply.rewind(to: start)
-            reply.error("ERR The result of the script exceeds 'script-memory-limit'")
+            reply.error("ERR " + (machine.abortText ?? "The result of the script exceeds 'script-memory-limit'"))
         }
     }
 
@@ -38,6 +40,7 @@ struct ResultWriter {
         case .boolean where stack.isTrue(at: position): reply.integer(1)
         case .table:
             guard depth < Self.depthLimit, stack.hasRoom else { return reply.error("ERR reached lua stack limit") }
+            try machine.stepIntoTable()
             let count = stack.count
             defer { stack.truncate(to: count) }
             if try !writeSpecial(position, depth: depth + 1) { try writeArray(position, depth: depth + 1) }

@@ -86,7 +86,20 @@ enum Sandbox {
 
         local tables = pick(table, 'concat foreach foreachi getn maxn remove', {})
         local sort, select, tonumber, modf, tobit = table.sort, select, tonumber, math.modf, bit.tobit
-        function tables.sort(...) return sort(...) end
+
+        -- Comparing long strings takes long, and so must be done in Lua code.
+        local function is_less(left, right) return left < right end
+        function tables.sort(...)
+            local list, comparison = ...
+            local first = comparison == nil and type(list) == 'table' and rawget(list, 1)
+            if type(first) ~= 'string' then return sort(...) end
+            for index = 1, #list do
+                local element = rawget(list, index)
+                if type(element) ~= 'string' then break end
+                if #element > 1000 then return sort(list, is_less) end
+            end
+            return sort(...)
+        end
 
         -- Even in an empty table, billions of indices can lie between the position and the end.
         local longest_shift = 1e6

@@ -196,7 +196,7 @@ public final class ScriptEnvironment {
         }
         server.protocolVersion = 2
         if call(function, arguments, keyCount: keyCount) {
-            ResultWriter(stack, to: reply, scriptVersion: server.protocolVersion, byteLimit: byteLimit).write(result)
+            ResultWriter(machine, to: reply, scriptVersion: server.protocolVersion, byteLimit: byteLimit).write(result)
         } else {
             let place = machine.errorLine.map { ", on \(kind.chunkName):\($0)" } ?? ""
             errorText().withBytes { reply.error("", quoting: $0, " script: \(name())\(place).") }

@@ -41,6 +41,7 @@ struct JSONWriter {
     /// Returns the length of the JSON array for a table; nil if the table must be written as an object. An empty table
     /// is an object.
     private func arrayLength(_ table: Int) throws(LuaError) -> Int? {
+        try machine.stepIntoTable()
         guard let (count, lastIndex) = try stack.arrayShape(of: table), count > 0 else { return nil }
         guard settings.sparseRatio > 0, lastIndex > max(count * settings.sparseRatio, settings.sparseMinimum) else {
             return lastIndex

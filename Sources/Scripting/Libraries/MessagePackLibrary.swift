@@ -76,6 +76,7 @@ private struct Writer {
 
     private func writeTable(_ table: Int, depth: Int) throws(LuaError) {
         guard stack.hasRoom else { throw .stackOverflow }
+        try machine.stepIntoTable()
         if let (count, lastIndex) = try stack.arrayShape(of: table), count == lastIndex {
             if count < 16 { output.append(byte: 0x90 | UInt8(count)) } else { write(count, as: 0xdc, byteCount: 2) }
             for index in 0..<count {

@@ -21,7 +21,8 @@ final class LuaMachine {
     /// Strings under construction. A nested call appends its string after that of its caller.
     private let output = ReplyBuffer(capacity: 1024)
     private var stepsUntilPoll = 0
-    private var abortText: String?
+    /// Why the last run was aborted; nil if it was not.
+    private(set) var abortText: String?
 
     /// Longer sources are refused. The compiler cannot be interrupted, and counts in 32 bits.
     static let longestSource = 16 << 20
@@ -149,6 +150,9 @@ final class LuaMachine {
         stepsUntilPoll &-= count
         if stepsUntilPoll < 0 { try checkLimits() }
     }
+
+    /// Counts the visit of a table. That can take long even if the table is empty, because it keeps its capacity.
+    func stepIntoTable() throws(LuaError) { try step(500) }
 
     @inline(never)
     private func checkLimits() throws(LuaError) {

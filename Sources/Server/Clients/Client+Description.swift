@@ -42,7 +42,7 @@ extension Client {
             ("qbuf", "\(input.count - partial.parsedByteCount + borrowedByteCount)"),
             ("qbuf-free", "\(input.allocatedByteCount - input.count)"),
             ("argv-mem", "0"), ("multi-mem", "\(transactionBytes)"),
-            ("rbs", "\(pending?.allocatedByteCount ?? 0)"), ("rbp", "\(pending?.allocatedByteCount ?? 0)"),
+            ("rbs", "\(outputMemoryByteCount)"), ("rbp", "\(pending?.allocatedByteCount ?? 0)"),
             ("obl", "\(pendingByteCount)"), ("oll", "0"), ("omem", "\(pending?.allocatedByteCount ?? 0)"),
             ("tot-mem", "\(memoryByteCount + borrowedByteCount)"), ("events", pending == nil ? "r" : "rw"),
             ("cmd", lastCommand?.name ?? "NULL"), ("user", user?.name.text ?? "(superuser)"),

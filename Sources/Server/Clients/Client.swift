@@ -21,10 +21,8 @@ final class Client: Session {
     var isPeerClosed = false
     /// Whether the client is in the worker's list of clients with more to do.
     var isReady = false
-    /// Whether the client's next command must wait, for example for a partition or the end of a pause.
-    var isPostponed = false
-    /// Whether the client's next command is retried in the next turn, usually because a partition is busy.
-    var isDelayed = false
+    /// Why the client's next command must wait; nil if it need not.
+    var postponement: Postponement?
     var isClosed = false
     /// Replies that the socket did not take at once, or that are held back.
     var pending: ReplyBuffer?
@@ -32,8 +30,8 @@ final class Client: Session {
     var held: HeldReplies?
     /// Whether messages, such as those of channels, wait for the next batch.
     var hasPushes = false
-    /// The waiting message, if there is only one. Several messages are copied to `pending`.
-    var onlyPush: PushedFrame?
+    /// Messages that follow `pending`.
+    var pushes = PushQueue()
     /// Invalidations and other messages that must follow a reply that is not complete yet.
     var deferredPushes: ReplyBuffer?
     /// When the pending output first passed the soft limit, in Unix milliseconds.
@@ -109,11 +107,15 @@ final class Client: Session {
     /// Whether the client has sent SYNC or PSYNC. Replies would be mixed with the snapshot or the changes.
     var isSynchronized: Bool { replica.map { $0.phase != .introducing } ?? false }
     var isPrimary: Bool { primaryLink != nil }
-    var pendingByteCount: Int { (pending?.count ?? 0) + (deferredPushes?.count ?? 0) }
+    var isPostponed: Bool { postponement != nil }
+    var hasOutput: Bool { pending != nil || !pushes.isEmpty }
+    var pendingByteCount: Int { (pending?.count ?? 0) + pushes.byteCount + (deferredPushes?.count ?? 0) }
+    /// The memory of the output. A shared message counts in full for each client that has not received it.
+    var outputMemoryByteCount: Int { (pending?.allocatedByteCount ?? 0) + pushes.byteCount }
 
     /// Whether the client waits for keys, for replicas, for the disk or for changed conditions, as INFO and CLIENT LIST
     /// show it. A client that only waits for a partition does not count: its command has not begun, and begins soon.
-    var isBlocked: Bool { waitsForKeys || waitsForConfirmation || isPostponed && !isDelayed }
+    var isBlocked: Bool { waitsForKeys || waitsForConfirmation || isPostponed && postponement != .busy }
 
     /// Whether the connection may be closed as soon as the peer has stopped sending. Held replies, and commands that
     /// wait only for a partition or for other threads, are finished first.
@@ -121,7 +123,7 @@ final class Client: Session {
         switch suspension {
         case .parts: waitsForConfirmation
         case .longCommand: false
-        case .keys, nil: !isDelayed && held == nil
+        case .keys, nil: held == nil && (postponement == nil || postponement == .pause)
         }
     }
 
@@ -146,7 +148,7 @@ final class Client: Session {
 
     /// Adds the bytes of `reply` to `pending`. If nothing is pending, a large reply is moved instead of copied.
     func keep(allOf reply: ReplyBuffer) {
-        guard pending == nil, reply.count > 64 * 1024 else { return keep(reply.unsent) }
+        guard !hasOutput, reply.count > 64 * 1024 else { return keep(reply.unsent) }
         let buffer = ReplyBuffer(capacity: 64)
         buffer.exchange(with: reply)
         buffer.limit = .max
@@ -156,9 +158,23 @@ final class Client: Session {
     /// Keeps `bytes` until the socket takes more.
     func keep(_ bytes: Bytes) {
         guard !bytes.isEmpty else { return }
+        keepPushes()
         let buffer = pending ?? ReplyBuffer(capacity: max(256, bytes.count))
         buffer.append(bytes)
         pending = buffer
+    }
+
+    /// Copies the waiting messages to `pending`, because a reply will follow them.
+    func keepPushes() {
+        guard !pushes.isEmpty else { return }
+        let buffer = pending ?? ReplyBuffer(capacity: max(256, pushes.byteCount))
+        pushes.move(to: buffer)
+        pending = buffer
+    }
+
+    func discardOutput() {
+        pending = nil
+        pushes.removeAll()
     }
 }
 

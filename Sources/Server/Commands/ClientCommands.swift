@@ -284,16 +284,13 @@ enum ClientCommands {
                 throw .text("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
             }
         }
-        let (id, endsWithError) = (try call.integer(2), isError)
+        let (id, error) = (try call.integer(2), isError ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : nil)
+        guard !call.node.storage.confirmationWaits.unblock(id, error: error, in: call.executor.core) else {
+            return call.reply.integer(1)
+        }
         call.askWorkers { worker in
             guard let client = worker.clients[id] else { return false }
-            return worker.executor.unblock(client) { reply in
-                if endsWithError {
-                    reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
-                } else {
-                    reply.nullArray()
-                }
-            }
+            return worker.executor.unblock(client) { if let error { $0.error(error) } else { $0.nullArray() } }
         } _: { wereWaiting, reply in
             reply.integer(wereWaiting.contains(true) ? 1 : 0)
         }

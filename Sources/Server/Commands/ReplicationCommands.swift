@@ -221,7 +221,7 @@ enum ReplicationCommands {
         {
             throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }
-        guard client.pending == nil, call.reply.isEmpty else {
+        guard !client.hasOutput, call.reply.isEmpty else {
             throw .text("ERR SYNC and PSYNC are invalid with pending output")
         }
         client.replica = client.replica ?? Replica()

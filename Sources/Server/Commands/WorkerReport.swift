@@ -36,7 +36,7 @@ struct WorkerReport: Sendable {
         watchingCount = clients.count { !$0.watches.isEmpty }
         deadlineCount = executor.deadlineCount
         largestInput = clients.map(\.input.allocatedByteCount).max() ?? 0
-        largestOutput = clients.map { $0.pending?.allocatedByteCount ?? 0 }.max() ?? 0
+        largestOutput = clients.map(\.outputMemoryByteCount).max() ?? 0
         (hits, misses, changes) = (executor.call.hitCount, executor.call.missCount, executor.call.changeCount)
         luaBytes = executor.luaBytes
         statistics = executor.statistics.snapshot

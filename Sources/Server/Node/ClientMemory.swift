@@ -14,7 +14,7 @@ extension Client {
         if isEncrypted, !isReplica { sum += TLSConnection.ownByteCount }
         if isSubscriber { sum += subscriptionByteCount }
         if let tracking { sum += tracking.byteCount }
-        if let pending { sum += pending.allocatedByteCount + (transport.tls?.bufferByteCount ?? 0) }
+        if hasOutput { sum += outputMemoryByteCount + (transport.tls?.bufferByteCount ?? 0) }
         if let deferredPushes { sum += deferredPushes.allocatedByteCount }
         if let transaction { sum += transaction.byteCount }
         for watch in watches { sum += watch.byteCount }

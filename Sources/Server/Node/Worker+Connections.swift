@@ -11,7 +11,6 @@ extension Worker {
 
     /// Accepts waiting connections, and distributes them to the workers. Only the first worker gets these events.
     func acceptClients(from token: Poller.Token) {
-        isAcceptingLate = false
         guard !busyListeners.contains(token) else { return }
         for count in 1... {
             do {
@@ -106,15 +105,12 @@ extension Worker {
     @inline(__always)
     func handle(_ client: Client, _ readiness: Poller.Readiness) {
         // Messages that were published before the client's next command must come before its reply.
-        if client.mayGetPushes {
-            handleMessages()
-            keepPushes(for: client)
-        }
+        if client.mayGetPushes { handleMessages() }
         guard !client.isClosed else { return }
         if readiness.contains(.peerClosed) || readiness.contains(.failed) { client.isPeerClosed = true }
         if readiness.contains(.readable) || client.isPeerClosed { client.isReadable = true }
         if readiness.contains(.writable) { client.replica?.isSocketFull = false }
-        if readiness.contains(.writable), client.pending != nil {
+        if readiness.contains(.writable), client.hasOutput {
             flush(client)
             if client.isClosed { return }
         }
@@ -123,10 +119,9 @@ extension Worker {
 
     /// Continues with a client that has more to do, or that was suspended.
     func continueServing(_ client: Client) {
-        keepPushes(for: client)
-        if client.pending != nil { flush(client) }
+        if client.hasOutput { flush(client) }
         if client.isClosed { return }
-        if client.obstacles.contains(.closing), client.pending == nil, client.suspension == nil { return close(client) }
+        if client.obstacles.contains(.closing), !client.hasOutput, client.suspension == nil { return close(client) }
         noteMemory(of: client)
         if client.isClosed { return }
         if !client.input.isEmpty, !isHeld(client) { runKept(client) }
@@ -144,7 +139,7 @@ extension Worker {
         if client.obstacles.contains(.killed) { return close(client) }
         if isHeld(client) {
             // Read nothing now; only check whether the connection must be closed.
-            let isDone = client.pending == nil && client.suspension == nil
+            let isDone = !client.hasOutput && client.suspension == nil
             let isLeft = client.isPeerClosed && client.endsWithPeer
             if isLeft || client.obstacles.contains(.closing) && isDone { close(client) }
             return
@@ -228,22 +223,19 @@ extension Worker {
         if client.isClosed { return }
         switch interruption {
         case .mustSendReplies: makeReady(client)
-        case .postponed(.busy):
-            client.isDelayed = true
-            postpone(client, in: &blocked)
-        case .postponed(.conditions): postpone(client, in: &postponed)
+        case .postponed(let reason): postpone(client, for: reason)
         case .suspended: if client.isPeerClosed, client.endsWithPeer { close(client) }
         case .closes:
             client.obstacles.insert(.closing)
-            if client.pending == nil || client.obstacles.contains(.killed) { close(client) }
+            if !client.hasOutput || client.obstacles.contains(.killed) { close(client) }
         case nil: checkQueryLimit(client)
         }
     }
 
-    private func postpone(_ client: Client, in list: inout [Client]) {
+    private func postpone(_ client: Client, for reason: Postponement) {
+        client.postponement = reason
         guard !client.isPeerClosed || !client.endsWithPeer else { return close(client) }
-        client.isPostponed = true
-        list.append(client)
+        if reason == .busy { blocked.append(client) } else { postponed.append(client) }
     }
 
     private func checkQueryLimit(_ client: Client) {
@@ -288,7 +280,7 @@ extension Worker {
         if let current = client.slotImport { node.slotMigrations.abandonImport(current.migration, .lostSource) }
         closed.append(client)
         // Events may refer to the object until the turn ends. Its query and reply buffers are freed now.
-        client.pending = nil
+        client.discardOutput()
         client.input.release()
         if client.isPostponed {
             postponed.removeAll { $0 === client }

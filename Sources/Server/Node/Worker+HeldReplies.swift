@@ -110,7 +110,7 @@ extension Worker {
         node.log.warning("\(clients.count) clients are disconnected, because too few replicas have their changes")
         for client in clients {
             if client.held?.followsOthers == false {
-                client.pending = nil
+                client.discardOutput()
                 Self.unconfirmed.withBytes { client.keep($0) }
                 client.held = nil
                 flush(client)

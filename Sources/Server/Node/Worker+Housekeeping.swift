@@ -27,8 +27,8 @@ struct Housekeeping {
     var lastSecond: Int64 = 0
     /// The bytes that the worker had received at the last slice of a snapshot.
     var receivedBytes: Int64 = 0
-    /// The same at the last call of `continueMaintenance`.
-    var receivedBytesAtMaintenance: Int64 = 0
+    /// When the present turn began, in Unix microseconds.
+    var turnStart: Int64 = 0
 
     init(worker: Int, of core: Core) {
         partitions = Array(stride(from: worker, to: core.partitions.count, by: core.workerCount))
@@ -46,7 +46,7 @@ extension Worker {
         let configuration = configuration  // Otherwise, each call below would make a copy of its own.
         housekeeping.nextTick = executor.now + Int64(1000 / max(1, configuration.hz))
         guard !node.areTicksPaused.load(ordering: .relaxed) else { return }
-        if isAcceptingLate { node.listeners.tokens.forEach { acceptClients(from: $0) } }
+        if exchange(&isAcceptingLate, with: false) { node.listeners.tokens.forEach { acceptClients(from: $0) } }
         executor.reply.clear(keeping: 64 << 10)  // A buffer that large replies have grown counts towards `maxmemory`.
         executor.runWorkOfTick()
         checkHeldReplies()
@@ -106,15 +106,25 @@ extension Worker {
         return isShort || housekeeping.areWorkspacesUnfinished || canContinue
     }
 
-    /// Returns whether more can be done at once. A busy worker has fewer turns, so it does more slices in each.
+    /// Returns whether more can be done at once.
+    ///
+    /// Maintenance may take as long as the turn before it. So it keeps up with commands that cause a lot of it, and
+    /// hardly delays short ones.
     private func continueMaintenance() -> Bool {
-        let received =
-            counters.receivedBytes - exchange(&housekeeping.receivedBytesAtMaintenance, with: counters.receivedBytes)
-        for _ in 0...min(15, max(0, received / 2048)) {
-            // If a slow command has locked the partition, the next tick tries again.
-            guard let partition = housekeeping.unfinished.first, maintain(partition) else { return false }
-        }
-        return !housekeeping.unfinished.isEmpty
+        let start = Clock.unixMicroseconds()
+        let time = start..<start + min(10_000, max(0, start - housekeeping.turnStart))
+        var hasWorked = false
+        repeat {
+            hasWorked = false
+            for partition in housekeeping.partitions
+            where housekeeping.unfinished.contains(partition) && maintain(partition) {
+                hasWorked = true
+                guard time.contains(Clock.unixMicroseconds()) else { return !housekeeping.unfinished.isEmpty }
+            }
+        } while hasWorked
+        // The other partitions are locked. No message reports when they are free.
+        if !housekeeping.unfinished.isEmpty { housekeeping.nextTime = min(housekeeping.nextTime, executor.now + 1) }
+        return false
     }
 
     /// Copies a slice of the running snapshot. Returns whether more can be copied at once.
@@ -133,7 +143,7 @@ extension Worker {
     private func closeIdleClients() {
         let limit = configuration.timeoutSeconds
         for client in Array(clients.values) {
-            if client.pending != nil { checkOutputLimit(client) }
+            if client.hasOutput { checkOutputLimit(client) }
             guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
                 !client.isSubscriber, client.suspension == nil, !client.isPostponed,
                 (executor.now - client.lastInteraction) / 1000 > Int64(limit)

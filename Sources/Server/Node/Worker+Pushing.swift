@@ -14,17 +14,13 @@ extension Worker {
     func push(_ frame: PushedFrame, to session: Session) {
         let client = unsafe unsafeDowncast(session, to: Client.self)
         guard !client.isClosed else { return }
-        let isFirst = !client.hasPushes
         addToBatch(client)
         if client.deferredPushes != nil || hasIncompleteReply(client) {
             let deferred = client.deferredPushes ?? ReplyBuffer(capacity: 256)
             frame.bytes(version: client.version).withBytes { deferred.append($0) }
             client.deferredPushes = deferred
-        } else if isFirst {
-            client.onlyPush = frame
         } else {
-            keepPushes(for: client)
-            frame.bytes(version: client.version).withBytes { client.keep($0) }
+            client.pushes.append(frame.bytes(version: client.version))
         }
         if client.pendingByteCount > Self.uncheckedByteCount { applyHardLimit(to: client) }
     }
@@ -47,23 +43,19 @@ extension Worker {
     /// Whether commands have run whose replies the client gets only later. A message must not overtake the reply to
     /// SUBSCRIBE, and an invalidation must not overtake the old value.
     private func hasIncompleteReply(_ client: Client) -> Bool {
-        if case .parts = client.suspension { !client.waitsForConfirmation } else { client === executor.stalledSession }
+        switch client.suspension {
+        case .parts: !client.waitsForConfirmation
+        case .longCommand: true
+        case .keys, nil: client === executor.stalledSession
+        }
     }
 
     /// Sends the messages that have waited for a reply.
     func pushDeferred(to client: Client) {
         guard let deferred = client.deferredPushes, !hasIncompleteReply(client) else { return }
         client.deferredPushes = nil
-        keepPushes(for: client)
         client.keep(allOf: deferred)
         addToBatch(client)
-    }
-
-    /// Copies the message that waits for the next batch to the client's own buffer, since more bytes will follow it.
-    func keepPushes(for client: Client) {
-        guard let frame = client.onlyPush else { return }
-        client.onlyPush = nil
-        frame.bytes(version: client.version).withBytes { client.keep($0) }
     }
 
     /// No pause follows a batch for fewer clients than this.
@@ -94,27 +86,9 @@ extension Worker {
                 checkOutputLimit(client)
                 noteMemory(of: client)
             }
-            guard !client.isClosed else { continue }
-            guard let frame = client.onlyPush else {
-                flush(client)
-                continue
-            }
-            client.onlyPush = nil
-            frame.bytes(version: client.version).withBytes { sendDirectly($0, to: client) }
+            flush(client)
         }
         pushedClients.removeAll(keepingCapacity: true)
-    }
-
-    /// Sends bytes that all subscribers share. Only those that cannot be sent at once are copied.
-    private func sendDirectly(_ bytes: Bytes, to client: Client) {
-        var sentCount = 0
-        if client.pending == nil {
-            guard let count = transmit(bytes, to: client) else { return close(client) }
-            guard count < bytes.count else { return }
-            sentCount = count
-        }
-        client.keep(bytes[sentCount..<bytes.count])
-        flush(client)
     }
 
     func session(_ id: Int64) -> Session? { clients[id] }

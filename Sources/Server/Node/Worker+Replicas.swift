@@ -22,7 +22,7 @@ extension Worker {
     }
 
     private func feed(_ client: Client) {
-        guard let replica = client.replica, replica.isOnline, !replica.isSocketFull, client.pending == nil else {
+        guard let replica = client.replica, replica.isOnline, !replica.isSocketFull, !client.hasOutput else {
             return
         }
         while true {

@@ -20,6 +20,7 @@ extension Worker {
             noteOutputLimit(client)
             return close(client)
         }
+        if !client.pushes.isEmpty { client.keepPushes() }
         if mustHoldReplies(usesData: executor.hasUsedData) {
             let followsOthers = client.pending != nil
             client.keep(allOf: reply)
@@ -38,16 +39,18 @@ extension Worker {
         flush(client)
     }
 
-    /// Writes pending replies, unless they are held, until the socket takes no more.
+    /// Writes pending replies and then messages until the socket takes no more, unless the replies are held.
     func flush(_ client: Client) {
-        guard let pending = client.pending, client.held == nil else { return }
-        guard write(pending, of: client) else { return close(client) }
-        guard pending.isEmpty else {
-            checkOutputLimit(client)
-            if !client.isClosed { noteMemory(of: client) }
-            return
+        guard client.hasOutput, client.held == nil else { return }
+        if let pending = client.pending {
+            guard write(pending, of: client) else { return close(client) }
+            if pending.isEmpty { client.pending = nil }
         }
-        client.pending = nil
+        if client.pending == nil, !writePushes(of: client) { return close(client) }
+        guard !client.hasOutput else {
+            checkOutputLimit(client)
+            return noteMemory(of: client)
+        }
         noteMemory(of: client)
         client.softLimitSince = nil
         if client.obstacles.contains(.closing), client.suspension == nil { close(client) }
@@ -62,6 +65,19 @@ extension Worker {
             buffer.didSend(count)
             // The socket is full if it did not take all bytes.
             if count < bytes.count { return true }
+        }
+        return true
+    }
+
+    /// Like `write`, for the messages of a client.
+    private func writePushes(of client: Client) -> Bool {
+        while !client.pushes.isEmpty {
+            let (sent, offered) = client.pushes.withNextBytes(joiningIn: joinedPushes) {
+                (transmit($0, to: client), $0.count)
+            }
+            guard let sent else { return false }
+            client.pushes.removeFirst(byteCount: sent)
+            if sent < offered { break }
         }
         return true
     }

@@ -13,13 +13,13 @@ extension Worker {
         // The arguments of the stalled command may point into the read buffer, and its client must not run another
         // command.
         let (buffer, client) = unsafe (readBuffer, executor.stalledSession as? Client)
-        let wasPostponed = client?.isPostponed ?? false
+        let postponement = client?.postponement
         unsafe readBuffer = .allocate(byteCount: Self.readByteCount, alignment: 64)
-        client?.isPostponed = true
+        client?.postponement = .busy
         defer {
             unsafe readBuffer.deallocate()
             unsafe readBuffer = buffer
-            client?.isPostponed = wasPostponed
+            client?.postponement = postponement
         }
 
         pulse.mark(Clock.coarseMonotonicMilliseconds())

@@ -55,6 +55,7 @@ final class Worker: @unchecked Sendable {
     var pushedClients: [Client] = []
     /// When the next batch may be sent, in monotonic nanoseconds; 0: at once.
     var nextPushTime: Int64 = 0
+    let joinedPushes = ReplyBuffer(capacity: 1024)
     /// Closed clients. They are kept until the turn ends, because its events may still refer to them.
     var closed: [Client] = []
     /// Whether accepting has failed, usually for lack of descriptors, so that the next tick must try again.
@@ -138,7 +139,8 @@ final class Worker: @unchecked Sendable {
     }
 
     private func updateClock() {
-        let now = Clock.unixMilliseconds()
+        housekeeping.turnStart = Clock.unixMicroseconds()
+        let now = housekeeping.turnStart / 1000
         // If the clock was set back, the next tick would be too late.
         if now < executor.now { (housekeeping.nextTick, housekeeping.nextTime) = (0, 0) }
         executor.now = now
@@ -200,7 +202,7 @@ final class Worker: @unchecked Sendable {
         let resumed = list
         list = []
         for client in resumed where !client.isClosed {
-            (client.isPostponed, client.isDelayed) = (false, false)
+            client.postponement = nil
             makeReady(client)
         }
     }
@@ -232,7 +234,7 @@ extension Worker: ExecutorHost {
         if isUnsaved, let command = client.lastCommand, command.flags.contains(.write) || command.runsTransaction {
             return close(client)
         }
-        let followsOthers = client.pending != nil
+        let followsOthers = client.hasOutput
         client.keep(allOf: reply)
         pushDeferred(to: client)
         let usesData = client.lastCommand?.usesData ?? true

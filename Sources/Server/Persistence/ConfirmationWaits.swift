@@ -11,6 +11,8 @@ final class ConfirmationWaits: Sendable {
         let clientID: Int64
         /// In Unix milliseconds.
         let deadline: Int64
+        /// The gap in the reply, if the client waits in WAIT or WAITAOF.
+        var ticket: Ticket?
         let attempt: Attempt
     }
 
@@ -25,7 +27,7 @@ final class ConfirmationWaits: Sendable {
     /// Makes the client of `call` wait until `reply` returns something.
     func add(_ call: Call, until deadline: Int64?, _ reply: @escaping Reply) {
         let (core, ticket) = (call.executor.core, call.leaveGap())
-        add(call.session.id, until: deadline ?? .max, now: call.now) { isLate in
+        add(call.session.id, until: deadline ?? .max, now: call.now, ticket: ticket) { isLate in
             guard let reply = reply(isLate) else { return false }
             core.post(.answer(ticket, reply), to: ticket.worker)
             return true
@@ -33,10 +35,23 @@ final class ConfirmationWaits: Sendable {
     }
 
     /// Calls `attempt` now and at each call of `answer`, until it returns true.
-    func add(_ clientID: Int64, until deadline: Int64, now: Int64, _ attempt: @escaping Attempt) {
-        waits.withLock { $0.append(Wait(clientID: clientID, deadline: deadline, attempt: attempt)) }
+    func add(_ clientID: Int64, until deadline: Int64, now: Int64, ticket: Ticket? = nil, _ attempt: @escaping Attempt)
+    {
+        waits.withLock { $0.append(Wait(clientID: clientID, deadline: deadline, ticket: ticket, attempt: attempt)) }
         // A confirmation may have come just before.
         answer(now: now)
+    }
+
+    /// Ends the client's WAIT or WAITAOF with `error`, or as if its time were over. Returns whether it was waiting.
+    func unblock(_ clientID: Int64, error: String?, in core: Core) -> Bool {
+        waits.withLock { waits in
+            guard let index = waits.firstIndex(where: { $0.clientID == clientID }), let ticket = waits[index].ticket
+            else { return false }
+            let wait = waits.remove(at: index)
+            guard let error else { return wait.attempt(true) }
+            core.post(.answer(ticket, Array("-\(error)\r\n".utf8)), to: ticket.worker)
+            return true
+        }
     }
 
     /// Removes the waits of `clientID` without answering them.

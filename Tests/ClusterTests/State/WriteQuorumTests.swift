@@ -46,6 +46,26 @@ import Testing
         #expect(timeUntilRequest(&shard) == nil)
     }
 
+    @Test func `is no candidate if it lacks changes that the primary had when it was elected`() throws {
+        var shard = try shard(siblings: [])
+        shard.subject.state.nodes[try #require(shard.myself.replicaOf)].leastOffsetAsPrimary = 101
+        shard.losePrimary()
+
+        #expect(timeUntilRequest(&shard) == nil)
+    }
+
+    @Test func `announces the offset 0 until it has synchronized with a new primary`() throws {
+        var shard = try shard(siblings: [])
+        try shard.subject.state.replicate(shard.primaries[1].id.description, hasKeys: true, at: shard.subject.now)
+        shard.receive(.ping(Heartbeat()), from: shard.primaries[2])
+        #expect(shard.subject.sent.last?.header.replicationOffset == 0)
+
+        shard.subject.handle(.upToDate(shard.subject.now))
+        shard.receive(.ping(Heartbeat()), from: shard.primaries[2])
+
+        #expect(shard.subject.sent.last?.header.replicationOffset == 100)
+    }
+
     @Test func `may lack changes that only one replica has, if two must have them`() throws {
         var shard = try Shard(siblings: ["e", "f"]) { $0.replicaWriteQuorum = 2 }
         shard.losePrimary()

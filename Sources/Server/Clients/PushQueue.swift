@@ -1,0 +1,65 @@
+// The messages that a client has not received yet. All receivers of a message share its bytes.
+
+internal import Protocol
+
+struct PushQueue {
+    /// Messages before `firstIndex` were sent, and are empty.
+    private var messages: [[UInt8]] = []
+    private var firstIndex = 0
+    /// The part of the first message that was sent.
+    private var sentByteCount = 0
+    /// The number of bytes that were not sent.
+    private(set) var byteCount = 0
+
+    /// Short messages are joined up to this size, so that one system call sends them.
+    private static let joinedByteCount = 32 << 10
+
+    var isEmpty: Bool { byteCount == 0 }
+
+    mutating func append(_ message: [UInt8]) {
+        messages.append(message)
+        byteCount += message.count
+    }
+
+    /// Lends the next bytes to `body`. The queue must not be empty.
+    ///
+    /// - Parameter scratch: an empty buffer, in which short messages are joined.
+    func withNextBytes<Result>(joiningIn scratch: ReplyBuffer, _ body: (Bytes) -> Result) -> Result {
+        messages[firstIndex].withBytes { message in
+            let first = message[sentByteCount..<message.count]
+            guard first.count < min(byteCount, Self.joinedByteCount) else { return body(first) }
+            defer { scratch.clear() }
+            scratch.append(first)
+            for message in messages[(firstIndex + 1)...] {
+                guard scratch.count + message.count <= Self.joinedByteCount else { break }
+                message.withBytes { scratch.append($0) }
+            }
+            return body(scratch.unsent)
+        }
+    }
+
+    /// Removes bytes that were sent.
+    mutating func removeFirst(byteCount count: Int) {
+        byteCount -= count
+        guard !isEmpty else { return removeAll() }
+        sentByteCount += count
+        while sentByteCount >= messages[firstIndex].count {
+            sentByteCount -= exchange(&messages[firstIndex], with: []).count
+            firstIndex += 1
+        }
+        if firstIndex > messages.count / 2 { messages.removeFirst(exchange(&firstIndex, with: 0)) }
+    }
+
+    /// Copies all bytes to `buffer`, and removes them.
+    mutating func move(to buffer: ReplyBuffer) {
+        for message in messages[firstIndex...] {
+            message.withBytes { buffer.append($0[exchange(&sentByteCount, with: 0)..<$0.count]) }
+        }
+        removeAll()
+    }
+
+    mutating func removeAll() {
+        messages.removeAll(keepingCapacity: messages.capacity <= 64)
+        (firstIndex, sentByteCount, byteCount) = (0, 0, 0)
+    }
+}
