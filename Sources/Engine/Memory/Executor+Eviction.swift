@@ -37,16 +37,18 @@ extension Executor {
     func publishMemory() {
         call.hold.set.forEach { partition in
             let keyspace = call.hold.keyspace(ofSlot: partition)
+            let used = keyspace.usedBytes
+            let change = used - core.observers[partition].publishedBytes
+            if change != 0 {
+                core.observers[partition].publishedBytes = used
+                core.memory.keysDidGrow(by: change)
+            }
+            // This comes last. Otherwise, another worker could evict keys for memory that is already free.
             let hasGarbage = keyspace.hasGarbage || keyspace.hasRetiredKeys
             if hasGarbage != core.observers[partition].publishedGarbage {
                 core.observers[partition].publishedGarbage = hasGarbage
                 core.memory.setHasGarbage(hasGarbage, partition: partition)
             }
-            let used = keyspace.usedBytes
-            let change = used - core.observers[partition].publishedBytes
-            guard change != 0 else { return }
-            core.observers[partition].publishedBytes = used
-            core.memory.keysDidGrow(by: change)
         }
     }
 
@@ -135,8 +137,9 @@ extension Executor {
             if partition == evictionPartition { evictionPartition = (partition + 1) % core.partitions.count }
             var hasFreed = false
             let isFree = tryWithPartitions(.only(partition)) {
-                confirmConditions()  // A pause may have begun before the partition was locked.
-                guard mayReclaim else { return }
+                // Before the partition was locked, a pause may have begun, or another worker may have freed enough.
+                confirmConditions()
+                guard mayReclaim, core.memory.room < 0 else { return }
                 // If the node has only one partition, it stays locked for several steps.
                 repeat {
                     hasFreed = reclaimStep(in: call.hold.keyspace(ofSlot: partition))
@@ -144,7 +147,7 @@ extension Executor {
                     steps += 1
                 } while hasFreed && core.partitions.count == 1 && core.memory.room < 0 && steps % 8 != 0
             }
-            guard mayReclaim else { return .enough }
+            guard mayReclaim, core.memory.room < 0 else { break }
             // A slow script may keep the partition with the removed values for a long time.
             wasBusy = !isFree && !slowScripts.isEmpty
             if isFree { fruitless = hasFreed ? 0 : fruitless + 1 }

@@ -171,6 +171,8 @@ extension Worker {
             guard isFree else { return }
         }
         node.storage.keyByteCount.store(keys, ordering: .relaxed)
+        // The buffers of a loading are freed before keys may be evicted again.
+        guard !node.storage.isLoading, !node.storage.isStaging else { return }
         core.memory.noteBase(max(0, apus_allocated_bytes() - counted))
         if core.memory.room >= 0 { core.memory.noteExceeded(false, at: Clock.monotonicNanoseconds()) }
     }
