@@ -150,6 +150,19 @@ def test_a_slow_subscriber_is_disconnected(start, workers):
         assert publisher.call("PUBSUB", "NUMSUB", "channel") == [b"channel", 1]
 
 
+def test_client_list_shows_the_messages_that_a_subscriber_has_not_read(start, workers):
+    node = start("apus", "--client-output-buffer-limit", "pubsub 0 0 0", workers=workers)
+    with node.wire() as slow, node.wire() as publisher:
+        slow.call("SUBSCRIBE", "channel")
+        for _ in range(300):
+            publisher.call("PUBLISH", "channel", "x" * 100_000)
+
+        fields = dict(field.split(b"=") for field in publisher.call("CLIENT", "LIST", "TYPE", "pubsub").split())
+
+        assert int(fields[b"omem"]) > 10_000_000
+        assert fields[b"events"] == b"rw"
+
+
 def test_redis_py(server):
     client = redis.Redis(port=server.port, protocol=3, decode_responses=True)
     listener = client.pubsub(ignore_subscribe_messages=True)

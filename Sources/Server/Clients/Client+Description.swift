@@ -43,8 +43,8 @@ extension Client {
             ("qbuf-free", "\(input.allocatedByteCount - input.count)"),
             ("argv-mem", "0"), ("multi-mem", "\(transactionBytes)"),
             ("rbs", "\(outputMemoryByteCount)"), ("rbp", "\(pending?.allocatedByteCount ?? 0)"),
-            ("obl", "\(pendingByteCount)"), ("oll", "0"), ("omem", "\(pending?.allocatedByteCount ?? 0)"),
-            ("tot-mem", "\(memoryByteCount + borrowedByteCount)"), ("events", pending == nil ? "r" : "rw"),
+            ("obl", "\(pendingByteCount)"), ("oll", "0"), ("omem", "\(outputMemoryByteCount)"),
+            ("tot-mem", "\(memoryByteCount + borrowedByteCount)"), ("events", hasOutput ? "rw" : "r"),
             ("cmd", lastCommand?.name ?? "NULL"), ("user", user?.name.text ?? "(superuser)"),
             ("redir", "\(shownTrackingTarget)"), ("resp", "\(version)"),
             // Fields that Redis 7.0 does not have come after those that it has.

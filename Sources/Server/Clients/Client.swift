@@ -111,7 +111,9 @@ final class Client: Session {
     var hasOutput: Bool { pending != nil || !pushes.isEmpty }
     var pendingByteCount: Int { (pending?.count ?? 0) + pushes.byteCount + (deferredPushes?.count ?? 0) }
     /// The memory of the output. A shared message counts in full for each client that has not received it.
-    var outputMemoryByteCount: Int { (pending?.allocatedByteCount ?? 0) + pushes.byteCount }
+    var outputMemoryByteCount: Int {
+        (pending?.allocatedByteCount ?? 0) + pushes.byteCount + (deferredPushes?.allocatedByteCount ?? 0)
+    }
 
     /// Whether the client waits for keys, for replicas, for the disk or for changed conditions, as INFO and CLIENT LIST
     /// show it. A client that only waits for a partition does not count: its command has not begun, and begins soon.

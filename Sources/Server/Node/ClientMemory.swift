@@ -10,12 +10,11 @@ extension Client {
 
     /// The estimated memory of the client with its buffers and its state, such as subscriptions and queued commands.
     var memoryByteCount: Int {
-        var sum = Self.ownByteCount + input.allocatedByteCount + fieldsets.byteCount
+        var sum = Self.ownByteCount + input.allocatedByteCount + outputMemoryByteCount + fieldsets.byteCount
         if isEncrypted, !isReplica { sum += TLSConnection.ownByteCount }
         if isSubscriber { sum += subscriptionByteCount }
         if let tracking { sum += tracking.byteCount }
-        if hasOutput { sum += outputMemoryByteCount + (transport.tls?.bufferByteCount ?? 0) }
-        if let deferredPushes { sum += deferredPushes.allocatedByteCount }
+        if hasOutput { sum += transport.tls?.bufferByteCount ?? 0 }
         if let transaction { sum += transaction.byteCount }
         for watch in watches { sum += watch.byteCount }
         return sum
