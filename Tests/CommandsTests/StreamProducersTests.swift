@@ -77,7 +77,10 @@ import Testing
         #expect(subject.run("XIDMPRECORD s p m 1-0") == "+OK")
         #expect(subject.run("XIDMPRECORD s p m 1-0") == "+OK")
         #expect(subject.run("XIDMPRECORD s p n 1-0") == "+OK")
-        #expect(subject.run("XIDMPRECORD s p m 2-0") == "-ERR The idempotent ID stands for another entry of the stream")
+        #expect(
+            subject.run("XIDMPRECORD s p m 2-0")
+                == "-ERR IID already exists for this producer with a different stream ID"
+        )
         #expect(subject.run("XADD s IDMP p m * a 1") == "$3 1-0")
         #expect(messageCounts == ["100", "100", "1", "2", "2", "1"])
     }
@@ -109,7 +112,7 @@ import Testing
         ("XADD none NOMKSTREAM IDMP p m * f v", "$-1"),
         ("XCFGSET s", "-ERR At least one parameter must be specified"),
         ("XCFGSET s IDMP-DURATION", "-ERR syntax error"),
-        ("XCFGSET s OTHER 1", "-ERR syntax error"), ("XCFGSET none IDMP-DURATION 1", "-ERR no such key"),
+        ("XCFGSET s OTHER 1", "-ERR syntax error"), ("XCFGSET none IDMP-DURATION 0", "-ERR no such key"),
         ("XCFGSET s IDMP-DURATION x", "-ERR value is not an integer or out of range"),
         ("XCFGSET s IDMP-DURATION IDMP-DURATION IDMP-DURATION", "-ERR value is not an integer or out of range"),
         ("XCFGSET s IDMP-DURATION 0", "-ERR IDMP-DURATION must be between 1 and 86400 seconds"),
@@ -117,7 +120,7 @@ import Testing
         ("XCFGSET s IDMP-MAXSIZE 0", "-ERR IDMP-MAXSIZE must be between 1 and 10000 entries"),
         ("XCFGSET s IDMP-MAXSIZE 10001", "-ERR IDMP-MAXSIZE must be between 1 and 10000 entries"),
         ("XIDMPRECORD none p m 1-0", "-ERR no such key"),
-        ("XIDMPRECORD s p m 7-0", "-ERR The stream has no entry with this ID"),
+        ("XIDMPRECORD s p m 7-0", "-ERR No such message in stream"),
         ("XIDMPRECORD s p m x", "-ERR Invalid stream ID specified as stream command argument"),
     ])
     func `are refused with invalid options`(line: String, reply: String) {
@@ -131,8 +134,8 @@ import Testing
         (["XADD", "s", "IDMP", "", "m", "*", "f", "v"], "-ERR IDMP requires a non-empty producer ID"),
         (["XADD", "s", "IDMP", "p", "", "*", "f", "v"], "-ERR IDMP requires a non-empty idempotent ID"),
         (["XADD", "s", "IDMPAUTO", "", "*", "f", "v"], "-ERR IDMPAUTO requires a non-empty producer ID"),
-        (["XIDMPRECORD", "s", "", "m", "1-0"], "-ERR IDMP requires a non-empty producer ID"),
-        (["XIDMPRECORD", "s", "p", "", "1-0"], "-ERR IDMP requires a non-empty idempotent ID"),
+        (["XIDMPRECORD", "s", "", "m", "1-0"], "-ERR producer ID must be non-empty"),
+        (["XIDMPRECORD", "s", "p", "", "1-0"], "-ERR idempotent ID must be non-empty"),
     ])
     func `must not have empty names`(words: [String], error: String) {
         #expect(subject.run(words.map { Array($0.utf8) }) == error)

@@ -96,16 +96,18 @@ import Testing
     @Test(arguments: [
         ("XNACK s none FAIL IDS 1 1", "-NOGROUP No such key 's' or consumer group 'none'"),
         ("XNACK none g FAIL IDS 1 1", "-NOGROUP No such key 'none' or consumer group 'g'"),
-        ("XNACK s g SOFT IDS 1 1", "-ERR syntax error"), ("XNACK s g IDS 1 1-0 FAIL", "-ERR syntax error"),
-        ("XNACK s g FAIL FORCE FORCE FORCE", "-ERR syntax error"), ("XNACK s g FAIL IDS 1 1 2", "-ERR syntax error"),
-        ("XNACK s g FAIL IDS 1 1 RETRYCOUNT", "-ERR syntax error"),
-        ("XNACK s g FAIL IDS 1 1 IDS 1 1", "-ERR syntax error"),
-        ("XNACK s g FAIL IDS 0 1", "-ERR Number of IDs must be a positive integer"),
-        ("XNACK s g FAIL IDS 2 1", "-ERR The `numids` parameter must match the number of arguments"),
-        ("XNACK s g FAIL IDS 9223372036854775807 1", "-ERR The `numids` parameter must match the number of arguments"),
+        ("XNACK s none SOFT IDS 1 1", "-NOGROUP No such key 's' or consumer group 'none'"),
+        ("XNACK s g SOFT IDS 1 1", "-ERR mode must be SILENT, FAIL, or FATAL"),
+        ("XNACK s g IDS 1 1-0 FAIL", "-ERR mode must be SILENT, FAIL, or FATAL"),
+        ("XNACK s g FAIL FORCE FORCE FORCE", "-ERR syntax error, expected IDS keyword"),
+        ("XNACK s g FAIL IDS 1 1 2", "-ERR Unrecognized XNACK option '2'"),
+        ("XNACK s g FAIL IDS 1 1 RETRYCOUNT", "-ERR Unrecognized XNACK option 'RETRYCOUNT'"),
+        ("XNACK s g FAIL IDS 0 1", "-ERR numids must be a positive integer"),
+        ("XNACK s g FAIL IDS 2 1", "-ERR number of IDs doesn't match numids"),
+        ("XNACK s g FAIL IDS 9223372036854775807 1", "-ERR number of IDs doesn't match numids"),
         ("XNACK s g FAIL IDS 1 x", "-ERR Invalid stream ID specified as stream command argument"),
         ("XNACK s g FAIL IDS 1 1 RETRYCOUNT x", "-ERR value is not an integer or out of range"),
-        ("XNACK s g FAIL IDS 1 1 RETRYCOUNT -1", "-ERR value is out of range, must be positive"),
+        ("XNACK s g FAIL IDS 1 1 RETRYCOUNT -1", "-ERR Invalid RETRYCOUNT value, must be >= 0"),
     ])
     func `do not result from an invalid command`(line: String, error: String) {
         let before = pending()

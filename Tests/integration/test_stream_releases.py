@@ -167,8 +167,9 @@ def test_releases_do_not_cancel_the_transaction_of_a_watched_stream(wire, server
 @pytest.mark.parametrize("line, reply", [
     ("XNACK s none FAIL IDS 1 1", Error("NOGROUP No such key 's' or consumer group 'none'")),
     ("XNACK str g FAIL IDS 1 1", Error("WRONGTYPE Operation against a key holding the wrong kind of value")),
-    ("XNACK s g FAIL IDS 1", Error("ERR wrong number of arguments for 'xnack' command")), ("XNACK s g OTHER IDS 1 1", Error("ERR syntax error")),
-    ("XNACK s g FAIL IDS 2 1", Error("ERR The `numids` parameter must match the number of arguments")),
+    ("XNACK s g FAIL IDS 1", Error("ERR wrong number of arguments for 'xnack' command")),
+    ("XNACK s g OTHER IDS 1 1", Error("ERR mode must be SILENT, FAIL, or FATAL")),
+    ("XNACK s g FAIL IDS 2 1", Error("ERR number of IDs doesn't match numids")),
 ])
 def test_invalid_arguments_are_refused(wire, line, reply):
     wire.call("SET", "str", "v")

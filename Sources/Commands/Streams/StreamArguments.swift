@@ -3,6 +3,13 @@
 internal import Keyspace
 internal import Protocol
 
+/// The errors about `IDS count id ...`, whose texts depend on the command.
+struct IDListErrors {
+    let missing: CommandError
+    let invalidCount: CommandError
+    let tooFewIDs: CommandError
+}
+
 extension Call {
     /// Returns the argument at `index` as the id of an entry.
     func streamID(_ index: Int, missingSequence: UInt64 = 0) throws(CommandError) -> StreamID {
@@ -15,39 +22,29 @@ extension Call {
         for index in range { _ = try streamID(index) }
     }
 
-    /// Returns the positions of the ids in `IDS count id ...`. This option must occur exactly once from `start` on.
+    /// Returns the positions of the ids in the last `IDS count id ...` from `start` on.
     ///
-    /// - Parameter option: parses another option at an index and returns the position of the next one; nil if the
-    ///   option is unknown.
+    /// - Parameter option: parses another option at an index and returns the position of the next one.
     func streamIDs(
         amongWordsFrom start: Int,
-        _ option: (Int) throws(CommandError) -> Int?
+        orThrow errors: IDListErrors,
+        _ option: (Int) throws(CommandError) -> Int
     ) throws(CommandError) -> Range<Int> {
         var (index, ids) = (start, 0..<0)
         while index < arguments.count {
-            if let next = try option(index) {
-                index = next
-            } else if arguments[index].isWord("IDS"), ids.isEmpty, index + 1 < arguments.count {
-                ids = try countedStreamIDs(at: index + 1)
-                index = ids.upperBound
-            } else {
-                throw .syntax
+            guard arguments[index].isWord("IDS"), index + 1 < arguments.count else {
+                index = try option(index)
+                continue
             }
+            guard let count = parseInteger(arguments[index + 1]), count > 0 else { throw errors.invalidCount }
+            let first = index + 2
+            guard count <= arguments.count - first else { throw errors.tooFewIDs }
+            ids = first..<first + Int(count)
+            index = ids.upperBound
         }
-        guard !ids.isEmpty else { throw .syntax }
+        guard !ids.isEmpty else { throw errors.missing }
         try checkStreamIDs(ids)
         return ids
-    }
-
-    /// Parses the count of ids at `index`, and returns the positions of the ids that follow it.
-    private func countedStreamIDs(at index: Int) throws(CommandError) -> Range<Int> {
-        guard let count = parseInteger(arguments[index]), count > 0 else {
-            throw .text("ERR Number of IDs must be a positive integer")
-        }
-        guard count < Int64(arguments.count - index) else {
-            throw .text("ERR The `numids` parameter must match the number of arguments")
-        }
-        return index + 1..<index + 1 + Int(count)
     }
 
     /// Returns the argument at `index` as the first id of a range: `-`, an id, or an excluded id after a parenthesis.

@@ -19,6 +19,7 @@ extension StreamCommands {
         syntax: "<key:key> [IDMP-DURATION <idmp-duration:integer>] [IDMP-MAXSIZE <idmp-maxsize:integer>]"
     ) { call throws(CommandError) in
         let key = call.key(1)
+        guard let value = try call.find(key, as: StreamValue.self) else { throw .noSuchKey }
         var (seconds, count) = (Int?.none, Int?.none)
         for index in stride(from: 2, to: call.arguments.count, by: 2) {
             guard index + 1 < call.arguments.count else { throw .syntax }
@@ -34,7 +35,6 @@ extension StreamCommands {
         }
         guard seconds != nil || count != nil else { throw .text("ERR At least one parameter must be specified") }
 
-        guard let value = try call.find(key, as: StreamValue.self) else { throw .noSuchKey }
         value.setMessageLimits(seconds: seconds, count: count)
         call.noteChange(ofKeyAt: 1)
         call.reply.ok()
@@ -53,14 +53,16 @@ extension StreamCommands {
     ) { call throws(CommandError) in
         let (producer, name, now) = (call.arguments[2], call.arguments[3], call.now)
         let id = try call.streamID(4)
-        guard !producer.isEmpty else { throw ProducerOptions.emptyProducerName }
-        guard !name.isEmpty else { throw ProducerOptions.emptyMessageName }
+        guard !producer.isEmpty else { throw .text("ERR producer ID must be non-empty") }
+        guard !name.isEmpty else { throw .text("ERR idempotent ID must be non-empty") }
         guard let value = try call.find(call.key(1), as: StreamValue.self) else { throw .noSuchKey }
-        guard value.contains(id) else { throw .text("ERR The stream has no entry with this ID") }
+        guard value.contains(id) else { throw .text("ERR No such message in stream") }
 
         let message = StreamMessage(name, from: producer)
         if let known = value.entryID(of: message, now: now) {
-            guard known == id else { throw .text("ERR The idempotent ID stands for another entry of the stream") }
+            guard known == id else {
+                throw .text("ERR IID already exists for this producer with a different stream ID")
+            }
         } else {
             value.note(message, as: id, now: now)
             call.noteChange(ofKeyAt: 1)
@@ -77,9 +79,6 @@ struct ProducerOptions {
 
     var isGiven: Bool { producer != nil }
 
-    static let emptyProducerName = CommandError.text("ERR IDMP requires a non-empty producer ID")
-    static let emptyMessageName = CommandError.text("ERR IDMP requires a non-empty idempotent ID")
-
     /// Parses the option at `index`. Returns the position of the next one; nil if this is not a complete option about
     /// producers.
     mutating func read(_ call: Call, at index: Int) throws(CommandError) -> Int? {
@@ -91,9 +90,12 @@ struct ProducerOptions {
         guard producer == nil else { throw .text("ERR IDMP/IDMPAUTO specified multiple times") }
         guard !call.arguments[index + 1].isEmpty else {
             throw namesMessage
-                ? ProducerOptions.emptyProducerName : .text("ERR IDMPAUTO requires a non-empty producer ID")
+                ? .text("ERR IDMP requires a non-empty producer ID")
+                : .text("ERR IDMPAUTO requires a non-empty producer ID")
         }
-        if namesMessage, call.arguments[index + 2].isEmpty { throw ProducerOptions.emptyMessageName }
+        if namesMessage, call.arguments[index + 2].isEmpty {
+            throw .text("ERR IDMP requires a non-empty idempotent ID")
+        }
         (producer, namesMessages) = (index + 1, namesMessage)
         return index + wordCount
     }

@@ -18,9 +18,9 @@ extension StreamCommands {
         complexity: "O(1) for each entry and group",
         syntax: "<key:key> [condition(KEEPREF | DELREF | ACKED)] IDS ids{<numids:integer> <id>...}"
     ) { call throws(CommandError) in
-        let request = try DeletionRequest(call, from: 2)
         let key = call.key(1)
         let value = try call.find(key, as: StreamValue.self)
+        let request = try DeletionRequest(call, from: 2)
         call.reply.array(request.ids.count)
         var isChanged = false
         for index in request.ids {
@@ -46,9 +46,9 @@ extension StreamCommands {
         complexity: "O(1) for each entry and group",
         syntax: "<key:key> <group> [condition(KEEPREF | DELREF | ACKED)] IDS ids{<numids:integer> <id>...}"
     ) { call throws(CommandError) in
-        let request = try DeletionRequest(call, from: 3)
         let key = call.key(1)
         let value = try call.find(key, as: StreamValue.self)
+        let request = try DeletionRequest(call, from: 3)
         let group = value?.group(named: call.arguments[2])
         call.reply.array(request.ids.count)
         var isChanged = false
@@ -84,10 +84,16 @@ private struct DeletionRequest {
     /// The positions of the ids.
     let ids: Range<Int>
 
+    private static let errors = IDListErrors(
+        missing: .syntax,
+        invalidCount: .text("ERR Number of IDs must be a positive integer"),
+        tooFewIDs: .text("ERR The `numids` parameter must match the number of arguments")
+    )
+
     init(_ call: Call, from start: Int) throws(CommandError) {
         var chosen: ReferenceRule?
-        ids = try call.streamIDs(amongWordsFrom: start) { index in
-            guard chosen == nil, let rule = ReferenceRule(call.arguments[index]) else { return nil }
+        ids = try call.streamIDs(amongWordsFrom: start, orThrow: Self.errors) { index throws(CommandError) in
+            guard chosen == nil, let rule = ReferenceRule(call.arguments[index]) else { throw .syntax }
             chosen = rule
             return index + 1
         }

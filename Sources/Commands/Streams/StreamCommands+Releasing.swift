@@ -21,9 +21,9 @@ extension StreamCommands {
             [RETRYCOUNT <count:integer>] [FORCE]
             """
     ) { call throws(CommandError) in
-        let request = try ReleaseRequest(call)
         let key = call.key(1)
         let (value, group) = try call.findGroup(1, 2)
+        let request = try ReleaseRequest(call)
         var released = 0
         for index in request.ids {
             let id = try call.streamID(index)
@@ -44,17 +44,25 @@ private struct ReleaseRequest {
     /// The positions of the ids.
     let ids: Range<Int>
 
+    private static let errors = IDListErrors(
+        missing: .text("ERR syntax error, expected IDS keyword"),
+        invalidCount: .text("ERR numids must be a positive integer"),
+        tooFewIDs: .text("ERR number of IDs doesn't match numids")
+    )
+
     init(_ call: Call) throws(CommandError) {
-        guard let mode = ReleaseMode(call.arguments[3]) else { throw .syntax }
+        guard let mode = ReleaseMode(call.arguments[3]) else { throw .text("ERR mode must be SILENT, FAIL, or FATAL") }
         var (deliveryCount, isForced) = (Int64?.none, false)
-        ids = try call.streamIDs(amongWordsFrom: 4) { index throws(CommandError) in
+        ids = try call.streamIDs(amongWordsFrom: 4, orThrow: Self.errors) { index throws(CommandError) in
             if call.arguments[index].isWord("FORCE") {
                 isForced = true
                 return index + 1
             }
-            guard call.arguments[index].isWord("RETRYCOUNT"), index + 1 < call.arguments.count else { return nil }
+            guard call.arguments[index].isWord("RETRYCOUNT"), index + 1 < call.arguments.count else {
+                throw .unrecognizedOption(at: index)
+            }
             let count = try call.integer(index + 1)
-            guard count >= 0 else { throw .valueMustBePositive }
+            guard count >= 0 else { throw .text("ERR Invalid RETRYCOUNT value, must be >= 0") }
             deliveryCount = count
             return index + 2
         }
