@@ -84,6 +84,7 @@ public struct DataRun {
     /// Returns the first failure; nil if there was none.
     public mutating func run() -> FaultRun.Failure? {
         guard form() else { return failure("the cluster did not form") }
+        catchUpReplicas()  // Nothing is replicated in the next pause, so writes would seem to lag for that long.
         for _ in 0..<size.failureCount {
             cluster.run(for: nodeTimeout * 2)  // The lease needs this time between two failures.
             run(for: .milliseconds(Int64.random(in: 200...1000, using: &random)))
@@ -236,6 +237,14 @@ public struct DataRun {
         cluster.handle(.upToDate(cluster.time(of: number)), on: number)
     }
 
+    /// Gives each replica all changes that it lacks.
+    private mutating func catchUpReplicas() {
+        for (replica, source) in sources.enumerated() {
+            guard let source else { continue }
+            for change in data[source].log[data[replica].log.count...] { data[replica].apply(change) }
+        }
+    }
+
     /// Whether the time has passed that a replica needs to connect. It keeps its old data until then.
     private mutating func hasConnected(_ number: Int, needsSnapshot: Bool) -> Bool {
         let longest = needsSnapshot ? Int64(nodeTimeout / .milliseconds(1)) * 2 : 50
@@ -287,10 +296,7 @@ public struct DataRun {
     /// Returns a finding if a key is not served, a write is lost, or a replica differs from its primary. `start` is the
     /// time when the last failure began.
     private mutating func checkData(since start: Moment) -> String? {
-        for (replica, source) in sources.enumerated() {
-            guard let source else { continue }
-            for change in data[source].log[data[replica].log.count...] { data[replica].apply(change) }
-        }
+        catchUpReplicas()
         for key in keys {
             guard let owner = cluster.running.first(where: { data[$0].accepts("EXISTS \(key)") }) else {
                 return "no node serves \(key)"
