@@ -210,6 +210,16 @@ def test_an_invalidation_does_not_overtake_a_reply_that_waits_for_other_workers(
         assert wire.read() == [b"invalidate", [b"k"]]
 
 
+def test_an_invalidation_follows_the_reply_of_the_blocked_command_that_caused_it(server):
+    with tracker(server) as wire:
+        wire.call("LLEN", "target")
+        wire.send(command("BLMOVE", "source", "target", "LEFT", "LEFT", 0))
+        wait_for(lambda: server.client().info("clients")["blocked_clients"])
+        server.call("LPUSH", "source", "a")
+
+        assert [wire.read(), wire.read()] == [b"a", [b"invalidate", [b"target"]]]
+
+
 def test_bcast_covers_the_next_command_of_the_same_pipeline(server):
     with server.wire() as wire:
         wire.pipeline([("HELLO", 3), ("CLIENT", "TRACKING", "ON", "BCAST"), ("SET", "k", 1)])

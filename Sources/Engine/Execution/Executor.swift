@@ -81,6 +81,8 @@ public final class Executor {
     @safe public private(set) unowned(unsafe) var host: any ExecutorHost
     /// The client whose blocked command is being run again; nil while other commands run.
     var retriedSessionID: Int64?
+    /// The invalidations that its command has caused. They are posted after its reply.
+    var retryInvalidations: [(message: Message, worker: Int)] = []
     public let reply = ReplyBuffer()
     /// Keeps the content of `reply` while a reply to another session is written there.
     let otherReply = ReplyBuffer()

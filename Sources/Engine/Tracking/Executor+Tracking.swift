@@ -100,7 +100,13 @@ extension Executor {
     }
 
     private func invalidate(_ key: HashableBytes, _ observers: KeyObservers, changer: Int64?) {
-        core.invalidate(key, observers, changer: changer) { post($0, to: $1) }
+        core.invalidate(key, observers, changer: changer) { message, worker in
+            if retriedSessionID == nil {
+                post(message, to: worker)
+            } else {
+                retryInvalidations.append((message, worker))
+            }
+        }
         if observers.tracked.isEmpty { observersDidChange(of: observers.partition) }
     }
 

@@ -120,7 +120,10 @@ extension Executor {
         }
         guard wait.beginTrying() else { return false }
         (call.notesAccess, retriedSessionID) = (wait.notesAccess, wait.session.id)
-        defer { retriedSessionID = nil }
+        defer {
+            retriedSessionID = nil
+            for (message, worker) in exchange(&retryInvalidations, with: []) { post(message, to: worker) }
+        }
         let start = core.ticks.now()
         let bytes = writingApart(version: wait.version) { () -> [UInt8]? in
             if isGone, followsRedis70 { return Array("-UNBLOCKED the stream key no longer exists\r\n".utf8) }
