@@ -86,6 +86,9 @@ extension CommandRun {
     }
 
     private func compare(with copy: Copy) throws(Failure) {
+        // A search for expired fields that had already begun misses some. The next one starts after a pause.
+        node.expireEverything()
+        advance(milliseconds: 1000)
         node.expireEverything()
         // Use the default settings, so that a small output buffer limit does not truncate the replies.
         let settings = node.executors[0].settings
