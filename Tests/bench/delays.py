@@ -60,7 +60,7 @@ class Delays(Benchmark):
                 values.send(node.port, values.pushes("list", size) + values.members("set", size) + values.scores("zset", size))
                 load.fill(node.port, KEYS, b"x" * 8)
                 for command in commands:
-                    with load.repeating(node.port, command), persistence.separate_cores(node):
+                    with load.repeating(node.port, command), persistence.separate_cores(node, is_busy=True):
                         latencies = load.fixed_rate(node.port, 2000, seconds, 10, KEYS)
                     for title, rank in (("p50", 0.5), ("p99", 0.99), ("worst", 1)):
                         latency = latencies[min(len(latencies) - 1, int(rank * len(latencies)))]

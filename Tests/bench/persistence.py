@@ -32,12 +32,13 @@ def wait_until_saved(wire, every=0.002):
 
 
 @contextlib.contextmanager
-def separate_cores(node):
+def separate_cores(node, is_busy=False):
     """Gives the calling thread a core of its own, and the server all others. A client on another machine would not wait
     for the server's background threads either. If this is permitted, the thread also gets real-time priority, so that it
     does not wait for the kernel's threads.
 
-    A loop with the lowest priority keeps each core awake. A virtual core can take milliseconds to wake up.
+    A loop with the lowest priority keeps each core awake. A virtual core can take milliseconds to wake up. The core of a
+    server that `is_busy` needs no loop. Beside one, Linux sometimes lets a worker wait for a background thread until the next tick.
     """
     def bind(client, server):
         os.sched_setaffinity(0, client)
@@ -47,7 +48,7 @@ def separate_cores(node):
 
     cores = sorted(os.sched_getaffinity(0))
     loop = ["chrt", "--idle", "0", "sh", "-c", "while :; do :; done"]
-    loops = [subprocess.Popen(["taskset", "-c", str(core), *loop]) for core in cores[:2]]
+    loops = [subprocess.Popen(["taskset", "-c", str(core), *loop]) for core in cores[:1 if is_busy else 2]]
     bind(cores[:1], cores[1:] or cores)
     with contextlib.suppress(PermissionError):
         os.sched_setscheduler(0, os.SCHED_FIFO | os.SCHED_RESET_ON_FORK, os.sched_param(1))
