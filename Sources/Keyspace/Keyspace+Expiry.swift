@@ -117,7 +117,7 @@ struct ExpiryTally {
 }
 
 extension Keyspace {
-    /// What the steps of active expiry cost. Most of the time goes into reading entries.
+    /// The costs of the steps of active expiry. A slice spends most of its time reading entries.
     private enum Cost {
         static let skippedBucket = 1
         static let table = 8

@@ -84,7 +84,7 @@ public struct DataRun {
     /// Returns the first failure; nil if there was none.
     public mutating func run() -> FaultRun.Failure? {
         guard form() else { return failure("the cluster did not form") }
-        catchUpReplicas()  // Nothing is replicated in the next pause, so writes would seem to lag for that long.
+        catchUpReplicas()  // Replicas get no changes in the next pause, so they would seem to lag for that long.
         for _ in 0..<size.failureCount {
             cluster.run(for: nodeTimeout * 2)  // The lease needs this time between two failures.
             run(for: .milliseconds(Int64.random(in: 200...1000, using: &random)))

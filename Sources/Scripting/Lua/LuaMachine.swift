@@ -21,7 +21,7 @@ final class LuaMachine {
     /// Strings under construction. A nested call appends its string after that of its caller.
     private let output = ReplyBuffer(capacity: 1024)
     private var stepsUntilPoll = 0
-    /// Why the last run was aborted; nil if it was not.
+    /// The reason why the last run was aborted; nil if it was not.
     private(set) var abortText: String?
 
     /// Longer sources are refused. The compiler cannot be interrupted, and counts in 32 bits.

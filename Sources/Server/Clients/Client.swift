@@ -21,7 +21,7 @@ final class Client: Session {
     var isPeerClosed = false
     /// Whether the client is in the worker's list of clients with more to do.
     var isReady = false
-    /// Why the client's next command must wait; nil if it need not.
+    /// The reason why the client's next command must wait; nil if it need not.
     var postponement: Postponement?
     var isClosed = false
     /// Replies that the socket did not take at once, or that are held back.
