@@ -220,7 +220,7 @@ extension Executor {
         return !flags.isDisjoint(with: [.write, .mayReplicate])
     }
 
-    private var reasonToHoldBack: Postponement { pauses.contains { now < $0.end } ? .pause : .conditions }
+    private var reasonToHoldBack: Postponement { isPaused ? .pause : .conditions }
 
     // MARK: Omitted replies
 

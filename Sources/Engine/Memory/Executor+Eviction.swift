@@ -121,9 +121,10 @@ extension Executor {
 
     /// During a pause the data must not change. Redis loads all data, even if they exceed the limit. Keys must not be
     /// evicted for staged keys, because the loading may still fail.
-    private var mayReclaim: Bool {
-        pauses.allSatisfy { $0.end <= now } && obstacles.isDisjoint(with: [.loading, .staging])
-    }
+    private var mayReclaim: Bool { !isPaused && obstacles.isDisjoint(with: [.loading, .staging]) }
+
+    /// Other threads can change the answer at any time, by beginning a pause or by freeing memory.
+    private var mustReclaim: Bool { core.memory.room < 0 && mayReclaim }
 
     /// Frees removed values and evicts keys until the process is within its limit or the time is over. The partitions
     /// take turns, because keys are spread evenly over them.
@@ -137,9 +138,7 @@ extension Executor {
             if partition == evictionPartition { evictionPartition = (partition + 1) % core.partitions.count }
             var hasFreed = false
             let isFree = tryWithPartitions(.only(partition)) {
-                // Before the partition was locked, a pause may have begun, or another worker may have freed enough.
-                confirmConditions()
-                guard mayReclaim, core.memory.room < 0 else { return }
+                guard mustReclaim else { return }
                 // If the node has only one partition, it stays locked for several steps.
                 repeat {
                     hasFreed = reclaimStep(in: call.hold.keyspace(ofSlot: partition))
@@ -147,7 +146,7 @@ extension Executor {
                     steps += 1
                 } while hasFreed && core.partitions.count == 1 && core.memory.room < 0 && steps % 8 != 0
             }
-            guard mayReclaim, core.memory.room < 0 else { break }
+            guard mustReclaim else { break }
             // A slow script may keep the partition with the removed values for a long time.
             wasBusy = !isFree && !slowScripts.isEmpty
             if isFree { fruitless = hasFreed ? 0 : fruitless + 1 }
