@@ -37,7 +37,7 @@ extension Keyspace {
     }
 
     /// The time after which a hash is searched for expired fields.
-    private func dueTime(of fields: ElementTable) -> Int64 {
+    func dueTime(of fields: ElementTable) -> Int64 {
         fields.sweepPause == 0 ? fields.earliestExpiry : max(fields.earliestExpiry, now + fields.sweepPause)
     }
 
