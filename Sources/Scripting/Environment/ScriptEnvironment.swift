@@ -36,6 +36,9 @@ public final class ScriptEnvironment {
     /// The memory in use after the last complete collection of garbage.
     private var liveBytes = 0
 
+    /// The bytecode of longer scripts is not examined, because its copies do not count towards `byteLimit`.
+    private static let longestExaminedSource = 256 << 10
+
     /// - Parameters:
     ///   - host: it must outlive the environment.
     ///   - version: the value of `redis.REDIS_VERSION`.
@@ -132,6 +135,12 @@ public final class ScriptEnvironment {
         defer { endRun() }
         guard machine.compile(ScriptHeader.body(of: source), name: kind.chunkName, on: stack) else {
             throw ScriptError("Error compiling script (new function): \(popText())")
+        }
+        // A script without assignments to globals needs no read-only view of them, which is slow to read through. It
+        // cannot get hold of the table itself: `_G` is still the view, and the sandbox has no `getfenv`.
+        if source.count <= Self.longestExaminedSource, !Bytecode.mayAssignGlobals(stack.dumpFunction()) {
+            stack.push(globals.whileRunning)
+            stack.setGlobalsOfFunction()
         }
         return stack.retain()
     }

@@ -174,6 +174,21 @@ struct LuaStack {
     /// Replaces the top value by a Swift function to which this value is attached.
     func attach(to function: LuaMachine.FunctionNumber) { unsafe apus_lua_push_function(state, function.rawValue) }
 
+    /// Pops a table, which becomes the globals of the function below it.
+    func setGlobalsOfFunction() { unsafe lua_setfenv(state, -2) }
+
+    /// Returns the bytecode of the Lua function on top of the stack.
+    func dumpFunction() -> [UInt8] {
+        var dump: [UInt8] = []
+        let append: lua_Writer = { _, base, count, dump in
+            let part = unsafe UnsafeRawBufferPointer(start: base, count: count)
+            unsafe dump?.assumingMemoryBound(to: [UInt8].self).pointee.append(contentsOf: part)
+            return 0
+        }
+        _ = unsafe withUnsafeMutablePointer(to: &dump) { unsafe lua_dump(state, append, $0) }
+        return dump
+    }
+
     /// Replaces a function and its arguments by its first result.
     func call(argumentCount: Int) throws(LuaError) {
         guard unsafe apus_lua_call(state, Int32(argumentCount)) == 0 else { throw .value }
