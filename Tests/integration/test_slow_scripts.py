@@ -117,3 +117,26 @@ def test_a_stalled_worker_waits_for_the_write_quorum(start):
             for wire in first, second:
                 wire.send(command("INCR", "b"))
                 assert wire.is_quiet(), wire.buffer
+
+
+def test_replies_that_wait_for_the_end_of_a_turn_arrive_beside_a_slow_script(node):
+    """While the server is stopped, the requests gather for one turn. Some clients have also finished sending."""
+    wires, slow = [node.wire() for _ in range(12)], node.wire()
+    assert all(wire.call("PING") == "PONG" for wire in [*wires, slow])
+    node.pause()
+    for number, wire in enumerate(wires):
+        wire.send(command("ECHO", "first") + command("EVAL", "return ARGV[1]", 0, number))
+        if number % 2:
+            wire.finish()
+    node.resume()
+    for number, wire in enumerate(wires):
+        assert [wire.read(), wire.read()] == [b"first", b"%d" % number]
+
+    node.pause()
+    wires[0].send(command("EVAL", "return 7", 0))
+    slow.send(command("PING") + command("EVAL", LOOP, 1, "a") + command("ECHO", "after"))
+    node.resume()
+    reply = wires[0].read()
+    assert reply == 7 or reply.startswith("BUSY")  # Another worker may have begun the slow script first.
+    wait_for(lambda: str(node.call("GET", "a")).startswith("BUSY"))
+    kill(node, slow)

@@ -161,17 +161,20 @@ final class Client: Session {
     func keep(_ bytes: Bytes) {
         guard !bytes.isEmpty else { return }
         keepPushes()
-        let buffer = pending ?? ReplyBuffer(capacity: max(256, bytes.count))
-        buffer.append(bytes)
-        pending = buffer
+        pendingBuffer(for: bytes.count).append(bytes)
     }
 
     /// Copies the waiting messages to `pending`, because a reply will follow them.
+    @inline(__always)
     func keepPushes() {
-        guard !pushes.isEmpty else { return }
-        let buffer = pending ?? ReplyBuffer(capacity: max(256, pushes.byteCount))
-        pushes.move(to: buffer)
+        if !pushes.isEmpty { pushes.move(to: pendingBuffer(for: pushes.byteCount)) }
+    }
+
+    /// Returns `pending`, and creates it if necessary.
+    private func pendingBuffer(for byteCount: Int) -> ReplyBuffer {
+        let buffer = pending ?? ReplyBuffer(capacity: max(256, byteCount))
         pending = buffer
+        return buffer
     }
 
     func discardOutput() {

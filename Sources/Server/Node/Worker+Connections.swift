@@ -216,7 +216,7 @@ extension Worker {
 
     private func finish(_ client: Client, _ interruption: Interruption?) {
         if executor.hasRecordedInRun { client.changeOffset = node.storage.changeLog.endOffset }
-        sendReplies(to: client)
+        sendReplies(to: client, mayWait: hasMoreEvents && interruption == nil)
         pushDeferred(to: client)
         if client.isClosed { return }
         noteMemory(of: client)

@@ -1,5 +1,6 @@
 // Sends replies: writes them at once if the socket takes them, keeps the rest, and enforces the output limits.
 
+internal import Commands
 internal import Configuration
 internal import Engine
 internal import Glibc
@@ -8,7 +9,9 @@ internal import Synchronization
 
 extension Worker {
     /// Sends the replies of a run. Bytes that the socket does not take are kept until it does.
-    func sendReplies(to client: Client) {
+    ///
+    /// - Parameter mayWait: whether the replies may wait until the other clients of this turn have been served.
+    func sendReplies(to client: Client, mayWait: Bool) {
         let reply = executor.reply
         guard !reply.isEmpty || client.pending != nil || reply.hasOverflowed else { return }
         if client.obstacles.contains(.killed) {
@@ -20,12 +23,17 @@ extension Worker {
             noteOutputLimit(client)
             return close(client)
         }
-        if !client.pushes.isEmpty { client.keepPushes() }
+        client.keepPushes()
         if mustHoldReplies(usesData: executor.hasUsedData) {
             let followsOthers = client.pending != nil
             client.keep(allOf: reply)
             reply.clear()
             return hold(client, usesData: executor.hasUsedData, followsOthers: followsOthers)
+        }
+        if mayWait, gainsFromWaiting(client) {
+            client.keep(reply.unsent)
+            reply.clear()
+            return makeReady(client)
         }
         if client.pending == nil {
             guard write(reply, of: client) else {
@@ -37,6 +45,19 @@ extension Worker {
         client.keep(reply.unsent)
         reply.clear()
         flush(client)
+    }
+
+    /// Larger replies are always sent at once, because waiting needs a copy.
+    private static let longestWaitingReply = 16 << 10
+
+    /// Whether it saves CPU to send the replies together with those of other clients.
+    ///
+    /// With scripts or TLS, a run takes so long that an application with many connections falls asleep between two
+    /// replies. The worker then pays for waking it each time. Replies that leave together wake it only once.
+    @inline(__always)
+    private func gainsFromWaiting(_ client: Client) -> Bool {
+        (client.isEncrypted || client.lastCommand?.flags.contains(.runsScript) == true) && client.pending == nil
+            && executor.reply.count <= Self.longestWaitingReply && !client.isReplica && !client.sendsChanges
     }
 
     /// Writes pending replies and then messages until the socket takes no more, unless the replies are held.

@@ -138,6 +138,8 @@ final class Worker: @unchecked Sendable {
         }
     }
 
+    var hasMoreEvents: Bool { !events.isEmpty }
+
     private func updateClock() {
         housekeeping.turnStart = Clock.unixMicroseconds()
         let now = housekeeping.turnStart / 1000
