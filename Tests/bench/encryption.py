@@ -1,17 +1,16 @@
 """CPU time of commands and of new connections with TLS."""
 
+import signal
 import statistics
+import subprocess
+import time
 
 import load
 from certificates import Authority
 from comparison import KEYS, Benchmark, Workload, cpu_nanoseconds, end
 from nodes import free_port
 
-#: Each load with its number of requests.
-LOADS = [
-    (Workload(command, size, pipeline, 50), requests)
-    for size, pipeline, requests in ((3, 1, 60_000), (3, 32, 600_000), (512, 32, 300_000)) for command in ("GET", "SET")
-]
+LOADS = [Workload(command, size, pipeline, 50) for size, pipeline in ((3, 1), (3, 32), (512, 32)) for command in ("GET", "SET")]
 CONNECTIONS = 100
 
 
@@ -25,28 +24,56 @@ class Encryption(Benchmark):
                 node = nodes[server.name] = self.start(server, options=authority.directives())
                 node.tls_port = free_port()
                 node.call("CONFIG", "SET", "tls-port", node.tls_port)
-            for workload, requests in LOADS:
+            for workload in LOADS:
                 for node in nodes.values():
                     workload.prepare(node)
-                arguments = options + workload.arguments()
-                cpu[workload.title] = self.commands(nodes, arguments, requests, workload)
-            cpu["PING on a new connection"] = self.measure(nodes, options + ["-k", "0", "PING"], CONNECTIONS, 1, 1)
+                cpu[workload.title] = self.commands(nodes, options, workload)
+            cpu["PING on a new connection"] = self.connections(nodes, options)
         finally:
             end(nodes.values())
         self.report.compared("Server CPU per command with TLS, µs", "load", cpu, ".2f")
 
-    def commands(self, nodes, arguments, requests, workload):
-        """Like `measure`, but subtracts the handshakes: the CPU of a run in which each client sends only one batch."""
-        few = workload.clients * workload.pipeline
-        short, long = (self.measure(nodes, arguments, count, workload.clients, workload.pipeline) for count in (few, requests + few))
-        return {name: (long[name] * (requests + few) - short[name] * few) / requests for name in nodes}
+    def commands(self, nodes, options, workload):
+        """Returns the median CPU time per command of each server, in microseconds.
 
-    def measure(self, nodes, arguments, requests, clients, pipeline):
-        """Returns the median CPU time per request of each server, in microseconds."""
+        Each server has a client process, and these take turns. They stay connected, so no handshake is measured.
+        """
+        clients, found = {}, {name: [] for name in nodes}
+        try:
+            for name, node in nodes.items():
+                command = ["redis-benchmark", "-p", node.tls_port, "-n", 10**9, "-c", workload.clients, "-P", workload.pipeline]
+                command += ["-r", KEYS, *options, *workload.arguments()]
+                clients[name] = subprocess.Popen([str(part) for part in command], stdout=subprocess.DEVNULL)
+                measure_turn(node, clients[name], seconds=1.5)
+            for _ in range(11 if self.quick else 41):
+                for name, node in nodes.items():
+                    found[name].append(measure_turn(node, clients[name], seconds=0.2))
+        finally:
+            for client in clients.values():
+                client.kill()
+                client.wait()
+        return {name: statistics.median(times) for name, times in found.items()}
+
+    def connections(self, nodes, options):
+        """Returns the median CPU time per connection of each server, in microseconds."""
         found = {name: [] for name in nodes}
         for _ in range(3 if self.quick else 5):
             for name, node in nodes.items():
                 before = cpu_nanoseconds(node)
-                load.closed_loop(node.tls_port, arguments, requests, clients, pipeline, KEYS)
-                found[name].append((cpu_nanoseconds(node) - before) / 1000 / requests)
+                load.closed_loop(node.tls_port, options + ["-k", "0", "PING"], CONNECTIONS, 1, 1, KEYS)
+                found[name].append((cpu_nanoseconds(node) - before) / 1000 / CONNECTIONS)
         return {name: statistics.median(times) for name, times in found.items()}
+
+
+def measure_turn(node, client, seconds):
+    """Lets a client process run for a while. Returns the server's CPU time per command, in microseconds."""
+
+    def command_count():
+        return node.client().info("stats")["total_commands_processed"]
+
+    count, cpu = command_count(), cpu_nanoseconds(node)
+    client.send_signal(signal.SIGCONT)
+    time.sleep(seconds)
+    client.send_signal(signal.SIGSTOP)
+    assert client.poll() is None, "redis-benchmark has ended"
+    return (cpu_nanoseconds(node) - cpu) / 1000 / (command_count() - count)

@@ -26,7 +26,20 @@ class Maintenance(Benchmark):
             finally:
                 end([node])
             rows.append([title] + [f"{time:.0f}" for time in times.values()])
+        rows.append(["an empty loop of 15 µs"] + [f"{time:.0f}" for time in empty_slices()])
         self.report.table(f"Slices of maintenance among {size:,} keys or elements, µs", ["work", *times], rows)
+
+
+def empty_slices(count=100_000):
+    """Returns p50, p99 and p99.9 of slices that only read the clock, in µs. Interruptions cause all time above 15 µs."""
+    times = []
+    for _ in range(count):
+        start = time.perf_counter_ns()
+        while (elapsed := time.perf_counter_ns() - start) < 15_000:
+            pass
+        times.append(elapsed / 1000)
+    times.sort()
+    return [times[int(count * share)] for share in (0.5, 0.99, 0.999)]
 
 
 def measure(node, start, is_done):
