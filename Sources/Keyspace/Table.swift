@@ -303,11 +303,13 @@ extension Table {
         oldBucket(of: hash)?.prefetch()
     }
 
+    /// Prefetches the entries that may have this hash. If the first bucket has none, prefetches the chained bucket.
     @inline(__always)
     func prefetchEntry(_ hash: UInt64) {
         guard !buckets.isEmpty else { return }
-        let tag = Bucket.tag(of: hash)
-        buckets[hash].prefetchEntries(buckets[hash].matches(tag))
+        let (tag, head) = (Bucket.tag(of: hash), buckets[hash])
+        let matches = head.matches(tag)
+        if matches.first == nil { head.child?.prefetch() } else { head.prefetchEntries(matches) }
         if let bucket = oldBucket(of: hash) { bucket.prefetchEntries(bucket.matches(tag)) }
     }
 }
