@@ -121,8 +121,6 @@ public final class ScriptEnvironment {
 
     /// Frees the garbage of a large script at once. Lua would wait until later scripts have allocated as much again.
     private func endRun() {
-        // Each collection visits the whole sandbox, which does not pay for a little garbage.
-        if usedBytes < min(256 << 10, byteLimit / 8) { return machine.postponeCollection() }
         guard usedBytes > min(3 * liveBytes + (4 << 20), byteLimit / 2) else { return }
         machine.collectGarbage()
         liveBytes = usedBytes

@@ -104,17 +104,21 @@ struct JSONWriter {
         try machine.step(text.count)
         output.append("\"")
         var start = 0
-        for offset in 0..<text.count {
-            let byte = text[offset]
-            guard byte < 0x20 || byte == 0x7f || byte == "\"" || byte == "\\" || byte == "/" else { continue }
+        for offset in 0..<text.count where Self.needsEscape(text[offset]) {
             output.append(text[start..<offset])
-            try writeEscape(byte)
+            try writeEscape(text[offset])
             start = offset + 1
         }
         output.append(text[start..<text.count])
         output.append("\"")
     }
 
+    @inline(__always)
+    private static func needsEscape(_ byte: UInt8) -> Bool {
+        byte > UInt8(ascii: "/") ? byte == "\\" || byte == 0x7f : byte < 0x20 || byte == "\"" || byte == "/"
+    }
+
+    @inline(never)
     private func writeEscape(_ byte: UInt8) throws(LuaError) {
         try machine.step()
         output.append("\\")

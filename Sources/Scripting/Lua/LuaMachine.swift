@@ -60,9 +60,6 @@ final class LuaMachine {
         unsafe lua_gc(stack.state, LUA_GCCOLLECT, 0)
     }
 
-    /// Suspends the incremental collection of garbage until the memory has doubled.
-    func postponeCollection() { unsafe lua_gc(stack.state, LUA_GCRESTART, -1) }
-
     // MARK: Running Lua code
 
     /// Compiles Lua 5.1 source text, and pushes the function. If that fails, pushes the error and returns false.
