@@ -40,8 +40,6 @@ extension Executor {
                 redirect(queued.command, session, refusal)
                 continue
             }
-            // Earlier commands may have exchanged databases, and a snapshot may have begun during a pause.
-            if isInSnapshot { _ = preserveKeys(of: queued.command, queued.arguments.arguments, nil) }
             performInside(queued.command, queued.arguments.arguments, session)
             if isTransactionPaused {
                 isTransactionPaused = false
@@ -53,6 +51,8 @@ extension Executor {
 
     /// Runs a command of a transaction or script.
     func performInside(_ command: Command, _ arguments: Arguments, _ session: Session) {
+        // Earlier commands may have exchanged databases, and a snapshot may have begun during a pause.
+        if isInSnapshot { _ = preserveKeys(of: command, arguments, nil) }
         readCounter()
         _ = perform(command, arguments, .none, session)
         if session.obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }

@@ -21,7 +21,6 @@ extension ScriptRunner: ScriptHost {
             executor.statistics.countRefusal(command.index)
             return refuse(refusal)
         }
-        if executor.isInSnapshot { _ = executor.preserveKeys(of: command, arguments, nil) }
         executor.performInside(command, arguments, session)
         if let late = executor.lateReply, !complete(late) { return refuse("ERR The command has not replied in time") }
         return reply.hasOverflowed ? refuse("ERR The reply exceeds 'script-memory-limit'") : reply.unsent
