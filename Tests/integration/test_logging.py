@@ -93,3 +93,24 @@ def test_the_watchdog_shows_where_a_worker_is_stuck(start, workers):
         node.wait_for_log("DebugCommands")
 
     assert "WATCHDOG TIMER EXPIRED" in node.log() and node.process.poll() is None
+
+
+@pytest.mark.parametrize("hides", ["yes", "no"])
+def test_the_arguments_of_a_failed_change_can_be_hidden(start, hides):
+    primary = start("apus", *DEBUG, "--repl-diskless-sync-delay", 0)
+    replica = start("apus", "--hide-user-data-from-log", hides, "--replicaof", primary.host, primary.port)
+    replica.wait_for_link()
+
+    primary.call("DEBUG", "REPLICATE", "nosuch", "private")
+
+    replica.wait_for_log("of the primary has failed: -ERR ")
+    assert ("private" in replica.log()) == (hides == "no")
+
+
+def test_a_script_writes_lines_of_its_level(start):
+    node = start("apus", "--loglevel", "notice")
+
+    node.call("EVAL", "redis.log(redis.LOG_VERBOSE, 'too fine') redis.log(redis.LOG_WARNING, 'two', 'words')", 0)
+
+    node.wait_for_log("# two words")
+    assert "too fine" not in node.log()

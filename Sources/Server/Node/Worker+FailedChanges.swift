@@ -34,7 +34,10 @@ extension Worker {
             subject = "The command '\(change.name)'"
         }
         let source = isFromPrimary ? "primary" : "append-only file"
-        node.log.warning("== CRITICAL == \(subject) of the \(source) has failed: \(error)")
+        // The text after the error's code may quote keys and values.
+        let code = error.prefix { $0 != " " }
+        let reason = node.log.userData(String(error.dropFirst(code.count + 1)))
+        node.log.warning("== CRITICAL == \(subject) of the \(source) has failed: \(code) \(reason)")
         if mustEnd { end(because: "propagation-error-behavior does not allow this") }
     }
 
