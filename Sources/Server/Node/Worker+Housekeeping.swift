@@ -23,6 +23,8 @@ struct Housekeeping {
     var nextTime: Int64 = 0
     var defragmenter = Defragmenter()
     var defragmenting = PartitionSet.none
+    /// The partitions of `defragmenting` whose pass has not begun.
+    var awaitingDefragmentation = PartitionSet.none
     /// The second of the last check for idle clients.
     var lastSecond: Int64 = 0
     /// The bytes that the worker had received at the last slice of a snapshot.
@@ -192,12 +194,18 @@ extension Worker {
         guard housekeeping.defragmenter.decide(unused: unused, used: used, at: Clock.monotonicNanoseconds()) else {
             return
         }
-        for partition in housekeeping.partitions {
-            executor.withPartitions(.only(partition)) {
-                executor.call.keyspace(ofSlot: partition).beginDefragmentation()
-            }
-            housekeeping.defragmenting.insert(partition)
+        for partition in housekeeping.partitions { housekeeping.defragmenting.insert(partition) }
+        housekeeping.awaitingDefragmentation = housekeeping.defragmenting
+    }
+
+    /// Does a slice of a partition's pass. The first one only begins the pass.
+    private func defragment(_ partition: Int) -> MaintenanceResult {
+        guard housekeeping.awaitingDefragmentation.contains(partition) else { return executor.defragment(partition) }
+        let isFree = executor.tryWithPartitions(.only(partition)) {
+            executor.call.keyspace(ofSlot: partition).beginDefragmentation()
+            housekeeping.awaitingDefragmentation.remove(partition)
         }
+        return isFree ? .unfinished : .busy
     }
 
     /// Does a slice of the defragmentation pass if one is due.
@@ -210,7 +218,7 @@ extension Worker {
             let limit = max(1, housekeeping.defragmenter.policy.sliceNanoseconds)
             var now = start
             while now - start < limit, let partition = housekeeping.defragmenting.first {
-                let result = executor.defragment(partition)
+                let result = defragment(partition)
                 if result == .done { housekeeping.defragmenting.remove(partition) }
                 now = Clock.monotonicNanoseconds()
                 if result == .busy { break }
