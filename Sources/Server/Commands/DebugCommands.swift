@@ -22,7 +22,7 @@ enum DebugCommands {
         since: "1.0.0",
         status: .system,
         subcommands: [
-            sleep, error, object, setActiveExpire, log, protocols, stringMatchLength, populate, changeReplicationID,
+            sleep, error, object, setActiveExpire, log, protocols, populate, changeReplicationID,
             digest, digestValue, segfault, reload, loadLog, skipChecksums, allowInScripts, flushSleep, rewriteAll,
             losePackets, stringSizes, tableSizes,
             closeLinks, replicate, pauseTicks, packedThreshold, allocatorFigure, allocatorAction,
@@ -189,22 +189,6 @@ enum DebugCommands {
     ) { call throws(CommandError) in
         call.node.log.warning("DEBUG LOG: \(call.arguments[2].text)")
         call.reply.ok()
-    }
-
-    static let stringMatchLength = Command(
-        "debug stringmatch-len",
-        "Matches a pattern against a long text.",
-        arity: .exactly(4),
-        flags: flags,
-        group: .server,
-        since: "1.0.0",
-        scope: .nothing,
-        syntax: "<length:integer> <pattern:pattern>"
-    ) { call throws(CommandError) in
-        let count = try call.integer(2, in: 0...(1 << 24))
-        let text = [UInt8](repeating: UInt8(ascii: "a"), count: count)
-        let matches = text.withBytes { globMatches(call.arguments[3], $0, ignoringCase: false) }
-        call.reply.integer(matches ? 1 : 0)
     }
 
     static let populate = Command(
