@@ -1,6 +1,7 @@
 """EVAL and SCRIPT: conversions, errors and line numbers are those of Redis, and a script is atomic."""
 
 import concurrent.futures
+import hashlib
 import re
 
 import pytest
@@ -169,3 +170,67 @@ def test_monitors_and_blocked_clients(server):
         assert blocked.read() == [b"list", b"2"]
         assert '"EVAL"' in monitor.read()
         assert re.search(r'\[0 lua\] "LPUSH" "list" "1"', monitor.read())
+
+
+def test_the_additions_of_valkey(start, workers):
+    library = "#!lua name=l\nserver.register_function('f', function() return server.call('PING') end)"
+    with start("apus", workers=workers).wire() as ours, start("valkey").wire() as theirs:
+        digest = hashlib.sha1(b"return 1").hexdigest()
+        for words in [
+            ("EVAL", "return {server.call('PING'), server.LOG_WARNING, server.REDIS_VERSION}", 0),
+            ("EVAL", "return {server.VALKEY_VERSION:sub(1, 4), math.floor(server.VALKEY_VERSION_NUM / 256), type(server.SERVER_NAME)}", 0),
+            ("FUNCTION", "LOAD", library), ("FCALL", "f", 0), ("FUNCTION", "LIST", "WITHCODE"), ("FUNCTION", "STATS"),
+            ("SCRIPT", "SHOW", digest), ("SCRIPT", "LOAD", "return 1"), ("SCRIPT", "SHOW", digest), ("SCRIPT", "SHOW", "x"),
+        ]:
+            assert ours.call(*words) == theirs.call(*words), words
+
+
+@pytest.mark.apus_only
+def test_the_debugger_is_refused(server):
+    assert all("no Lua debugger" in server.call("SCRIPT", "DEBUG", mode) for mode in ("YES", "SYNC"))
+    assert server.call("SCRIPT", "DEBUG", "NO") == "OK"
+
+
+def send_in_one_turn(node, requests):
+    """Sends each request on its connection while the server is stopped. So the server finds all of them at once."""
+    assert all(wire.call("PING") == "PONG" for wire in requests)
+    node.pause()
+    for wire, words in requests.items():
+        wire.send(command(*words))
+    node.resume()
+
+
+@pytest.mark.apus_only
+class TestRepliesThatWaitForTheEndOfATurn:
+    WRITE = ("EVAL", "return redis.call('INCR', 'n')", 0)
+
+    def test_they_do_not_count_as_memory_of_clients(self, start):
+        node = start("apus", "--maxmemory-clients", "1mb")
+        node.call("SET", "k", "x" * 16_000)
+        wires = [node.wire() for _ in range(100)]
+
+        send_in_one_turn(node, dict.fromkeys(wires, ("EVAL", "return redis.call('GET', 'k')", 0)))
+
+        assert all(wire.read() == b"x" * 16_000 for wire in wires)
+
+    def test_they_arrive_before_their_client_is_killed(self, start):
+        node = start("apus")
+        victim, killer = node.wire(), node.wire()
+
+        send_in_one_turn(node, {victim: self.WRITE, killer: ("CLIENT", "KILL", "ID", victim.call("CLIENT", "ID"))})
+
+        assert victim.read() == 1 and victim.is_closed()
+
+    def test_they_also_wait_for_the_write_quorum(self, start):
+        node = start("apus", "--repl-diskless-sync-delay", 0, "--replica-write-quorum", 1, "--replica-write-quorum-timeout", 60_000)
+        replica = start("apus", "--replicaof", node.host, node.port)
+        replica.wait_for_link()
+        wait_for(lambda: node.call("SET", "n", 0) == "OK")
+        wires = [node.wire() for _ in range(3)]
+        replica.pause()
+
+        send_in_one_turn(node, dict.fromkeys(wires, self.WRITE))
+
+        assert all(wire.is_quiet() for wire in wires)
+        replica.resume()
+        assert sorted(wire.read() for wire in wires) == [1, 2, 3]

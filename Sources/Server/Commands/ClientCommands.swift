@@ -378,7 +378,12 @@ enum ClientCommands {
     private static func kill(on worker: Worker, by caller: Int64, where matches: (Client) -> Bool) -> Int {
         let clients = worker.clients.values.filter(matches)
         for client in clients {
-            if client.id == caller { client.obstacles.insert(.closing) } else { worker.close(client) }
+            if client.id == caller {
+                client.obstacles.insert(.closing)
+            } else {
+                if client.isReady { worker.flush(client) }  // Its replies may be waiting for the end of the turn.
+                worker.close(client)
+            }
         }
         return clients.count
     }

@@ -219,7 +219,8 @@ extension Worker {
         sendReplies(to: client, mayWait: hasMoreEvents && interruption == nil)
         pushDeferred(to: client)
         if client.isClosed { return }
-        noteMemory(of: client)
+        // A ready client is counted in the next turn, after the replies that wait for it were sent.
+        if !client.isReady { noteMemory(of: client) }
         if client.isClosed { return }
         switch interruption {
         case .mustSendReplies: makeReady(client)
