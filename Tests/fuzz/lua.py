@@ -2,7 +2,7 @@
 
 FUNCTIONS = {
     "": "assert error getmetatable ipairs loadstring next pairs pcall rawequal rawget rawset select setmetatable tonumber tostring "
-        "type unpack xpcall collectgarbage",
+        "type unpack xpcall collectgarbage load os.clock server.sha1hex server.setresp",
     "redis.": "acl_check_cmd breakpoint debug error_reply log replicate_commands set_repl setresp sha1hex status_reply",
     "cjson.": "encode decode encode decode new encode_sparse_array encode_max_depth decode_max_depth encode_number_precision "
               "encode_keep_buffer encode_invalid_numbers decode_invalid_numbers",
@@ -53,6 +53,8 @@ class Scripts:
 
     def _body(self):
         statements = [f"pcall(function() cycle.last = {self._call(2)} end)" for _ in range(self.random.randrange(12))]
+        if self.random.random() < 0.2:
+            statements.append(f"pcall(function() {self.random.choice(['type', 'redis', 'KEYS'])} = {self._value(1)} end)")
         return "\n".join(["local cycle = {} cycle.self = cycle", *statements, f"return {self._value(3)}"])
 
     def _call(self, depth):
