@@ -235,6 +235,12 @@ import Testing
         #expect(Directive.named("rdma-port")?.isEffective == false)
     }
 
+    @Test func `have a reason if they have no effect`() {
+        let warnings = Directive.all.filter { !$0.isEffective }.map { Directive.warning(withoutEffect: $0.name) }
+
+        #expect(warnings.filter { !$0.contains("has no effect: ") } == [])
+    }
+
     @Test(arguments: [
         ("slave-priority", "replica-priority"), ("slaveof", "replicaof"), ("lua-time-limit", "busy-reply-threshold"),
         ("hash-max-ziplist-entries", "hash-max-listpack-entries"), ("primaryauth", "masterauth"),

@@ -459,6 +459,17 @@ class TestLimits:
         assert source.call(*command) == "OK"
         assert wait_for_end(source) == ["success"]
 
+    def test_migration_logs_in_as_masteruser(self, three):
+        source, target, _ = three
+        fill(source, 10)
+        target.call("ACL", "SETUSER", "mover", "on", ">secret", "+cluster|syncslots")
+        target.call("ACL", "SETUSER", "default", "-cluster|syncslots")
+        source.call("CONFIG", "SET", "masteruser", "mover", "masterauth", "secret")
+
+        migrate(source, target, 3443, 3443)
+
+        assert wait_for_end(source) == ["success"] and target.call("DBSIZE") == 10
+
 
 def test_the_bandwidth_is_limited(start, workers):
     source, target = nodes = [start("apus", "--slot-migration-bandwidth", "2mb", cluster=True, workers=workers) for _ in range(2)]

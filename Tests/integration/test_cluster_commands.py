@@ -97,6 +97,12 @@ class RepeatingClients:
         text = wire.call("INFO", "everything").decode("latin-1")
         assert "cluster_enabled:1" in text and "connected_clients:" in text, text
 
+    def announce(self, wire):
+        """Replaces a text of the configuration that the cluster's thread reads."""
+        for name in ("a" * 200, "b" * 20):
+            replies = wire.pipeline([("CONFIG", "SET", "cluster-announce-hostname", name), ("CLUSTER", "NODES")])
+            assert replies[0] == "OK" and re.search(rb"@\d+(,(a{200}|b{20}|))?[, ]", replies[1]), replies
+
     def kill(self, wire):
         """Kills a client while its CLUSTER commands run."""
         with self.node.wire() as victim:
@@ -106,7 +112,7 @@ class RepeatingClients:
             victim.until_closed()
 
 
-@pytest.mark.parametrize("others", [["count", "transact"], ["rename", "rename", "list"], ["rename", "count", "inform"], ["rename", "kill", "list"]], ids="+".join)
+@pytest.mark.parametrize("others", [["count", "transact", "rename", "kill", "list", "announce"], ["count", "transact"], ["rename", "rename", "list"], ["rename", "count", "inform"]], ids="+".join)
 @pytest.mark.slow
 def test_cluster_commands_and_commands_about_all_clients_can_run_at_the_same_time(node, others):
     clients = RepeatingClients(node)

@@ -152,3 +152,52 @@ def test_a_short_ping_interval_sends_more_heartbeats(start, kind):
     first.meet(second)
 
     wait_for(lambda: int(first.info().get("cluster_stats_messages_ping_sent", 0)) >= 20, seconds=15)
+
+
+@kinds
+def test_the_cluster_is_saved_in_the_chosen_file(start, kind):
+    node = start(kind, "--cluster-config-file", "chosen.conf", cluster=True)
+
+    node.call("CLUSTER", "SAVECONFIG")
+
+    assert node.id in (node.folder / "chosen.conf").read_text()
+
+
+@kinds
+def test_blocks_of_streams_have_a_limited_size(start, kind):
+    node = start(kind, "--stream-node-max-bytes", 100)
+    with node.wire() as wire:
+        wire.pipeline([("XADD", "small", "*", "f", "x" * 100)] * 10 + [("CONFIG", "SET", "stream-node-max-bytes", 4096)])
+        wire.pipeline([("XADD", "large", "*", "f", "x" * 100)] * 10)
+
+    assert [node.client().xinfo_stream(key)["radix-tree-keys"] for key in ("small", "large")] == [10, 1]
+
+
+@kinds
+@pytest.mark.parametrize("lazily, count", [("yes", 100), ("no", 0)])
+def test_a_flush_frees_lazily_only_if_allowed(start, kind, lazily, count):
+    node = start(kind, "--lazyfree-lazy-user-flush", lazily)
+    node.client().mset({number: "x" for number in range(100)})
+
+    node.call("FLUSHALL")
+
+    wait_for_value((0, count), lambda: lazyfree(node))
+
+
+@kinds
+def test_a_client_can_read_without_touching(start, kind):
+    with start(kind, "--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", 0, "--lfu-decay-time", 0).wire() as wire:
+        wire.pipeline([("SET", "k", "v"), ("CLIENT", "NO-TOUCH", "ON"), ("GET", "k")])
+        assert wire.call("OBJECT", "FREQ", "k") == 5
+
+        wire.pipeline([("CLIENT", "NO-TOUCH", "OFF"), ("GET", "k")])
+        assert wire.call("OBJECT", "FREQ", "k") == 6
+
+
+@kinds
+def test_latency_graph_and_lolwut_reply_with_texts(start, kind):
+    node = start(kind, "--latency-monitor-threshold", 10, "--enable-debug-command", "yes")
+    node.call("DEBUG", "SLEEP", 0.05)
+
+    assert re.match(rb"command - high \d+ ms, low \d+ ms", node.call("LATENCY", "GRAPH", "command"))
+    assert re.search(rb"ver\. \d", node.call("LOLWUT"))

@@ -78,3 +78,14 @@ def test_redis_cli_saves_only_the_functions(start, server):
     copy = start("redis", start=False)
     server.cli("--functions-rdb", copy.folder / "dump.rdb")
     assert (copy.start().call("FCALL", "copied", 0), copy.call("DBSIZE")) == (0, 0)
+
+
+@pytest.mark.apus_only
+def test_each_worker_has_one_copy_of_a_library(start):
+    node = start("apus", workers=2)
+    node.call("FUNCTION", "LOAD", "#!lua name=l\nlocal n = 0 redis.register_function('count', function() n = n + 1 return n end)")
+    wires = [node.wire() for _ in range(8)]
+
+    counts = [wire.call("FCALL", "count", 0) for wire in wires]
+
+    assert counts.count(1) == 2 and max(counts) > 2

@@ -154,3 +154,14 @@ def test_a_long_command_publishes_its_event(server):
         assert server.call("SUNIONSTORE", "target", "source", "source") == len(members)
         assert listener.read() == [b"pmessage", b"*", b"__keyspace@0__:target", b"sunionstore"]
     server.call("CONFIG", "SET", "notify-keyspace-events", "")
+
+
+def test_a_hash_is_deleted_after_its_last_field_has_expired(start, workers):
+    node = start("apus", "--notify-keyspace-events", "KA", workers=workers)
+    with node.wire() as listener:
+        node.call("HSET", "hash", "a", "1")
+        listener.call("SUBSCRIBE", "__keyspace@0__:hash")
+
+        node.call("HPEXPIRE", "hash", "50", "FIELDS", "1", "a")
+
+        assert [listener.read()[2] for _ in range(3)] == [b"hexpire", b"hexpired", b"del"]

@@ -166,3 +166,16 @@ def test_freeing_keeps_up_with_commands_that_replace_large_values(start, workers
     subprocess.run(load, check=True, capture_output=True)
 
     assert node.peak_megabytes() < 300, "all copies together have 800 MB"
+
+
+@pytest.mark.apus_only
+def test_a_usual_slice_of_maintenance_takes_less_than_50_microseconds(start, workers):
+    """Only the median is checked, because other processes interrupt some slices."""
+    node = start("apus", "--enable-debug-command", "yes", workers=workers)
+    node.call("DEBUG", "POPULATE", MEMBERS)
+    node.call("CONFIG", "RESETSTAT")
+
+    node.call("FLUSHALL", "ASYNC")
+
+    freed(node, MEMBERS)
+    assert 0 < node.client().info("stats")["maintenance_slice_usec"]["p50"] < 50

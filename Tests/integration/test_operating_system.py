@@ -80,3 +80,24 @@ def test_the_thread_of_jemalloc_can_be_switched(start):
     node.call("CONFIG", "SET", "jemalloc-bg-thread", "yes")
 
     wait_for(lambda: "jemalloc_bg_thd" in threads(node))
+
+
+def test_a_rewrite_runs_on_its_processors(start):
+    last = max(os.sched_getaffinity(0))
+    node = start("apus", "--aof_rewrite_cpulist", last)
+    with node.wire() as wire:
+        wire.pipeline([["SET", "k", "v"], ["CONFIG", "SET", "rdb-key-save-delay", 20_000_000], ["BGREWRITEAOF"]])
+
+    wait_for_value([{last}], lambda: [os.sched_getaffinity(task) for name, task in threads(node).items() if name == "snapshot"])
+
+
+@pytest.mark.parametrize("disables", ["yes", "no"])
+def test_huge_pages_are_requested_only_if_allowed(start, disables):
+    if not pathlib.Path("/sys/kernel/mm/transparent_hugepage").exists():
+        pytest.skip("the kernel has no transparent huge pages")
+    node = start("apus", "--disable-thp", disables, "--enable-debug-command", "yes")
+
+    node.call("DEBUG", "POPULATE", 100_000, "key", 1000)
+
+    mappings = pathlib.Path(f"/proc/{node.process.pid}/smaps").read_text().splitlines()
+    assert any(line.startswith("VmFlags") and "hg" in line.split() for line in mappings) == (disables == "no")

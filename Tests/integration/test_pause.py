@@ -113,3 +113,13 @@ def test_a_long_command_changes_nothing_during_a_pause(server, paused):
         count = reader.call("DBSIZE")
         time.sleep(0.5)
         assert reader.call("DBSIZE") == count
+
+
+def test_a_replica_keeps_expired_keys_after_a_pause(start, workers):
+    node = start("apus", workers=workers)
+    node.wire().pipeline([("SET", "k", "v", "PX", 500), ("REPLICAOF", "127.0.0.1", 1), ("CLIENT", "PAUSE", 30, "WRITE")])
+
+    wait_for(lambda: not node.call("GET", "k"), what="the key has expired")
+    time.sleep(0.3)
+
+    assert node.call("DBSIZE") == 1

@@ -237,9 +237,11 @@ def subscribers(node, count):
 
 
 @pytest.mark.apus_only
-def test_subscribers_that_do_not_read_share_one_copy_of_each_message(start, workers):
-    node = start("apus", workers=workers)
+@pytest.mark.parametrize("count_of_workers", [1, 4])
+def test_subscribers_that_do_not_read_share_one_copy_of_each_message(start, count_of_workers):
+    node = start("apus", workers=count_of_workers)
     wires = subscribers(node, 100)
+    before = node.peak_megabytes()
     messages = [bytes([number]) * size for number, size in enumerate([10, 5_000_000, 20, 30_000, 30_000, 5_000_000, 0])]
 
     node.wire().pipeline([("MULTI",), *[("PUBLISH", "channel", message) for message in messages], ("EXEC",)])
@@ -247,7 +249,7 @@ def test_subscribers_that_do_not_read_share_one_copy_of_each_message(start, work
     assert [wires[0].read()[2] for _ in messages] == messages
     wires[1].send(command("PING"))
     assert [wires[1].read()[-1] for _ in range(len(messages) + 1)] == [*messages, b""]
-    assert node.peak_megabytes() < 200, "a copy for each would take 1000 MB"
+    assert node.peak_megabytes() - before < 60, "the growth is about 40 MB, and each further copy would add 10"
     for wire in wires:
         wire.close()
 
@@ -266,3 +268,16 @@ def test_a_publisher_waits_while_the_worker_of_a_subscriber_is_busy(start):
     assert node.peak_megabytes() < 150
     for wire in (*wires, sleeper, publisher):
         wire.close()
+
+
+@pytest.mark.apus_only
+def test_patterns_that_cannot_match_do_not_slow_down_publishing(start, workers):
+    node = start("apus", workers=workers)
+    with node.wire() as subscriber, node.wire() as publisher:
+        subscriber.send(command("PSUBSCRIBE", *(f"p{number}:*" for number in range(50_000))))
+        assert [subscriber.read()[2] for _ in range(50_000)][-1] == 50_000
+        before = node.cpu_seconds()
+
+        assert publisher.pipeline([("PUBLISH", "p7x", "m")] * 10_000) == [0] * 10_000
+
+        assert node.cpu_seconds() - before < 0.5, "trying each pattern would need 500 million matches"

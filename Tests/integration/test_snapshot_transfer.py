@@ -191,3 +191,21 @@ def test_a_snapshot_may_end_while_xtrim_reads_a_pinned_block(start, monkeypatch)
         replica.close()
 
         assert client.read() == 1_999_999
+
+
+@pytest.mark.parametrize("diskless", ["yes", "no"])
+def test_a_snapshot_for_sync_is_not_built_in_memory(start, workers, diskless):
+    options = ["--repl-diskless-sync", diskless, "--repl-diskless-sync-delay", 0, "--rdbcompression", "no"]
+    node = start("apus", *options, "--enable-debug-command", "yes", workers=workers)
+    node.call("DEBUG", "POPULATE", 100_000, "key", 1000)
+    before = node.peak_megabytes()
+
+    with node.wire(timeout=60) as wire:
+        wire.send(command("SYNC"))
+        received = 0
+        while received < 100_000_000:
+            part = wire.socket.recv(1 << 20)
+            assert part, "the server has closed the connection"
+            received += len(part)
+
+    assert node.peak_megabytes() - before < 50

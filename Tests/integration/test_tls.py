@@ -319,6 +319,13 @@ class TestConfiguration:
         waiting[-1].socket = context.wrap_socket(waiting[-1].socket)
         assert waiting[-1].call("PING") == "PONG"
 
+    def test_a_silent_handshake_ends_after_ten_seconds(self, start, authority):
+        port = free_port()
+        node = start("apus", *authority.directives(), "--tls-port", port)
+
+        with Wire((node.host, port)) as silent:
+            assert not silent.is_closed(within=1) and silent.is_closed(within=30)
+
     def test_wrong_settings_are_refused_as_in_redis(self, start, node, authority):
         redis = authority.start(start, "redis")
         names = ["cert-file", "key-file", "ca-cert-file", "dh-params-file", "protocols", "ciphers", "ciphersuites"]

@@ -125,9 +125,9 @@ def test_a_blocked_command_gets_nothing_after_its_user_has_lost_the_key(node):
         wait_for_value(1, lambda: node.client().info("clients")["blocked_clients"])
 
         node.call("ACL", "SETUSER", "u", "resetkeys")
-        node.call("RPUSH", "k", "secret")
 
         assert wire.read() == NO_KEY
+        node.call("RPUSH", "k", "secret")
         assert node.call("LLEN", "k") == 1
 
 
@@ -277,3 +277,48 @@ def test_an_open_connection_may_send_long_commands_when_the_password_is_removed(
         node.client(password="p").config_set("requirepass", "")
 
         assert wire.call("EXISTS", *range(20)) == 0
+
+
+def test_the_server_does_not_start_with_a_part_of_an_invalid_file(start, tmp_path):
+    (tmp_path / "users.acl").write_text("user a on\nuser u +nosuch\n")
+    node = start("apus", "--aclfile", tmp_path / "users.acl", start=False)
+
+    node.launch()
+
+    assert node.wait() == 1
+
+
+def test_a_saved_file_has_digests_instead_of_passwords(start, tmp_path):
+    (tmp_path / "users.acl").touch()
+    node = start("apus", "--aclfile", tmp_path / "users.acl")
+    node.call("ACL", "SETUSER", "u", ">secret")
+
+    assert node.call("ACL", "SAVE") == "OK"
+
+    text = (tmp_path / "users.acl").read_text()
+    assert hashlib.sha256(b"secret").hexdigest() in text and "secret" not in text
+
+
+@pytest.mark.apus_only
+def test_a_file_without_the_default_user_keeps_requirepass(start, tmp_path):
+    (tmp_path / "users.acl").write_text("user u on\n")
+    node = start("apus", "--aclfile", tmp_path / "users.acl", "--requirepass", "secret")
+
+    with node.wire() as wire:
+        assert wire.call("GET", "k").startswith("NOAUTH")
+        assert wire.call("AUTH", "secret") == "OK"
+
+
+@pytest.mark.apus_only
+def test_a_failed_login_is_counted_and_logged_with_a_shortened_name(node):
+    assert node.call("AUTH", "u" * 6000, "wrong").startswith("WRONGPASS")
+
+    (entry,) = node.call("ACL", "LOG")
+    assert entry[entry.index(b"username") + 1] == b"u" * 4096
+    assert node.client().info("stats")["acl_access_denied_auth"] == 1
+
+
+def test_generated_passwords_are_random_and_have_the_requested_bits(node):
+    first, second, short = node.call("ACL", "GENPASS"), node.call("ACL", "GENPASS"), node.call("ACL", "GENPASS", 5)
+
+    assert first != second and len(bytes.fromhex(first.decode())) == 32 and len(short) == 2

@@ -192,3 +192,18 @@ def test_the_old_directive_sets_the_number_of_workers_with_a_warning(start, name
     assert node.call("CONFIG", "GET", "io-threads") == [b"io-threads", b"3"]
     assert "workers=3" in node.log()
     assert ("'shards' is now called 'io-threads'" in node.log()) == warns
+
+
+def test_a_worker_serves_others_while_a_client_waits_for_a_partition(start):
+    node = start("apus", workers=2)
+    slow, waiting, _, other = wires(node, 4)
+    assert waiting.call("PING") == other.call("PING") == "PONG"
+    slow.send(command("EVAL", "while true do end", 0))  # It keeps all partitions for five seconds before BUSY begins.
+
+    def is_set_aside():
+        waiting.send(command("EXISTS", "k"))
+        return waiting.is_quiet(0.1) or waiting.read()
+
+    wait_for(is_set_aside, what="the script has the partitions")
+
+    assert other.call("PING") == "PONG" and waiting.is_quiet(0.05)
