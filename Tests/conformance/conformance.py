@@ -176,7 +176,7 @@ PATCHES = [
     # DEBUG POPULATE reaches replicas, so a replica may also have keys of its primary.
     ("integration/replication", "[$replica dbsize] 2001", "[llength [$replica keys slave:*]] 2000"),
     # The replica may still be reading those keys, and so reports its killed link as up.
-    ("integration/replication", '"Successful" {\n                    # Let replica finish sync with master\n', "&wait_for_condition 100 100 {[s 0 connected_slaves] == 1 && [s 0 master_repl_offset] <= [s -1 slave_repl_offset]} else {}\n"),
+    ("integration/replication", '"Successful" {\n                    # Let replica finish sync with master\n', "&wait_for_condition 100 100 {[s 0 sync_full] == 2} else {}\n"),
     # The first takeover restores the majority. The other replicas may then win their elections before the next command.
     ("cluster/tests/11-manual-takeover", "R $id cluster failover takeover", "if {$id == 5} {&} else {catch {&}}"),
 ]

@@ -33,7 +33,12 @@ def migrations(node):
     def fields(flat):
         return {name.decode(): value.decode() if isinstance(value, bytes) else value for name, value in zip(flat[::2], flat[1::2])}
 
-    return [fields(flat) for flat in node.call("CLUSTER", "GETSLOTMIGRATIONS")]
+    # A source that has lost its last slot becomes a replica, and refuses the command while it loads.
+    deadline = time.monotonic() + 20
+    while str(reply := node.call("CLUSTER", "GETSLOTMIGRATIONS")).startswith("LOADING") and time.monotonic() < deadline:
+        time.sleep(0.02)
+    assert isinstance(reply, list), reply
+    return [fields(flat) for flat in reply]
 
 
 def state(node):
