@@ -45,6 +45,13 @@ def commands_of(kind):
     raise ValueError(kind)
 
 
+def preloading(source, folder):
+    """Compiles C source text, and returns an environment in which a server loads it before its libraries."""
+    library = folder / "preloaded.so"
+    subprocess.run(["clang", "-shared", "-fPIC", "-xc", "-", "-o", library], input=source.encode(), check=True)
+    return {**os.environ, "LD_PRELOAD": str(library)}
+
+
 def free_port():
     """Returns a free port whose bus port (10000 higher) is also free.
 

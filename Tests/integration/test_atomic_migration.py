@@ -34,9 +34,11 @@ def migrations(node):
         return {name.decode(): value.decode() if isinstance(value, bytes) else value for name, value in zip(flat[::2], flat[1::2])}
 
     # A source that has lost its last slot becomes a replica, and refuses the command while it loads.
-    deadline = time.monotonic() + 20
-    while str(reply := node.call("CLUSTER", "GETSLOTMIGRATIONS")).startswith("LOADING") and time.monotonic() < deadline:
-        time.sleep(0.02)
+    def answer():
+        reply = node.call("CLUSTER", "GETSLOTMIGRATIONS")
+        return None if str(reply).startswith("LOADING") else [reply]
+
+    (reply,) = wait_for(answer, seconds=20, what="the node has loaded its data")
     assert isinstance(reply, list), reply
     return [fields(flat) for flat in reply]
 

@@ -5,9 +5,10 @@ import os
 import re
 import resource
 import signal
-import subprocess
 
 import pytest
+
+from nodes import preloading
 
 pytestmark = pytest.mark.apus_only
 DEBUG = ("--enable-debug-command", "yes")
@@ -44,10 +45,9 @@ def test_lines_go_to_syslog(start, tmp_path):
         void openlog(const char *name, int options, int facility) { dprintf(1, "openlog %s %d\n", name, facility >> 3); }
         void syslog(int severity, const char *format, const char *text) { dprintf(1, "<%d> %s\n", severity, text); }
     """
-    subprocess.run(["clang", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "syslog.so"], input=source.encode(), check=True)
     node = start("apus", *DEBUG, "--syslog-enabled", "yes", "--syslog-ident", "cache", "--syslog-facility", "local3", start=False)
 
-    node.start(env={**os.environ, "LD_PRELOAD": str(tmp_path / "syslog.so")}).call("DEBUG", "LOG", "%s%n")
+    node.start(env=preloading(source, tmp_path)).call("DEBUG", "LOG", "%s%n")
 
     assert {"openlog cache 19", "<5> Server initialized", "<4> DEBUG LOG: %s%n"} <= set(node.log().splitlines())
 

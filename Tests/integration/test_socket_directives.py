@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+from nodes import preloading
 from replicas import connected_nodes, info
 from wire import Wire, wait_for_value
 
@@ -108,19 +109,16 @@ def test_listening_sockets_get_the_backlog(start):
 
 @pytest.mark.parametrize("limit", [1, 20])
 def test_a_turn_accepts_a_limited_number_of_plain_connections(start, limit):
-    def descriptor(wire):
-        return int(wire.call("CLIENT", "INFO").split(b" fd=")[1].split()[0])
-
     node = start("apus", "--max-new-connections-per-cycle", limit, "--bind", "127.0.0.1 127.0.0.2")
     first = node.wire()
-    before = descriptor(first)
+    before = first.descriptor()
     node.pause()
     waiting = [node.wire() for _ in range(40)]
     other = Wire(("127.0.0.2", node.port))
     node.resume()
 
     # Descriptors show the order of acceptance. The server may also have a file open for a moment.
-    assert descriptor(other) - before - 1 == pytest.approx(limit, abs=3)
+    assert other.descriptor() - before - 1 == pytest.approx(limit, abs=3)
     assert waiting[-1].call("PING") == "PONG"
 
 
@@ -136,9 +134,8 @@ def test_the_link_to_a_replica_can_use_delays(start, tmp_path, disables):
             return syscall(SYS_setsockopt, file, level, name, value, size);
         }
     """
-    subprocess.run(["clang", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "delay.so"], input=source.encode(), check=True)
     primary = start("apus", "--repl-disable-tcp-nodelay", disables, "--repl-diskless-sync-delay", 0, start=False)
-    primary.start(env={**os.environ, "LD_PRELOAD": str(tmp_path / "delay.so")})
+    primary.start(env=preloading(source, tmp_path))
 
     start("apus", "--replicaof", primary.host, primary.port).wait_for_link()
 

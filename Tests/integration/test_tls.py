@@ -302,20 +302,17 @@ class TestConfiguration:
     @pytest.mark.apus_only
     @pytest.mark.parametrize("limit", [1, 20])
     def test_a_turn_accepts_a_limited_number_of_connections(self, start, authority, limit):
-        def descriptor(wire):
-            return int(wire.call("CLIENT", "INFO").split(b" fd=")[1].split()[0])
-
         port, context = free_port(), authority.context()
         node = start("apus", *authority.directives(), "--tls-port", port, "--max-new-tls-connections-per-cycle", limit)
         first = node.wire()
-        before = descriptor(first)
+        before = first.descriptor()
         node.pause()
         waiting = [Wire((node.host, port)) for _ in range(40)]
         plain = node.wire()
         node.resume()
 
         # Descriptors show the order of acceptance. The server may also have a file open for a moment.
-        assert descriptor(plain) - before - 1 == pytest.approx(limit, abs=3)
+        assert plain.descriptor() - before - 1 == pytest.approx(limit, abs=3)
         waiting[-1].socket = context.wrap_socket(waiting[-1].socket)
         assert waiting[-1].call("PING") == "PONG"
 

@@ -145,6 +145,10 @@ class Wire:
         data, _, self.buffer = self.buffer.partition(marker)
         return data
 
+    def descriptor(self):
+        """Returns the server's file descriptor for this connection."""
+        return int(self.call("CLIENT", "INFO").split(b" fd=")[1].split()[0])
+
     def is_closed(self, within=2.0):
         """Whether the server closes the connection within this time without sending more."""
         self.socket.settimeout(within)
