@@ -175,7 +175,7 @@ struct Positions {
 struct BucketArray {
     private static let pagedFrom = 64 << 10
     /// The number of bytes that are unmapped at a time during a resize. Unmapping this many takes about 10 µs.
-    private static let releaseBytes = 64 << 10
+    private static let releaseBytes = 32 << 10
 
     private var words: UnsafeMutablePointer<UInt64>?
     /// The number of buckets minus one.
@@ -232,6 +232,13 @@ struct BucketArray {
         let pieceCount = BucketArray.releaseBytes / Bucket.byteCount
         guard isPaged, index % pieceCount == 0 else { return }
         unsafe memory.unmapPages(self[index - pieceCount].words, byteCount: BucketArray.releaseBytes)
+    }
+
+    /// Makes the pages resident that will receive the entries of the bucket `index` of `old`, if that bucket is the
+    /// first of its page. Otherwise each page would fault twice: when a bucket is read, and again when it is written.
+    func prepare(for index: Int, of old: BucketArray) {
+        guard isPaged, index % (Pages.byteCount / Bucket.byteCount) == 0 else { return }
+        for target in stride(from: index, to: count, by: old.count) { unsafe Pages.populate(self[target].words) }
     }
 
     /// Moves the array if it is in a chunk that is being defragmented.

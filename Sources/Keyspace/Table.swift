@@ -255,6 +255,7 @@ extension Table {
             // Rehashing reads every key. Prefetching the next bucket's entries overlaps their cache misses with this
             // work.
             if movedCount < old.mask { old[movedCount + 1].prefetchEntries(old[movedCount + 1].occupied) }
+            buckets.prepare(for: movedCount, of: old)
             moved += moveBucket(old[movedCount], in: environment)
             movedCount += 1
             steps += 1

@@ -3,6 +3,9 @@
 internal import Glibc
 
 enum Pages {
+    /// The size of the smallest page on any supported machine.
+    static let byteCount = 4096
+
     /// The size of a huge page.
     static let hugeByteCount = 2 << 20
 
@@ -51,6 +54,12 @@ enum Pages {
     @unsafe
     static func release(_ pages: UnsafeMutableRawPointer, _ byteCount: Int) {
         unsafe madvise(pages, byteCount, MADV_DONTNEED)
+    }
+
+    /// Makes a page resident and writable. Kernels before Linux 5.14 refuse this, which only costs a page fault later.
+    @unsafe
+    static func populate(_ page: UnsafeMutableRawPointer) {
+        unsafe madvise(page, byteCount, MADV_POPULATE_WRITE)
     }
 
     /// Asks for huge pages. The kernel uses small pages if it has no huge ones.

@@ -34,10 +34,10 @@ private struct Region {
 
     func index(of chunk: UnsafeMutableRawPointer) -> Int { unsafe (chunk - base) >> chunkSize.shift }
 
-    /// Returns the pages of some adjacent free chunks to the kernel: about 64 KiB, which takes 10 µs.
+    /// Returns the pages of some adjacent free chunks to the kernel: about 32 KiB, which takes 10 µs.
     mutating func releasePiece() {
         guard let first = touched.first else { return }
-        let limit = min(Self.byteCount >> chunkSize.shift, first + max(1, (64 << 10) >> chunkSize.shift))
+        let limit = min(Self.byteCount >> chunkSize.shift, first + max(1, (32 << 10) >> chunkSize.shift))
         let piece = (first..<limit).prefix { touched.contains($0) }
         for index in piece { touched.remove(index) }
         unsafe Pages.release(self[first], piece.count << chunkSize.shift)
@@ -139,7 +139,7 @@ struct RegionPool {
 
     /// Returns pages of free chunks to the kernel if more are free than will probably be needed soon.
     ///
-    /// - Parameter limit: the maximum number of pieces of about 64 KiB.
+    /// - Parameter limit: the maximum number of pieces of about 32 KiB.
     /// - Parameter keepsSome: whether to keep some free pages for later requests.
     /// - Returns: whether there are more pages to release.
     mutating func releasePages(atMost limit: Int, keepsSome: Bool) -> Bool {
