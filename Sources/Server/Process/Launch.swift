@@ -36,6 +36,7 @@ public enum Launch {
         """
 
     private static func run(_ sources: Invocation.Sources) -> Never {
+        checkPageSize()
         let path = sources.file.map(absolute)
         do throws(LoadingError) {
             let text = try text(of: sources)
@@ -64,6 +65,14 @@ public enum Launch {
         } catch {
             fail(error.text(product: "\(Product.name) \(Product.version)"))
         }
+    }
+
+    /// Partitions return chunks of 16 KiB to the kernel. With larger pages, it would also erase the chunks beside them.
+    private static func checkPageSize() {
+        guard SystemMemory.pageByteCount > 16 << 10 else { return }
+        fail(
+            "The pages of this kernel have \(SystemMemory.pageByteCount >> 10) KiB, but \(Product.name) needs 16 KiB or less.\n"
+        )
     }
 
     /// Writes `text` to standard error, and ends the process.

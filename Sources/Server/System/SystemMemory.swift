@@ -4,9 +4,8 @@ internal import Glibc
 internal import Protocol
 
 enum SystemMemory {
-    static var residentByteCount: Int {
-        (number(in: "/proc/self/statm", at: 1) ?? 0) * sysconf(Int32(_SC_PAGESIZE))
-    }
+    static var pageByteCount: Int { sysconf(Int32(_SC_PAGESIZE)) }
+    static var residentByteCount: Int { (number(in: "/proc/self/statm", at: 1) ?? 0) * pageByteCount }
 
     /// The bytes that the process can still allocate, within the memory of the machine and the limit of its container.
     /// `Int.max` if the kernel tells neither.
