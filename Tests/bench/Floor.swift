@@ -1,5 +1,5 @@
 // A minimal server for comparison. It counts requests and answers each with +OK, so its CPU time estimates the kernel's
-// cost of serving them with epoll: the floor. `./bench floor` measures it.
+// cost of serving them with epoll: the floor. `./bench floor` and `./bench workers` measure it.
 
 import CSystem
 import Glibc
@@ -9,15 +9,17 @@ private let chunkByteCount = 1 << 16
 @main
 struct Floor {
     static func main() {
-        guard CommandLine.arguments.count == 2, let port = UInt16(CommandLine.arguments[1]) else {
-            return print("usage: floor PORT")
-        }
-        serve(on: port)
+        let numbers = CommandLine.arguments.dropFirst().compactMap { UInt16($0) }
+        guard numbers.count == 2, numbers[1] > 0 else { return print("usage: floor PORT THREADS") }
+        let listener = listen(on: numbers[0])
+        let pollers = (0..<numbers[1]).map { _ in startThread() }
+        // As in Apus, the threads take turns at getting a new client.
+        for count in 0... { adopt(accept(listener, nil, nil), with: pollers[count % pollers.count]) }
     }
 }
 
 private func listen(on port: UInt16) -> Int32 {
-    let listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0)
+    let listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
     var yes: Int32 = 1
     setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
     var address = sockaddr_in()
@@ -33,10 +35,16 @@ private func listen(on port: UInt16) -> Int32 {
     return listener
 }
 
-private func serve(on port: UInt16) {
-    let listener = listen(on: port)
+/// Starts a thread that serves the clients of a new poller, and returns the poller.
+private func startThread() -> Int32 {
     let poller = epoll_create1(0)
-    watch(listener, with: poller)
+    var thread = pthread_t()
+    let argument = UnsafeMutableRawPointer(bitPattern: Int(poller))
+    pthread_create(&thread, nil, { serve(with: Int32(Int(bitPattern: $0))) }, argument)
+    return poller
+}
+
+private func serve(with poller: Int32) -> Never {
     var events = [epoll_event](repeating: epoll_event(), count: 1024)
     var input = [UInt8](repeating: 0, count: chunkByteCount)
     let replies = Array(repeatElement("+OK\r\n".utf8, count: chunkByteCount / 8).joined())
@@ -44,10 +52,6 @@ private func serve(on port: UInt16) {
         let count = epoll_wait(poller, &events, Int32(events.count), -1)
         for index in 0..<Int(max(0, count)) {
             let file = events[index].data.fd
-            guard file != listener else {
-                acceptAll(from: listener, poller)
-                continue
-            }
             let received = recv(file, &input, chunkByteCount, 0)
             guard received > 0 else {
                 close(file)
@@ -59,18 +63,12 @@ private func serve(on port: UInt16) {
     }
 }
 
-private func acceptAll(from listener: Int32, _ poller: Int32) {
-    while case let client = accept(listener, nil, nil), client >= 0 {
-        var yes: Int32 = 1
-        setsockopt(client, Int32(IPPROTO_TCP), TCP_NODELAY, &yes, socklen_t(MemoryLayout<Int32>.size))
-        setsockopt(client, Int32(IPPROTO_TCP), TCP_CONGESTION, "reno", 4)
-        watch(client, with: poller)
-    }
-}
-
-private func watch(_ file: Int32, with poller: Int32) {
-    var event = epoll_event(events: EPOLLIN.rawValue | EPOLLET.rawValue, data: epoll_data_t(fd: file))
-    epoll_ctl(poller, EPOLL_CTL_ADD, file, &event)
+private func adopt(_ client: Int32, with poller: Int32) {
+    var yes: Int32 = 1
+    setsockopt(client, Int32(IPPROTO_TCP), TCP_NODELAY, &yes, socklen_t(MemoryLayout<Int32>.size))
+    setsockopt(client, Int32(IPPROTO_TCP), TCP_CONGESTION, "reno", 4)
+    var event = epoll_event(events: EPOLLIN.rawValue | EPOLLET.rawValue, data: epoll_data_t(fd: client))
+    epoll_ctl(poller, EPOLL_CTL_ADD, client, &event)
 }
 
 /// Counts the asterisks. This assumes that each request has exactly one, at its start.

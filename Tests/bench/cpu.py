@@ -46,25 +46,30 @@ class CPU(Benchmark):
         self.report.compared(f"Commands per second ({mode})", "load", rate, ",.0f", lower_is_better=False)
 
     def workers(self):
-        """Compares two workers with one, and with Valkey. The speed of the machine drifts, so each figure is the median
-        of the ratios of many short rounds.
+        """Compares two workers with one, and with Valkey. The same comparison for the `Floor` shows how much of the
+        difference the kernel causes. The speed of the machine drifts, so each figure is the median of the ratios of many
+        short rounds.
         """
         one, two = (next(server for server in self.servers if server.workers == count) for count in (1, 2))
         valkey = next(server for server in self.servers if server.kind == "valkey")
-        loads = [("GET", 32, 320_000), ("SET", 32, 320_000), ("MGET 10", 32, 64_000), ("GET", 1, 12_000), ("SET", 1, 12_000)]
+        pairs = {": one worker": (two.name, one.name), ": Valkey": (two.name, valkey.name), "floor, 2 : 1": (2, 1)}
+        # Rounds without a pipeline differ much more, so there are more of them.
+        loads = [("GET", 32, 320_000, 21), ("SET", 32, 320_000, 21), ("MGET 10", 32, 64_000, 21)]
+        loads += [("GET", 1, 12_000, 81), ("SET", 1, 12_000, 81)]
         for mode, cluster in (("stand-alone", False), ("cluster mode", True)):
             nodes, rows = self.start_all([one, two, valkey], cluster), []
+            everyone = nodes | {threads: Floor(self.new_folder(), threads) for threads in (1, 2)}
             try:
-                for command, pipeline, requests in loads:
+                for command, pipeline, requests, count in loads:
                     workload = Workload(command, 3, pipeline, 50)
                     for node in nodes.values():
                         workload.prepare(node)
-                    rounds = [measure_workload(workload, nodes, 1, requests) for _ in range(5 if self.quick else 21)]
-                    ratios = [[by[two.name].cpu / by[other.name].cpu for by in rounds] for other in (one, valkey)]
-                    rows.append([workload.title, *(f"{statistics.median(column):.2f}" for column in ratios)])
+                    rounds = [measure_workload(workload, everyone, 1, requests) for _ in range(5 if self.quick else count)]
+                    ratios = [statistics.median(by[a].cpu / by[b].cpu for by in rounds) for a, b in pairs.values()]
+                    rows.append([workload.title, *(f"{ratio:.2f}" for ratio in ratios)])
             finally:
-                end(nodes.values())
-            self.report.table(f"CPU per command with two workers ({mode})", ["load", ": one worker", ": Valkey"], rows)
+                end(everyone.values())
+            self.report.table(f"CPU per command with two workers ({mode})", ["load", *pairs], rows)
 
     def large(self):
         """Measures GET and SET with more keys than fit into the processor's caches. The servers run one at a time to
@@ -169,14 +174,14 @@ class CPU(Benchmark):
 class Floor:
     """Compiles and starts the minimal server in `Floor.swift`."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, threads=1):
         sources = pathlib.Path(__file__).resolve().parents[2]
         header = sources / "Sources/CSystem/include/CSystem.h"
         (folder / "module.modulemap").write_text(f'module CSystem {{ header "{header}" export * }}')
         program, source = folder / "floor", sources / "Tests/bench/Floor.swift"
         subprocess.run(["swiftc", "-O", "-parse-as-library", "-I", folder, "-o", program, source], check=True)
         self.port = free_port()
-        self.process = subprocess.Popen([program, str(self.port)])
+        self.process = subprocess.Popen([program, str(self.port), str(threads)])
         wait_for(self.accepts, what="the floor listens")
 
     def accepts(self):
