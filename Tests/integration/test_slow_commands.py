@@ -1,4 +1,4 @@
-"""With several workers, a slow command does not delay the clients of other workers that use other partitions."""
+"""A slow command does not delay clients with other keys, not even those of its own worker."""
 
 import threading
 import time
@@ -36,10 +36,9 @@ def distant_keys(count):
 
 @pytest.mark.parametrize("rivals", [0, 4], ids=["alone", "with others that wait for its key"])
 @pytest.mark.parametrize("slow", SLOW)
-@pytest.mark.parametrize("count_of_workers", [2, 4])
+@pytest.mark.parametrize("count_of_workers", [1, 2, 4])
 @pytest.mark.slow
 def test_other_clients_are_served_during_a_slow_command(start, count_of_workers, slow, rivals):
-    """The test tolerates delays for the clients of one worker, but not for any others."""
     node = start("apus", workers=count_of_workers, cluster=True)
     node.call("CLUSTER", "ADDSLOTSRANGE", 0, SLOTS - 1)
     wait_for(lambda: "cluster_state:ok" in node.call("CLUSTER", "INFO").decode(), what="the node serves all slots")
@@ -63,8 +62,7 @@ def test_other_clients_are_served_during_a_slow_command(start, count_of_workers,
         assert [rival.read() for rival in waiting] == [1] * rivals
     assert took > 3 * LIMIT, f"{slow} took only {took:.3f} s: the value is too small for this test"
     usual = sorted(sorted(client.waits)[len(client.waits) * 99 // 100] for client in others)
-    free = CLIENTS - CLIENTS // count_of_workers
-    assert usual[free - 1] < LIMIT, f"{slow} took {took:.3f} s; the 99th percentile of each client: {usual}"
+    assert usual[-1] < LIMIT, f"{slow} took {took:.3f} s; the 99th percentile of each client: {usual}"
 
 
 class Client:
