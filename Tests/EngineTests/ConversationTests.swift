@@ -175,6 +175,44 @@ import Testing
     }
 }
 
+@Suite struct `A postponed session` {
+    private let node = TestNode()
+    private var executor: Executor { node.executors[0] }
+
+    @Test(arguments: [(Postponement.busy, true), (.conditions, false), (.pause, false)])
+    func `is resumed by the event that it waits for`(reason: Postponement, isResumedInNextTurn: Bool) {
+        let session = node.session(on: 0)
+        executor.suspend(session, for: .postponed(reason))
+
+        executor.resumeBusySessions()
+        #expect((session.suspension == nil) == isResumedInNextTurn)
+        executor.resumeAfterChangedConditions()
+        #expect(session.suspension == nil)
+        #expect(node.takeLateReply(of: session) == nil)
+    }
+
+    @Test func `still omits the reply after CLIENT REPLY SKIP`() {
+        let session = node.session(on: 0)
+        session.replyMode = .skipping
+        executor.suspend(session, for: .postponed(.pause))
+
+        executor.resumeAfterChangedConditions()
+
+        #expect(session.replyMode == .skipping)
+    }
+
+    @Test(arguments: [Postponement.busy, .conditions, .pause])
+    func `is freed when its client disconnects`(reason: Postponement) {
+        var session = Session(id: 1, worker: 0, now: 0)
+        executor.suspend(session, for: .postponed(reason))
+
+        executor.abandon(session)
+
+        let isFreed = isKnownUniquelyReferenced(&session)
+        #expect(isFreed)
+    }
+}
+
 /// A command whose reply comes from another thread. Like MIGRATE, it pauses a transaction.
 private final class RemoteCommand: Sendable {
     private let tickets = Mutex<[Ticket]>([])

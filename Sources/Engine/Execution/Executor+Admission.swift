@@ -97,8 +97,8 @@ extension Executor {
             // A command that pauses long commands must renew the pause until it runs.
             return .postponed(core.workspaces.arePaused(at: now) ? .busy : .conditions)
         }
-        if self.obstacles.contains(.inSnapshot), let reason = preserveKeys(of: command, arguments, session) {
-            return .postponed(reason)
+        if self.obstacles.contains(.inSnapshot), waitsForSnapshot(command, arguments, session) {
+            return .postponed(.busy)
         }
 
         let wasAsking = obstacles.contains(.asking)
@@ -214,10 +214,8 @@ extension Executor {
 
     /// Whether a command or transaction with these flags must wait because of a pause or `awaitsDecision`.
     func isHeldBack(_ flags: CommandFlags) -> Bool {
-        let pauses = pauses.filter { now < $0.end }
-        if pauses.contains(where: { $0.mode == .all }) { return true }
-        guard !pauses.isEmpty || awaitsDecision else { return false }
-        return !flags.isDisjoint(with: [.write, .mayReplicate])
+        if pauses.contains(where: { $0.mode == .all && now < $0.end }) { return true }
+        return (isPaused || awaitsDecision) && !flags.isDisjoint(with: [.write, .mayReplicate])
     }
 
     private var reasonToHoldBack: Postponement { isPaused ? .pause : .conditions }

@@ -40,6 +40,7 @@ extension Executor {
 
     /// Records the changes of the command that has just run. Those of a transaction or script are recorded together at
     /// its end.
+    @inline(never)
     func log() {
         call.concludeEffects()
         if !isInTransaction { recordEffects() }

@@ -51,8 +51,6 @@ extension Executor {
 
     /// Runs a command of a transaction or script.
     func performInside(_ command: Command, _ arguments: Arguments, _ session: Session) {
-        // Earlier commands may have exchanged databases, and a snapshot may have begun during a pause.
-        if isInSnapshot { _ = preserveKeys(of: command, arguments, nil) }
         readCounter()
         _ = perform(command, arguments, .none, session)
         if session.obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
@@ -91,7 +89,8 @@ extension Executor {
     }
 
     /// Continues a paused transaction, even if its client has disconnected. `late` contains the reply so far.
-    func resume(_ rest: PausedTransaction, of session: Session, after late: LateReply) {
+    func continueTransaction(_ rest: PausedTransaction, after late: LateReply) {
+        let session = late.session
         let isThere = session.suspension != nil
         var isHeld = false
         defer { reply.clear() }
@@ -118,18 +117,17 @@ extension Executor {
         let next = lateReply
         lateReply = nil
         guard isThere, !isHeld else { return }
-        session.suspension = nil
-        if let next { suspend(session, until: next) }
-        if session.suspension == nil { resume(session) }
+        if let next, awaitParts(of: next) { return }
+        resume(session)
     }
 
     /// Continues paused transactions that had to wait until writes are allowed (`isHeldBack`), or for long
     /// commands. Called when conditions have changed.
-    public func resumeHeldTransactions() {
+    func resumeHeldTransactions() {
         guard !heldTransactions.isEmpty else { return }
         let held = heldTransactions
         heldTransactions = []
-        for late in held { if let rest = late.rest { resume(rest, of: late.session, after: late) } }
+        for late in held { if let rest = late.rest { continueTransaction(rest, after: late) } }
     }
 
     private func hasExpired(_ watch: Watch) -> Bool {

@@ -21,22 +21,12 @@ public import Protocol
 public enum Interruption {
     /// The replies so far must be sent before more commands run.
     case mustSendReplies
-    /// The next command cannot run yet, and must be tried again.
+    /// The next command cannot begin yet. The caller suspends the session, or tries again at once.
     case postponed(Postponement)
     /// The last command has begun, and its reply comes later.
     case suspended
     /// The connection must be closed.
     case closes
-}
-
-public enum Postponement {
-    /// A needed partition is locked, or another short delay applies: try again soon.
-    case busy
-    /// Another thread must finish its work, for example with keys in transit: try again when the conditions have
-    /// changed.
-    case conditions
-    /// As `conditions`, but the delay is a pause, which can be very long.
-    case pause
 }
 
 /// The functions that an executor needs from its worker.
@@ -46,9 +36,10 @@ public protocol ExecutorHost: AnyObject {
     /// The time since the machine was started, in milliseconds, suspensions included.
     var bootMilliseconds: Int64 { get }
     var monotonicNanoseconds: Int64 { get }
-    /// Sends the reply to a suspended session's command, and continues with its next commands. May take the bytes out
-    /// of `reply`.
-    func resume(_ session: Session, with reply: ReplyBuffer)
+    /// Continues with the commands of a session that was suspended.
+    ///
+    /// - Parameter reply: the reply to send first; nil if the command was postponed. The host may take its bytes.
+    func resume(_ session: Session, with reply: ReplyBuffer?)
     /// Sends bytes to a client besides its replies.
     func push(_ frame: PushedFrame, to session: Session)
     /// Returns the session of this worker with this number.
@@ -79,10 +70,6 @@ public final class Executor {
     /// The worker's number.
     public let index: Int
     @safe public private(set) unowned(unsafe) var host: any ExecutorHost
-    /// The client whose blocked command is being run again; nil while other commands run.
-    var retriedSessionID: Int64?
-    /// The invalidations that its command has caused. They are posted after its reply.
-    var retryInvalidations: [(message: Message, worker: Int)] = []
     public let reply = ReplyBuffer()
     /// Keeps the content of `reply` while a reply to another session is written there.
     let otherReply = ReplyBuffer()
@@ -200,12 +187,15 @@ public final class Executor {
     var slowScripts: [SlowScript] = []
     /// Whether the worker serves others while its present work waits (`Executor+Stalls`).
     public internal(set) var isStalled = false
-    /// The session whose command is waiting while `isStalled` is true, and its replies so far.
-    public internal(set) var stalledSession: Session?
+    /// The replies so far of the session whose command is stalled.
     let stalledReply = ReplyBuffer(capacity: 1024)
 
     /// Waits of this worker's sessions that have a deadline.
     var deadlines = Deadlines<Wait>()
+    /// The blocked command that is running again; nil while other commands run.
+    var retry: Retry?
+    /// The sessions whose next command has not begun, and must be tried again.
+    var postponed = PostponedSessions()
     /// Waits and watches that have ended, but are still registered because their partitions were not locked.
     var unlisted: [Registration] = []
     /// The reply of the running command, if other threads write a part of it.
@@ -406,6 +396,17 @@ public final class Executor {
         return perform(command, arguments, firstKey, session)
     }
 
+    /// Takes the steps *preserve*, *run* and *log*. The partitions of the command's keys must be locked.
+    ///
+    /// Every command runs here: those of clients, transactions, scripts, files and the primary, and blocked commands
+    /// that are tried again.
+    @inline(__always)
+    func apply(_ command: Command, _ arguments: Arguments, _ firstKey: KeyBatch.Index) {
+        if isInSnapshot { preserveKeys(of: command, arguments) }
+        call.run(command, arguments, preparedKey: firstKey)
+        if call.mustHandleWaits { log() }
+    }
+
     /// Runs a command that takes hardly longer than reading the processor's counter. Consecutive calls of the same
     /// command are timed together.
     @inline(__always)
@@ -418,7 +419,7 @@ public final class Executor {
         if untimed.index != command.index { settle() }
         let mark = reply.mark
         session.lastCommand = command
-        call.run(command, arguments, preparedKey: firstKey)
+        apply(command, arguments, firstKey)
         untimed.add(command.index)
         session.commandCount &+= 1
         let isUsual = !call.mustHandleWaits && !reply.hasNewError && reply.mark &- mark <= Self.quickReplyByteCount
@@ -472,7 +473,7 @@ public final class Executor {
         let (mark, start) = (reply.mark, lastEnd)
         if !isInTransaction { replyStart = mark }
         session.lastCommand = command
-        call.run(command, arguments, preparedKey: firstKey)
+        apply(command, arguments, firstKey)
         readCounter()
         let elapsed = lastEnd &- start
         if call.mustHandleWaits {
@@ -482,10 +483,10 @@ public final class Executor {
         session.commandCount &+= 1
         statistics.count(command.index, ticks: elapsed, isTracked: settings.tracksLatency)
         if reply.hasNewError || elapsed >= latestSlowTicks { noteOutcome(session, ticks: elapsed, since: mark) }
+        if session.suspension != nil { return .suspended }
         if reply.mark &- mark > settings.largeReplyByteCount {
             noteReply(call.command, call.arguments, session, byteCount: reply.mark &- mark)
         }
-        if session.suspension != nil { return .suspended }
         return session.obstacles.isDisjoint(with: [.closing, .killed]) ? nil : .closes
     }
 
@@ -527,7 +528,7 @@ private final class NoHost: ExecutorHost, Sendable {
     var unixMicroseconds: Int64 { 0 }
     var bootMilliseconds: Int64 { 0 }
     var monotonicNanoseconds: Int64 { 0 }
-    func resume(_ session: Session, with reply: ReplyBuffer) {}
+    func resume(_ session: Session, with reply: ReplyBuffer?) {}
     func push(_ frame: PushedFrame, to session: Session) {}
     func session(_ id: Int64) -> Session? { nil }
     func publishOnBus(_ publication: Publication, sharded: Bool) {}

@@ -36,7 +36,6 @@ extension Executor {
         reply.rewind(to: mark)
         // The body may have removed an expired key that other clients wait for.
         let (command, arguments) = (call.command, call.arguments)
-        log()
         serveReady()
         call.restore(command, arguments)
         guard !core.workspaces.arePaused(at: now) else { return .postponed(.busy) }
@@ -44,7 +43,7 @@ extension Executor {
         let long = LongCommand(call, session, in: workspace, outputLimit: settings.outputByteLimit)
         long.borrow(from: call, during: snapshot)
         beginTransit(of: long.keys)
-        session.suspension = .longCommand(long)
+        suspend(session, for: .longCommand(long))
         let (worker, wasSlotMine) = (session.worker, ownsSlot(of: long))
         host.startThread { [core] in
             long.run(timedBy: core.ticks)
@@ -81,7 +80,6 @@ extension Executor {
         if long.ticks >= settings.slowTicks { noteSlow(long.command, long.arguments, long.ticks, session) }
         guard case .longCommand(let present) = session.suspension, present === long else { return }
 
-        session.suspension = nil
         session.commandCount &+= 1
         reply.exchange(with: long.call.reply)
         countFailure(of: long.command, since: 0)

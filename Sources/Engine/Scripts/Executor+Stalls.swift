@@ -22,7 +22,9 @@ extension Executor {
         let (command, arguments, effects) = (call.command, call.arguments, call.effects)
         let callState = (call.now, call.database, call.notesAccess, call.isObserved, call.mustHandleWaits)
 
-        stalledSession = session
+        // A paused transaction is suspended already while its remaining commands run.
+        let suspension = session?.suspension
+        if let session { suspend(session, for: .stalled) }
         (session, isInTransaction, isInScript, lateReply, changedKeys) = (nil, false, false, nil, [])
         (isFollowing, importMap, isStalled, call.effects, call.mustHandleWaits) = (false, nil, true, nil, false)
         reply.exchange(with: stalledReply)
@@ -32,8 +34,9 @@ extension Executor {
         host.serveWhileStalled(includingClients: !slowScripts.isEmpty, sleeps: sleeps)
 
         reply.exchange(with: stalledReply)
-        (isStalled, stalledSession, call.effects) = (false, nil, effects)
+        (isStalled, call.effects) = (false, effects)
         (session, isInTransaction, isInScript, lateReply, replyStart, changedKeys, allowance) = state
+        session?.suspension = suspension
         (hasRecordedInRun, hasUsedData) = results
         (isFollowing, importMap, isReplaying) = origin
         (call.now, call.database, call.notesAccess, call.isObserved, call.mustHandleWaits) = callState

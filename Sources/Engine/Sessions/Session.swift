@@ -56,7 +56,7 @@ open class Session {
     public final var isTrackingTarget = false { didSet { if isTrackingTarget { mayGetPushes = true } } }
     /// Whether the client may get published messages or invalidations.
     public internal(set) final var mayGetPushes = false
-    /// The reason why the reply to the last command comes later; nil if it does not.
+    /// The reason why the client waits; nil if it does not.
     public internal(set) final var suspension: Suspension?
     /// The script of the command that is being admitted; nil if the command names none that exists.
     final var script: Script?
@@ -77,16 +77,6 @@ open class Session {
         case skipping
         /// The client is a replica. A reply would be mixed with the changes, so it ends the connection instead.
         case forbidden
-    }
-
-    /// Why the reply to a command comes later.
-    public enum Suspension {
-        /// The command waits for keys.
-        case keys(Wait)
-        /// Other threads write parts of its reply.
-        case parts(LateReply)
-        /// The command runs on a thread of its own.
-        case longCommand(LongCommand)
     }
 
     /// Conditions that make the next command take the slow path. They are checked together, once per command.
@@ -169,6 +159,17 @@ open class Session {
     open var mayDebug: Bool { true }
 
     public final var sessionAddress: SessionAddress { SessionAddress(worker: worker, id: id) }
+
+    /// Whether the last command has begun, and its reply comes later.
+    public final var awaitsReply: Bool {
+        switch suspension {
+        case nil, .postponed: false
+        case .keys, .parts, .longCommand, .stalled: true
+        }
+    }
+
+    /// Whether the last command keeps its worker from finishing its turn.
+    public final var isStalled: Bool { if case .stalled = suspension { true } else { false } }
 
     /// Whether the last command waits for keys.
     public final var waitsForKeys: Bool { if case .keys = suspension { true } else { false } }

@@ -112,55 +112,46 @@ extension Executor {
 
     // MARK: Preserving
 
-    /// Copies the keys that a command may change, unless the running snapshot has them already.
-    ///
-    /// - Parameter session: nil if the command must not be delayed, because it was blocked or is part of a running
-    ///   transaction or script.
-    /// - Returns: why the command must wait; nil if it may run now.
-    func preserveKeys(of command: Command, _ arguments: Arguments, _ session: Session?) -> Postponement? {
-        guard let snapshot else { return nil }
-        let commands = writes(of: command, arguments, session)
-        if let session, snapshot.slowsCommands(at: now), mustSlowDown(commands, session) { return .busy }
-        // EXEC preserves the keys of each command just before it runs.
-        guard !command.runsTransaction else { return nil }
-        forEachChangedKey(of: commands) { preserve($0, in: $1) }
-        return nil
+    /// Copies the keys that a command may change, unless the running snapshot has them already. EXEC copies none,
+    /// because each of its commands comes here just before it runs.
+    @inline(never)
+    func preserveKeys(of command: Command, _ arguments: Arguments) {
+        guard !command.runsTransaction else { return }
+        forEachChangedKey(of: command, arguments) { preserve($0, in: $1) }
     }
 
-    /// The command if it writes, or the writes of a transaction that it runs.
-    private func writes(of command: Command, _ arguments: Arguments, _ session: Session?) -> [WriteCommand] {
-        guard command.runsTransaction else {
-            return command.mayChangeKeys ? [(command, arguments)] : []
-        }
-        let queued = session?.transaction?.queued ?? []
-        return queued.filter(\.command.mayChangeKeys).map { ($0.command, $0.arguments.arguments) }
-    }
-
-    private typealias WriteCommand = (command: Command, arguments: Arguments)
-
-    private func forEachChangedKey(of commands: [WriteCommand], _ body: (Key, _ database: Int) -> Void) {
-        for write in commands {
-            let databases =
-                write.command.usesOtherDatabases ? 0..<core.partitions.databaseCount : call.database..<call.database + 1
-            write.command.forEachChangedKey(in: write.arguments) { index in
-                let key = core.partitions.key(write.arguments[index])
-                for database in databases { body(key, database) }
-            }
+    private func forEachChangedKey(of command: Command, _ arguments: Arguments, _ body: (Key, _ database: Int) -> Void)
+    {
+        guard command.mayChangeKeys else { return }
+        let databases =
+            command.usesOtherDatabases ? 0..<core.partitions.databaseCount : call.database..<call.database + 1
+        command.forEachChangedKey(in: arguments) { index in
+            let key = core.partitions.key(arguments[index])
+            for database in databases { body(key, database) }
         }
     }
 
-    /// Whether a command must wait for a moment, because it may cause copies while many wait to be written. It waits
-    /// once, for at most `longestDelay`.
-    private func mustSlowDown(_ commands: [WriteCommand], _ session: Session) -> Bool {
-        var causesCopies = false
-        forEachChangedKey(of: commands) { key, database in
-            if call.keyspace(of: key).mayCauseCopies(key, in: database) { causesCopies = true }
-        }
+    /// Whether a command or transaction must wait for a moment, because it may cause copies while many wait to be
+    /// written. It waits once, for at most `longestDelay`.
+    func waitsForSnapshot(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
+        guard snapshot?.slowsCommands(at: now) == true else { return false }
+        let causesCopies =
+            command.runsTransaction
+            ? session.transaction?.queued.contains { mayCauseCopies($0.command, $0.arguments.arguments) } ?? false
+            : mayCauseCopies(command, arguments)
         guard causesCopies else { return false }
         if session.delayEnd == 0 { session.delayEnd = now + Self.longestDelay }
         if now < session.delayEnd { return true }
         session.delayEnd = 0
         return false
+    }
+
+    private func mayCauseCopies(_ command: Command, _ arguments: Arguments) -> Bool {
+        var causesCopies = false
+        forEachChangedKey(of: command, arguments) { key, database in
+            if call.keyspace(of: key).mayCauseCopies(key, in: database) { causesCopies = true }
+        }
+        return causesCopies
     }
 
     /// In milliseconds.

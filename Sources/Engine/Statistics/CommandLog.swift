@@ -81,7 +81,7 @@ extension Executor {
     /// Logs a command whose reply is larger than `commandlog-reply-larger-than`.
     @inline(never)
     func noteReply(_ command: Command, _ arguments: Arguments, _ session: Session, byteCount: Int) {
-        guard byteCount > settings.largeReplyByteCount, session.suspension == nil, !isReplaying else { return }
+        guard byteCount > settings.largeReplyByteCount, !isReplaying else { return }
         let length = settings.largeReplyLogLength
         add(command, arguments, session, to: .largeReply, amount: Int64(byteCount), keeping: length)
     }

@@ -94,18 +94,14 @@ extension Executor {
 
     /// Tells clients that `key` has changed. Its partition is locked.
     func trackChange(of key: Key, _ observers: KeyObservers) {
-        let changer = retriedSessionID ?? session?.id
+        let changer = retry?.sessionID ?? session?.id
         if !observers.tracked.isEmpty { invalidate(HashableBytes(key.bytes), observers, changer: changer) }
         if isBroadcasting { changedKeys.append(ChangedKey(bytes: key.bytes.array, changer: changer)) }
     }
 
     private func invalidate(_ key: HashableBytes, _ observers: KeyObservers, changer: Int64?) {
         core.invalidate(key, observers, changer: changer) { message, worker in
-            if retriedSessionID == nil {
-                post(message, to: worker)
-            } else {
-                retryInvalidations.append((message, worker))
-            }
+            if retry == nil { post(message, to: worker) } else { retry?.invalidations.append((message, worker)) }
         }
         if observers.tracked.isEmpty { observersDidChange(of: observers.partition) }
     }

@@ -1,5 +1,5 @@
-// Commands that wait for keys: suspends their sessions, and runs the commands again when a key may serve them. Also
-// handles messages from other threads, replies that they complete (`LateReply`), and `KeysInTransit`.
+// Commands that wait for keys: registers them, and runs them again when a key may serve them. Also handles messages
+// from other threads, and replies that they complete (`LateReply`).
 //
 // Changed keys are noted while a command runs. After the command, or after the whole transaction, the clients that wait
 // for these keys are served in the order in which they came, before the partitions are unlocked. A client whose command
@@ -7,27 +7,34 @@
 
 internal import Cluster
 public import Commands
-public import Keyspace
+internal import Keyspace
 public import Protocol
+
+/// A blocked command while it runs again.
+struct Retry {
+    let sessionID: Int64
+    /// The invalidations that the command has caused. They are posted after its reply.
+    var invalidations: [(message: Message, worker: Int)] = []
+}
 
 extension Executor {
     /// Whether the running command may block. Commands of a transaction or script never do.
     public var mayWait: Bool { !isInTransaction }
 
-    /// Completes a call: records its changes, serves clients that wait for changed keys, and suspends the session if it
-    /// must wait for keys or for a part of its reply.
+    /// Completes a call: serves clients that wait for changed keys, and suspends the session if it must wait for keys or
+    /// for a part of its reply.
     ///
     /// - Returns: whether its session is suspended.
     @inline(never)
     func attend(_ session: Session, since mark: Int, ticks: UInt64) -> Bool {
-        log()
         if let request = call.waitRequest {
             call.waitRequest = nil
             if let slotMap, slotMap.health == .fail {
                 // `cluster-allow-reads-when-down` allows the read, but the awaited write may never come.
                 slotMap.errorText(.down, slot: 0, for: session.view).map { reply.error($0) }
             } else {
-                suspend(session, for: request, ticks: ticks)
+                let wait = Wait(request, call.command, call.arguments, session, ticks: ticks, in: core.partitions)
+                suspend(session, for: .keys(wait))
             }
         }
         guard !isInTransaction else {
@@ -39,14 +46,13 @@ extension Executor {
         let (command, arguments) = (call.command, call.arguments)
         serveReady()
         call.restore(command, arguments)
-        if let late = lateReply.take() { suspend(session, until: late) }
+        if let late = lateReply.take() { awaitParts(of: late) }
         readCounter()
         return session.suspension != nil
     }
 
-    private func suspend(_ session: Session, for request: WaitRequest, ticks: UInt64) {
-        let wait = Wait(request, call.command, call.arguments, session, ticks: ticks, in: core.partitions)
-        session.suspension = .keys(wait)
+    /// Adds a wait to the deadlines of this worker, and to the lists of its partitions, which must be locked.
+    func register(_ wait: Wait) {
         if wait.deadline != nil { deadlines.insert(wait) }
         wait.partitions.forEach { partition in
             core.observers[partition].waits.add(wait, partition: partition)
@@ -54,13 +60,17 @@ extension Executor {
         }
     }
 
-    /// Moves the command's reply to `late`, and suspends the session until other threads have filled the gaps.
-    func suspend(_ session: Session, until late: LateReply) {
-        guard !reply.hasOverflowed else { return }  // The connection is going to be closed.
+    /// Moves the command's reply to `late`, and suspends its session until other threads have filled the gaps.
+    ///
+    /// - Returns: false if the session need not wait.
+    @discardableResult
+    func awaitParts(of late: LateReply) -> Bool {
+        guard !reply.hasOverflowed else { return false }  // The connection is going to be closed.
         late.setWritten(reply.bytes(since: replyStart))
         reply.rewind(to: replyStart)
         // The parts can arrive early, while a script of the same transaction lets the worker handle messages.
-        if late.isComplete { late.write(to: reply) } else { session.suspension = .parts(late) }
+        if late.isComplete { late.write(to: reply) } else { suspend(late.session, for: .parts(late)) }
+        return !late.isComplete
     }
 
     /// Reads the clock again, for the executor and for the locked partitions.
@@ -112,23 +122,17 @@ extension Executor {
         call.database = wait.database
         // On a replica, only the primary's commands may take elements.
         if isFollowing, wait.command.flags.contains(.write) { return false }
-        if obstacles.contains(.inTransit) && touchesTransit(wait.command, wait.arguments)
-            || preserveKeys(of: wait.command, wait.arguments, nil) != nil
-        {
+        if obstacles.contains(.inTransit) && touchesTransit(wait.command, wait.arguments) {
             core.observers[partition].waits.putOff(item)
             return false
         }
         guard wait.beginTrying() else { return false }
-        (call.notesAccess, retriedSessionID) = (wait.notesAccess, wait.session.id)
-        defer {
-            retriedSessionID = nil
-            for (message, worker) in exchange(&retryInvalidations, with: []) { post(message, to: worker) }
-        }
+        (call.notesAccess, retry) = (wait.notesAccess, Retry(sessionID: wait.session.id))
+        defer { for (message, worker) in retry.take()?.invalidations ?? [] { post(message, to: worker) } }
         let start = core.ticks.now()
         let bytes = writingApart(version: wait.version) { () -> [UInt8]? in
             if isGone, followsRedis70 { return Array("-UNBLOCKED the stream key no longer exists\r\n".utf8) }
-            call.run(wait.command, wait.arguments)
-            log()
+            apply(wait.command, wait.arguments, .none)
             return reply.hasOverflowed ? nil : reply.unsent.array
         }
         let ticks = core.ticks.now() &- start
@@ -183,7 +187,6 @@ extension Executor {
     private func finish(_ wait: Wait, ticks: UInt64, _ write: (ReplyBuffer) -> Void) {
         let session = wait.session
         if wait.deadline != nil { deadlines.remove(wait) }
-        session.suspension = nil
         let total = wait.ticks &+ ticks
         session.commandCount &+= 1
         statistics.count(wait.command.index, ticks: total, isTracked: settings.tracksLatency)
@@ -195,13 +198,6 @@ extension Executor {
             countForSlot(wait.command, wait.arguments, ticks: total, sentByteCount: reply.count)
             resume(session)
         }
-    }
-
-    /// Sends the reply in the buffer to its session. If the reply exceeds the output limit, the connection ends.
-    func resume(_ session: Session) {
-        if reply.hasOverflowed { session.obstacles.insert(.killed) }
-        mute(session, since: 0)
-        host.resume(session, with: reply)
     }
 
     /// Ends the waits that have timed out, and runs the commands again whose retry time has come.
@@ -283,19 +279,6 @@ extension Executor {
         _ = unblock(session) { $0.error(refusal) }
     }
 
-    /// Ends the wait, transaction, watches, subscriptions and tracking of a session whose client has disconnected.
-    public func abandon(_ session: Session) {
-        if case .keys(let wait) = session.suspension {
-            if wait.deadline != nil { deadlines.remove(wait) }
-            if wait.tryEnd() { unlist(.wait(wait)) }
-        }
-        session.suspension = nil
-        session.transaction = nil
-        unwatch(session)
-        endSubscriptions(of: session)
-        if session.tracking != nil { setTracking(nil, for: session) }
-    }
-
     // MARK: Late replies
 
     /// Leaves a gap in the reply for a part that another thread writes.
@@ -310,9 +293,8 @@ extension Executor {
     private func fill(_ ticket: Ticket, with part: [UInt8]) {
         let (session, late) = (ticket.reply.session, ticket.reply)
         guard late.fill(ticket.gap, with: part) else { return }
-        if let rest = late.rest { return resume(rest, of: session, after: late) }
+        if let rest = late.rest { return continueTransaction(rest, after: late) }
         guard case .parts(let present) = session.suspension, present === late else { return }
-        session.suspension = nil
         writingApart(version: session.version) {
             late.write(to: reply)
             if let command = session.lastCommand { countFailure(of: command, since: 0) }
@@ -328,70 +310,5 @@ extension Call {
     public func leaveGap(pausesTransaction: Bool = false) -> Ticket {
         if pausesTransaction, executor.isInTransaction { executor.isTransactionPaused = true }
         return executor.leaveGap()
-    }
-}
-
-// MARK: - Keys in transit
-
-extension Executor {
-    /// Whether a command must wait because it may touch a key in transit.
-    func waitsForTransit(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
-        guard command.runsTransaction else { return touchesTransit(command, arguments) }
-        return session.transaction?.queued.contains { touchesTransit($0.command, $0.arguments.arguments) } ?? false
-    }
-
-    func touchesTransit(_ command: Command, _ arguments: Arguments) -> Bool {
-        var touches = false
-        // A long command must not store its result after CLIENT PAUSE has replied.
-        if mayTouchAnyKey(command, arguments) || command.name == "client|pause" && core.workspaces.areInUse {
-            guard areKeysInTransit else { return false }
-            core.workspaces.pause(at: now)
-            return true
-        }
-        command.forEachKey(in: arguments) { index in
-            let key = core.partitions.key(arguments[index])
-            let observers = core.observers[core.partitions.partition(ofSlot: key.slot)]
-            if observers.transit.contains(key.hash) { touches = true }
-        }
-        return touches
-    }
-
-    /// Whether a key in the locked partitions is in transit.
-    public var areKeysInTransit: Bool {
-        var areThere = false
-        call.hold.set.forEach { if !core.observers[$0].transit.isEmpty { areThere = true } }
-        return areThere
-    }
-
-    func mayTouchAnyKey(_ command: Command, _ arguments: Arguments) -> Bool {
-        switch command.scope {
-        case .allValues, .allKeys, .script: true
-        // A snapshot needs all values of a slot that is flushed, including the lent ones.
-        case .slot: isInSnapshot && command.flags.contains(.write)
-        case .keysAndBeyond(let reachesBeyond): reachesBeyond(arguments)
-        default: false
-        }
-    }
-
-    /// Makes commands that touch `keys` wait until `endTransit`. The partitions must be locked.
-    public func beginTransit(of keys: [Key]) {
-        for key in keys { core.observers[core.partitions.partition(ofSlot: key.slot)].transit.insert(key.hash) }
-        let count = keys.count
-        core.conditions.change { $0.keysInTransit += count }
-        confirmConditions()
-    }
-
-    /// Makes the next `serveReady` retry the blocked commands that were deferred because of keys in transit. All
-    /// partitions must be locked.
-    public func resumeDeferred() {
-        for observers in core.observers where observers.waits.resumeDeferred() { call.mustHandleWaits = true }
-    }
-
-    /// Lets commands use `keys` again after `beginTransit`. Their partitions must be locked.
-    public func endTransit(of keys: [Key]) {
-        for key in keys { core.observers[core.partitions.partition(ofSlot: key.slot)].transit.remove(key.hash) }
-        let count = keys.count
-        core.conditions.change { $0.keysInTransit -= count }
-        confirmConditions()
     }
 }

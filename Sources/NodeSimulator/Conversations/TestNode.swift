@@ -28,8 +28,8 @@ public final class TestNode {
         /// The bodies of threads that have not run yet.
         var threads: [@Sendable () -> Void] = []
 
-        func resume(_ session: Session, with reply: ReplyBuffer) {
-            lateReplies[session.id, default: []].append(reply.unsent)
+        func resume(_ session: Session, with reply: ReplyBuffer?) {
+            if let reply { lateReplies[session.id, default: []].append(reply.unsent) }
         }
         /// Push messages, such as those of Pub/Sub, by session id.
         var pushed: [Int64: [UInt8]] = [:]

@@ -21,8 +21,6 @@ final class Client: Session {
     var isPeerClosed = false
     /// Whether the client is in the worker's list of clients with more to do.
     var isReady = false
-    /// The reason why the client's next command must wait; nil if it need not.
-    var postponement: Postponement?
     var isClosed = false
     /// Replies that the socket did not take at once, or that are held back.
     var pending: ReplyBuffer?
@@ -107,7 +105,6 @@ final class Client: Session {
     /// Whether the client has sent SYNC or PSYNC. Replies would be mixed with the snapshot or the changes.
     var isSynchronized: Bool { replica.map { $0.phase != .introducing } ?? false }
     var isPrimary: Bool { primaryLink != nil }
-    var isPostponed: Bool { postponement != nil }
     var hasOutput: Bool { pending != nil || !pushes.isEmpty }
     var pendingByteCount: Int { (pending?.count ?? 0) + pushes.byteCount + (deferredPushes?.count ?? 0) }
     /// The memory of the output. A shared message counts in full for each client that has not received it.
@@ -117,15 +114,21 @@ final class Client: Session {
 
     /// Whether the client waits for keys, for replicas, for the disk or for changed conditions, as INFO and CLIENT LIST
     /// show it. A client that only waits for a partition does not count: its command has not begun, and begins soon.
-    var isBlocked: Bool { waitsForKeys || waitsForConfirmation || isPostponed && postponement != .busy }
+    var isBlocked: Bool {
+        switch suspension {
+        case .keys, .postponed(.conditions), .postponed(.pause): true
+        case .parts: waitsForConfirmation
+        case .postponed(.busy), .longCommand, .stalled, nil: false
+        }
+    }
 
     /// Whether the connection may be closed as soon as the peer has stopped sending. Held replies, and commands that
     /// wait only for a partition or for other threads, are finished first.
     var endsWithPeer: Bool {
         switch suspension {
+        case .keys, .postponed(.pause), nil: held == nil
         case .parts: waitsForConfirmation
-        case .longCommand: false
-        case .keys, nil: held == nil && (postponement == nil || postponement == .pause)
+        case .postponed(.busy), .postponed(.conditions), .longCommand, .stalled: false
         }
     }
 

@@ -121,7 +121,7 @@ extension Worker {
     func continueServing(_ client: Client) {
         if client.hasOutput { flush(client) }
         if client.isClosed { return }
-        if client.obstacles.contains(.closing), !client.hasOutput, client.suspension == nil { return close(client) }
+        if client.obstacles.contains(.closing), !client.hasOutput, !client.awaitsReply { return close(client) }
         noteMemory(of: client)
         if client.isClosed { return }
         if !client.input.isEmpty, !isHeld(client) { runKept(client) }
@@ -130,8 +130,7 @@ extension Worker {
 
     /// Whether the worker must not read from a client now, because a command or reply waits, or it is closing.
     private func isHeld(_ client: Client) -> Bool {
-        client.suspension != nil || client.isPostponed || client.held != nil
-            || client.obstacles.contains(.closing)
+        client.suspension != nil || client.held != nil || client.obstacles.contains(.closing)
     }
 
     /// Reads and runs requests.
@@ -139,7 +138,7 @@ extension Worker {
         if client.obstacles.contains(.killed) { return close(client) }
         if isHeld(client) {
             // Read nothing now; only check whether the connection must be closed.
-            let isDone = !client.hasOutput && client.suspension == nil
+            let isDone = !client.hasOutput && !client.awaitsReply
             let isLeft = client.isPeerClosed && client.endsWithPeer
             if isLeft || client.obstacles.contains(.closing) && isDone { close(client) }
             return
@@ -224,19 +223,15 @@ extension Worker {
         if client.isClosed { return }
         switch interruption {
         case .mustSendReplies: makeReady(client)
-        case .postponed(let reason): postpone(client, for: reason)
+        case .postponed(let reason):
+            executor.suspend(client, for: .postponed(reason))
+            fallthrough
         case .suspended: if client.isPeerClosed, client.endsWithPeer { close(client) }
         case .closes:
             client.obstacles.insert(.closing)
             if !client.hasOutput || client.obstacles.contains(.killed) { close(client) }
         case nil: checkQueryLimit(client)
         }
-    }
-
-    private func postpone(_ client: Client, for reason: Postponement) {
-        client.postponement = reason
-        guard !client.isPeerClosed || !client.endsWithPeer else { return close(client) }
-        if reason == .busy { blocked.append(client) } else { postponed.append(client) }
     }
 
     private func checkQueryLimit(_ client: Client) {
@@ -283,10 +278,6 @@ extension Worker {
         // Events may refer to the object until the turn ends. Its query and reply buffers are freed now.
         client.discardOutput()
         client.input.release()
-        if client.isPostponed {
-            postponed.removeAll { $0 === client }
-            blocked.removeAll { $0 === client }
-        }
         poller.unwatch(client.file)
         client.transport.close()
         node.clientDidClose()

@@ -147,7 +147,7 @@ extension Worker {
         for client in Array(clients.values) {
             if client.hasOutput { checkOutputLimit(client) }
             guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
-                !client.isSubscriber, client.suspension == nil, !client.isPostponed,
+                !client.isSubscriber, client.suspension == nil,
                 (executor.now - client.lastInteraction) / 1000 > Int64(limit)
             else { continue }
             node.log.verbose("Closing idle client")

@@ -126,8 +126,9 @@ extension Worker {
     /// replica, only the first worker may call this, while no command of the primary is running.
     func markReceivedPosition() {
         importsOfPrimary.removeAll { $0.current.isFinal }
-        // A suspended command is in the change log, but has not ended. The file does not tell which slots are hidden.
-        guard primary?.suspension == nil, importsOfPrimary.isEmpty else { return }
+        // A command that awaits its reply is in the change log, but has not ended. The file does not tell which slots
+        // are hidden.
+        guard primary?.awaitsReply != true, importsOfPrimary.isEmpty else { return }
         node.storage.changeLog.markReceivedPosition()
     }
 
@@ -137,7 +138,7 @@ extension Worker {
         guard let primary, !primary.isClosed, let link = primary.primaryLink else { return }
         let (now, contact) = (executor.now, primary.lastInteraction)
         // While this node does not read, as during CLIENT PAUSE, the silence is not the primary's fault.
-        let isListening = !primary.isPostponed && primary.suspension == nil && !primary.isReadable
+        let isListening = primary.suspension == nil && !primary.isReadable
         if isListening, (now - contact) / 1000 > Int64(configuration.replicationTimeoutSeconds) {
             node.log.warning("MASTER timeout: no data nor PING received...")
             return close(primary)

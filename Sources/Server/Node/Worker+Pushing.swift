@@ -31,7 +31,7 @@ extension Worker {
     /// Closes a client whose output exceeds the hard limit, because a single batch could fill the memory.
     private func applyHardLimit(to client: Client) {
         let limit = configuration.clientOutputBufferLimits[client.isSubscriber ? .pubsub : .normal].hardBytes
-        guard limit > 0, client.pendingByteCount > limit, client !== executor.stalledSession else { return }
+        guard limit > 0, client.pendingByteCount > limit, !client.isStalled else { return }
         flush(client)
         if !client.isClosed { checkOutputLimit(client) }
     }
@@ -45,8 +45,8 @@ extension Worker {
     private func hasIncompleteReply(_ client: Client) -> Bool {
         switch client.suspension {
         case .parts: !client.waitsForConfirmation
-        case .longCommand: true
-        case .keys, nil: client === executor.stalledSession
+        case .longCommand, .stalled: true
+        case .keys, .postponed, nil: false
         }
     }
 

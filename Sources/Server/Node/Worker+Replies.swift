@@ -74,7 +74,7 @@ extension Worker {
         }
         noteMemory(of: client)
         client.softLimitSince = nil
-        if client.obstacles.contains(.closing), client.suspension == nil { close(client) }
+        if client.obstacles.contains(.closing), !client.awaitsReply { close(client) }
     }
 
     /// Writes until the buffer is empty or the socket is full. Returns false if the connection is broken.

@@ -10,16 +10,12 @@ extension Worker {
             if sleeps { usleep(20) }
             return
         }
-        // The arguments of the stalled command may point into the read buffer, and its client must not run another
-        // command.
-        let (buffer, client) = unsafe (readBuffer, executor.stalledSession as? Client)
-        let postponement = client?.postponement
+        // The arguments of the stalled command may point into the read buffer.
+        let buffer = unsafe readBuffer
         unsafe readBuffer = .allocate(byteCount: Self.readByteCount, alignment: 64)
-        client?.postponement = .busy
         defer {
             unsafe readBuffer.deallocate()
             unsafe readBuffer = buffer
-            client?.postponement = postponement
         }
 
         pulse.mark(Clock.coarseMonotonicMilliseconds())
@@ -33,6 +29,6 @@ extension Worker {
     /// Whether a client must stay open until the stall ends, because its input is in use, or closing it needs
     /// partitions.
     func mustOutliveStall(_ client: Client) -> Bool {
-        executor.isStalled && (client === executor.stalledSession || client.sendsChanges)
+        executor.isStalled && (client.isStalled || client.sendsChanges)
     }
 }

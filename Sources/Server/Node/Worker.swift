@@ -27,10 +27,6 @@ final class Worker: @unchecked Sendable {
     var ready: [Client] = []
     /// The ready clients that the present turn has not served yet. The next one is the last.
     private var turn: [Client] = []
-    /// Clients whose next command waits for changed conditions.
-    var postponed: [Client] = []
-    /// Clients whose next command is retried in the next turn, usually because a partition is busy.
-    var blocked: [Client] = []
     /// Whether replies may have to wait for the disk (`appendfsync always`) or for replicas (`replica-write-quorum`).
     var mayHoldReplies = false
     /// Whether the append-only file cannot be written. New writes are refused then, so no reply waits for the disk.
@@ -156,7 +152,7 @@ final class Worker: @unchecked Sendable {
             core.conditions.version == resumedVersion  // A change wakes only workers that already sleep.
         else { return 0 }
         // No message reports the end of another worker's slow command, so the worker tries again after a millisecond.
-        guard blocked.isEmpty else { return 1 }
+        if executor.hasBusySessions { return 1 }
         let time = max(0, min(housekeeping.nextTime, executor.firstDeadline) - executor.now)
         guard pushedClients.isEmpty else { return Int32(clamping: min(time, (timeToNextPushes + 999_999) / 1_000_000)) }
         return Int32(clamping: time)
@@ -195,22 +191,11 @@ final class Worker: @unchecked Sendable {
             executor.endLostSubscriptions()
             for client in clients.values where client.waitsForKeys { executor.redirectWait(of: client) }
         }
-        executor.resumeHeldTransactions()
-        resume(&postponed)
-    }
-
-    private func resume(_ list: inout [Client]) {
-        guard !list.isEmpty else { return }
-        let resumed = list
-        list = []
-        for client in resumed where !client.isClosed {
-            client.postponement = nil
-            makeReady(client)
-        }
+        executor.resumeAfterChangedConditions()
     }
 
     private func continueReady() {
-        resume(&blocked)
+        if executor.hasBusySessions { executor.resumeBusySessions() }
         if turn.isEmpty, !ready.isEmpty {
             swap(&turn, &ready)
             turn.reverse()
@@ -227,9 +212,10 @@ extension Worker: ExecutorHost {
     var bootMilliseconds: Int64 { Clock.bootMilliseconds() }
     var monotonicNanoseconds: Int64 { Clock.monotonicNanoseconds() }
 
-    func resume(_ session: Session, with reply: ReplyBuffer) {
+    func resume(_ session: Session, with reply: ReplyBuffer?) {
         let client = unsafe unsafeDowncast(session, to: Client.self)
         guard !client.isClosed else { return }
+        guard let reply else { return makeReady(client) }
         guard !client.obstacles.contains(.killed) else { return close(client) }
         // A write that began before the disk failed must not be confirmed with `appendfsync always`.
         let isUnsaved = isDiskFailing && node.storage.appendOnlyFile.holdsReplies

@@ -1,0 +1,91 @@
+// The one way in which a client waits: `suspend` sets its session aside, and `resume` gives it back to the worker.
+//
+// No thread waits with the client, and the worker reads no requests from it meanwhile. If the client disconnects,
+// `abandon` ends its wait at once.
+
+internal import Commands
+internal import Keyspace
+internal import Protocol
+
+/// Why a session waits.
+public enum Suspension {
+    /// Its next command has not begun, and must be tried again.
+    case postponed(Postponement)
+    /// Its command waits for keys.
+    case keys(Wait)
+    /// Other threads write parts of its reply, or report that replicas or the disk have reached an offset.
+    case parts(LateReply)
+    /// Its command runs on a thread of its own.
+    case longCommand(LongCommand)
+    /// Its command is still on the worker's stack, while the worker serves others (`Executor+Stalls`).
+    case stalled
+}
+
+/// Why a command cannot begin yet.
+public enum Postponement: Sendable {
+    /// A needed partition is locked, or another short delay applies: try again in the worker's next turn.
+    case busy
+    /// Another thread must finish its work, for example with keys in transit: try again when the conditions have
+    /// changed.
+    case conditions
+    /// As `conditions`, but the delay is a pause, which can be very long.
+    case pause
+}
+
+/// The postponed sessions of a worker, in the order in which they came.
+struct PostponedSessions {
+    var untilNextTurn: [Session] = []
+    var untilConditionsChange: [Session] = []
+}
+
+extension Executor {
+    /// Sets a session aside. For `Suspension.keys`, the partitions of the keys must be locked.
+    public func suspend(_ session: Session, for suspension: Suspension) {
+        session.suspension = suspension
+        switch suspension {
+        case .postponed(.busy): postponed.untilNextTurn.append(session)
+        case .postponed: postponed.untilConditionsChange.append(session)
+        case .keys(let wait): register(wait)
+        case .parts, .longCommand, .stalled: break  // The work that the session waits for refers to it.
+        }
+    }
+
+    /// Ends the suspension of a session, and sends it the content of `reply` if its command has run. If the reply
+    /// exceeds the output limit, the connection ends.
+    func resume(_ session: Session) {
+        let hasRun = session.awaitsReply
+        session.suspension = nil
+        guard hasRun else { return host.resume(session, with: nil) }
+        if reply.hasOverflowed { session.obstacles.insert(.killed) }
+        mute(session, since: 0)
+        host.resume(session, with: reply)
+    }
+
+    /// Whether the worker's next turn must try commands again.
+    public var hasBusySessions: Bool { !postponed.untilNextTurn.isEmpty }
+
+    /// Resumes the sessions that were postponed for a short delay. Called in each turn of the worker.
+    public func resumeBusySessions() { exchange(&postponed.untilNextTurn, with: []).forEach(resume) }
+
+    /// Continues the transactions and commands that have waited for changed conditions.
+    public func resumeAfterChangedConditions() {
+        resumeHeldTransactions()
+        exchange(&postponed.untilConditionsChange, with: []).forEach(resume)
+    }
+
+    /// Ends the wait, transaction, watches, subscriptions and tracking of a session whose client has disconnected.
+    public func abandon(_ session: Session) {
+        switch session.suspension.take() {
+        case .postponed(.busy): postponed.untilNextTurn.removeAll { $0 === session }
+        case .postponed: postponed.untilConditionsChange.removeAll { $0 === session }
+        case .keys(let wait):
+            if wait.deadline != nil { deadlines.remove(wait) }
+            if wait.tryEnd() { unlist(.wait(wait)) }
+        case .parts, .longCommand, .stalled, nil: break  // The work goes on, and its reply is dropped.
+        }
+        session.transaction = nil
+        unwatch(session)
+        endSubscriptions(of: session)
+        if session.tracking != nil { setTracking(nil, for: session) }
+    }
+}

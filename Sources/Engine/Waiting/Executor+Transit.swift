@@ -1,0 +1,68 @@
+// Makes commands wait while another thread works with their keys (`KeysInTransit`), as for MIGRATE or a long command.
+
+internal import Commands
+public import Keyspace
+internal import Protocol
+
+extension Executor {
+    /// Whether a command must wait because it may touch a key in transit.
+    func waitsForTransit(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
+        guard command.runsTransaction else { return touchesTransit(command, arguments) }
+        return session.transaction?.queued.contains { touchesTransit($0.command, $0.arguments.arguments) } ?? false
+    }
+
+    func touchesTransit(_ command: Command, _ arguments: Arguments) -> Bool {
+        var touches = false
+        // A long command must not store its result after CLIENT PAUSE has replied.
+        if mayTouchAnyKey(command, arguments) || command.name == "client|pause" && core.workspaces.areInUse {
+            guard areKeysInTransit else { return false }
+            core.workspaces.pause(at: now)
+            return true
+        }
+        command.forEachKey(in: arguments) { index in
+            let key = core.partitions.key(arguments[index])
+            let observers = core.observers[core.partitions.partition(ofSlot: key.slot)]
+            if observers.transit.contains(key.hash) { touches = true }
+        }
+        return touches
+    }
+
+    /// Whether a key in the locked partitions is in transit.
+    public var areKeysInTransit: Bool {
+        var areThere = false
+        call.hold.set.forEach { if !core.observers[$0].transit.isEmpty { areThere = true } }
+        return areThere
+    }
+
+    func mayTouchAnyKey(_ command: Command, _ arguments: Arguments) -> Bool {
+        switch command.scope {
+        case .allValues, .allKeys, .script: true
+        // A snapshot needs all values of a slot that is flushed, including the lent ones.
+        case .slot: isInSnapshot && command.flags.contains(.write)
+        case .keysAndBeyond(let reachesBeyond): reachesBeyond(arguments)
+        default: false
+        }
+    }
+
+    /// Makes commands that touch `keys` wait until `endTransit`. The partitions must be locked.
+    public func beginTransit(of keys: [Key]) {
+        for key in keys { core.observers[core.partitions.partition(ofSlot: key.slot)].transit.insert(key.hash) }
+        let count = keys.count
+        core.conditions.change { $0.keysInTransit += count }
+        confirmConditions()
+    }
+
+    /// Makes the next `serveReady` retry the blocked commands that were deferred because of keys in transit. All
+    /// partitions must be locked.
+    public func resumeDeferred() {
+        for observers in core.observers where observers.waits.resumeDeferred() { call.mustHandleWaits = true }
+    }
+
+    /// Lets commands use `keys` again after `beginTransit`. Their partitions must be locked.
+    public func endTransit(of keys: [Key]) {
+        for key in keys { core.observers[core.partitions.partition(ofSlot: key.slot)].transit.remove(key.hash) }
+        let count = keys.count
+        core.conditions.change { $0.keysInTransit -= count }
+        confirmConditions()
+    }
+}
