@@ -8,31 +8,33 @@ extension Keyspace {
     /// tags, and finally the elements that will be looked up in large collections. For a single key, only the bucket is
     /// prefetched.
     public func prepare(_ keys: KeyBatch, in database: Int) {
-        // Each branch inlines its own loop, so that the call of `hashSlot` costs no registers outside a cluster.
-        if usesHashSlots {
-            prepare(keys, in: database) { bytes, _ in hashSlot(of: bytes) }
-        } else {
-            prepare(keys, in: database) { _, hash in locator.slotOutsideCluster(of: hash) }
-        }
-        guard keys.count > 1 else { return }
-        for index in 0..<keys.count {
-            let (slot, hash) = unsafe (keys.base[index].slot, keys.base[index].hash)
-            self[database][slot].prefetchEntry(hash)
-        }
+        if usesHashSlots { prepareInCluster(keys, in: database) } else { prepare(keys, inOnly: self[database][0]) }
         if keys.elementCount > 1 { prefetchElements(of: keys, in: database) }
     }
 
-    @inline(__always)
-    private func prepare(_ keys: KeyBatch, in database: Int, slot: (Bytes, UInt64) -> Int) {
-        let hasher = environment.hasher
-        for index in 0..<keys.count {
-            let bytes = unsafe keys.base[index].bytes
-            let hash = hasher.hash(of: bytes)
-            let slot = slot(bytes, hash)
-            unsafe keys.base[index].slot = slot
-            unsafe keys.base[index].hash = hash
+    private func prepareInCluster(_ keys: KeyBatch, in database: Int) {
+        let (hasher, base, count) = unsafe (environment.hasher, keys.base, keys.count)
+        for index in 0..<count {
+            let bytes = unsafe base[index].bytes
+            let (hash, slot) = (hasher.hash(of: bytes), hashSlot(of: bytes))
+            unsafe (base[index].hash, base[index].slot) = (hash, slot)
             self[database][slot].prefetchBucket(hash)
         }
+        guard count > 1 else { return }
+        for index in 0..<count { unsafe self[database][base[index].slot].prefetchEntry(base[index].hash) }
+    }
+
+    /// Outside a cluster, a database has one table. These loops keep it in registers, and call no function.
+    @inline(__always)
+    private func prepare(_ keys: KeyBatch, inOnly table: Table) {
+        let (hasher, base, count) = unsafe (environment.hasher, keys.base, keys.count)
+        for index in 0..<count {
+            let hash = unsafe hasher.hash(of: base[index].bytes)
+            unsafe (base[index].hash, base[index].slot) = (hash, locator.slotOutsideCluster(of: hash))
+            table.prefetchBucket(hash)
+        }
+        guard count > 1 else { return }
+        for index in 0..<count { unsafe table.prefetchEntry(base[index].hash) }
     }
 
     /// Prefetches consecutive elements of the batch that belong to the same collection. A single element is skipped,

@@ -300,8 +300,8 @@ extension Table {
     @inline(__always)
     func prefetchBucket(_ hash: UInt64) {
         guard !buckets.isEmpty else { return }
-        buckets[hash].prefetch()
         oldBucket(of: hash)?.prefetch()
+        buckets[hash].prefetch()
     }
 
     /// Prefetches the entries that may have this hash. If the first bucket has none, prefetches the chained bucket.
@@ -309,9 +309,9 @@ extension Table {
     func prefetchEntry(_ hash: UInt64) {
         guard !buckets.isEmpty else { return }
         let (tag, head) = (Bucket.tag(of: hash), buckets[hash])
+        if let bucket = oldBucket(of: hash) { bucket.prefetchEntries(bucket.matches(tag)) }
         let matches = head.matches(tag)
         if matches.first == nil { head.child?.prefetch() } else { head.prefetchEntries(matches) }
-        if let bucket = oldBucket(of: hash) { bucket.prefetchEntries(bucket.matches(tag)) }
     }
 }
 

@@ -217,8 +217,6 @@ public final class Executor {
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.
     private let prepared = PreparedRequests()
-    /// Why the run ends. Valid after `execute` has returned false.
-    private var interruption: Interruption?
     /// After this many bytes of replies, a run stops at the end of its batch, so that they are sent. Otherwise one
     /// pipeline of large values could fill the memory.
     private static let replyLimitOfRun = 1 << 20
@@ -277,10 +275,9 @@ public final class Executor {
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
             if settings.notesUseOfData, !hasUsedData { hasUsedData = prepared.useData }
             readCounter()
-            for index in 0..<prepared.count where !execute(prepared[index], session) {
+            if let (index, interruption) = executeBatch(session) {
                 session.partial = PartialRequest()
                 switch interruption {
-                case nil: break
                 case .closes: return (input.count, interruption)
                 case .suspended: return (requests.endOffset(of: index), interruption)
                 case .postponed, .mustSendReplies:
@@ -349,18 +346,25 @@ public final class Executor {
 
     // MARK: One command
 
-    /// - Returns: whether the run continues. If not, `interruption` has the reason.
-    private func execute(_ request: PreparedRequest, _ session: Session) -> Bool {
-        guard let command = unsafe request.command else {
-            interruption = refuseUnknown(request.arguments, session)
-            return interruption == nil
+    /// Runs the prepared requests in order.
+    ///
+    /// - Returns: the request that has ended the run, and the reason; nil if all have run.
+    @inline(never)
+    private func executeBatch(_ session: Session) -> (index: Int, interruption: Interruption)? {
+        for index in 0..<prepared.count {
+            let request = prepared[index]
+            func run(_ command: Command) -> Interruption? {
+                execute(command, request.arguments, request.firstKey, session)
+            }
+            let interruption =
+                if let command = unsafe request.command {
+                    unsafe command._withUnsafeGuaranteedRef(run)
+                } else {
+                    refuseUnknown(request.arguments, session)
+                }
+            if let interruption { return (index, interruption) }
         }
-        let interruption = unsafe command._withUnsafeGuaranteedRef {
-            execute($0, request.arguments, request.firstKey, session)
-        }
-        if interruption == nil { return true }
-        self.interruption = interruption
-        return false
+        return nil
     }
 
     @inline(__always)

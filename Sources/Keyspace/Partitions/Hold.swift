@@ -8,7 +8,7 @@
 public struct Hold: ~Copyable {
     private let keyspaces: UnsafeMutablePointer<Unmanaged<Keyspace>>
     private let locks: PartitionLocks
-    private let partitionMask: Int
+    @usableFromInline let partitionMask: Int
     /// The locked partitions.
     public private(set) var set: PartitionSet
     /// Whether these partitions have observers: clients that watch, wait for or cache keys, or keyspace events.
@@ -58,8 +58,8 @@ public struct Hold: ~Copyable {
         return true
     }
 
-    /// Whether the partition of `slot` is locked.
-    @inline(__always)
+    /// Whether the partition of `slot` is locked. As a call, this takes 20 more instructions per command.
+    @inlinable
     public func covers(slot: Int) -> Bool { set.contains(slot & partitionMask) }
 
     /// The keyspace with the keys of `slot`, whose partition must be locked.

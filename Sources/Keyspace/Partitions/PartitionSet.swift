@@ -2,7 +2,7 @@
 
 /// A set of partition numbers, each below 64.
 public struct PartitionSet: Equatable, Sendable {
-    private(set) var bits: UInt64
+    @usableFromInline private(set) var bits: UInt64
 
     private init(bits: UInt64) { self.bits = bits }
 
@@ -22,7 +22,7 @@ public struct PartitionSet: Equatable, Sendable {
     public var count: Int { bits.nonzeroBitCount }
     public var first: Int? { bits == 0 ? nil : bits.trailingZeroBitCount }
 
-    @inline(__always)
+    @inlinable
     public func contains(_ index: Int) -> Bool { bits >> UInt64(truncatingIfNeeded: index & 63) & 1 != 0 }
 
     @inline(__always)

@@ -44,10 +44,11 @@ extension Worker {
     }
 
     /// Whether the replies of a waiting client may leave.
-    var canReleaseReplies: Bool {
-        guard let first = heldClients.first else { return false }
+    var canReleaseReplies: Bool { @inline(__always) get { !heldClients.isEmpty && mayReleaseAny() } }
+
+    private func mayReleaseAny() -> Bool {
         // The disk confirms the changes in their order. Replies that wait only for the disk may overtake others.
-        return node.replication.writeQuorum.isOn ? heldClients.contains(where: mayRelease) : mayRelease(first)
+        node.replication.writeQuorum.isOn ? heldClients.contains(where: mayRelease) : mayRelease(heldClients[0])
     }
 
     private func mayRelease(_ client: Client) -> Bool {
