@@ -168,6 +168,8 @@ PATCHES = [
     # workers, they must wait for the earlier request.
     ("unit/type/list", "$rd1 brpoplpush blist{t} target1{t} 0", "&; wait_for_blocked_clients_count 1"),
     ("unit/type/list", "$rd2 brpoplpush blist{t} target2{t} 0", "&; wait_for_blocked_clients_count 2"),
+    ("unit/type/stream-cgroups", '$rd XREAD BLOCK 0 STREAMS mystream "$"', "&; wait_for_blocked_clients_count 1"),
+    ("unit/type/stream-cgroups", 'Alice BLOCK 0 STREAMS mystream ">"', "&; wait_for_blocked_clients_count 1"),
     ("unit/client-eviction", "catch {client_field obuf-client1 name} e", "after 200; &"),
     ("integration/shutdown", "$rd2 shutdown", "&; wait_for_condition 100 10 {[s -1 blocked_clients] == 2} else {}"),
     ("unit/obuf-limits", "set clients [r client list]\n        assert_no_match", "after 200; &"),
