@@ -213,12 +213,19 @@ import Testing
     }
 }
 
+@Suite struct `Additional commands of a test node` {
+    @Test func `do not renumber the commands that it shares with other nodes`() {
+        let usual = TestNode().core.table.all.map(\.name)
+
+        #expect(TestNode(others: ScriptCommands.all).core.table.all.map(\.name).starts(with: usual))
+    }
+}
+
 /// A command whose reply comes from another thread. Like MIGRATE, it pauses a transaction.
 private final class RemoteCommand: Sendable {
     private let tickets = Mutex<[Ticket]>([])
 
-    /// The command ZZREMOTE. Its name sorts last, so adding it to a table does not renumber the other commands, which
-    /// concurrent tests share.
+    /// The command ZZREMOTE.
     var command: Command {
         Command("zzremote", "", arity: .exactly(1), flags: [], group: .generic, since: "1", scope: .nothing) { call in
             let ticket = call.leaveGap(pausesTransaction: true)

@@ -32,15 +32,18 @@ public final class CommandTable: @unchecked Sendable {
         var isPlain: Bool { plainName == name }
     }
 
-    /// - Parameter renamings: the `rename-command` lines in their order. An empty new name removes the command.
-    public init(families: [[Command]], renamings: [(old: String, new: String)] = []) {
+    /// - Parameters:
+    ///   - extras: commands that are numbered last. A command has one `index` in the whole process, so tables that exist
+    ///     at the same time, as in tests, must not give it a number that another table lacks.
+    ///   - renamings: the `rename-command` lines in their order. An empty new name removes the command.
+    public init(families: [[Command]], extras: [Command] = [], renamings: [(old: String, new: String)] = []) {
         var named: [String: Command] = [:]
-        for command in families.joined() { named[command.name] = command }
+        let declared = families.joined().sorted { $0.name < $1.name } + extras
+        for command in declared { named[command.name] = command }
         for (old, new) in renamings {
             let command = named.removeValue(forKey: old)
             if !new.isEmpty { named[new] = command }
         }
-        let declared = families.joined().sorted { $0.name < $1.name }
         all = declared.flatMap { [$0] + $0.shownSubcommands.sorted { $0.name < $1.name } }
         for (index, command) in all.enumerated() {
             command.index = index

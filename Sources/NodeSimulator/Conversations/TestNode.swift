@@ -59,12 +59,14 @@ public final class TestNode {
     }
 
     static func table(adding others: [Command] = []) -> CommandTable {
-        CommandTable(families: [
-            StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
-            HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
-            SortCommands.all, TransactionCommands.all, PubSubCommands.all,
-            others,
-        ])
+        CommandTable(
+            families: [
+                StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
+                HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
+                SortCommands.all, TransactionCommands.all, PubSubCommands.all,
+            ],
+            extras: others
+        )
     }
 
     init(_ table: CommandTable, workers: Int, cluster: Bool, seed: UInt64) {
