@@ -1,5 +1,6 @@
 // Tests that a replica never gets bytes of a new history under the old replication ID.
 
+import Commands
 import Configuration
 import Engine
 import Keyspace
@@ -12,9 +13,14 @@ private let oldID = String(repeating: "a", count: 40)
 private let newID = String(repeating: "b", count: 40)
 private let ping = "*1\r\n$4\r\nPING\r\n"
 
+/// The only command of these nodes. A table of all commands would renumber those that concurrent tests use.
+private let idle = Command("idle", "", arity: .exactly(1), flags: [], group: .generic, since: "1", scope: .nothing) {
+    _ in
+}
+
 /// A node without threads that follows `oldID`. It has one replica, and both are at offset 100.
 private final class Chain {
-    private let node = Node(configuration: Configuration(), families: CommandFamilies.all, log: Log())
+    private let node = Node(configuration: Configuration(), families: [[idle]], log: Log())
 
     init() {
         follow(oldID, snapshotDatabase: 0)
