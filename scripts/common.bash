@@ -40,16 +40,18 @@ build_release() {
     (cd "$root" && swift build -c release --product apus)
 }
 
-# Sets $python to the interpreter of a virtual environment with Celery, redis-py, pytest and pytest-xdist.
+# Sets $python to the interpreter of a virtual environment with the packages of scripts/requirements.txt.
+# The environment keeps a copy of that file, which shows when the packages must be installed again.
 need_python() {
     need_packages python3-venv
     python=$cache/venv/bin/python
     [ -x "$python" ] || python3 -m venv --system-site-packages "$cache/venv"
-    local missing=() package
-    for package in celery redis pytest pytest-xdist; do
-        "$python" -c "import ${package#pytest-}" 2>/dev/null || missing+=("$package")
-    done
-    [ ${#missing[@]} -eq 0 ] || "$python" -m pip install --quiet --disable-pip-version-check "${missing[@]}"
+    local wanted=$root/scripts/requirements.txt installed=$cache/venv/requirements.txt
+    cmp -s "$wanted" "$installed" && return
+    say "installing Python packages"
+    "$python" -m pip install --quiet --disable-pip-version-check --no-warn-conflicts --requirement "$wanted" ||
+        fail "the packages of $wanted could not be installed"
+    cp "$wanted" "$installed"
 }
 
 # Installs the Valkey server from conda-forge. Without micromamba, tests and measurements leave Valkey out.
