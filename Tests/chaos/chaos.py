@@ -1,0 +1,126 @@
+"""Kills, stops and separates the nodes of real clusters during failovers and slot migrations, while clients write.
+
+It checks that no acknowledged write is lost, doubled or reordered, that no value vanishes after a read has shown it,
+and that the cluster recovers by itself. A seed repeats the choice of faults, but not the timing of the servers.
+"""
+
+import argparse
+import ctypes
+import itertools
+import math
+import random
+import signal
+import subprocess
+import sys
+import time
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import replace
+from functools import partial
+
+from network import Network
+from settings import Goal, Settings
+from trial import Tally, Trial
+
+PR_SET_PDEATHSIG = 1
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="./test chaos", description=__doc__)
+    add = parser.add_argument
+    add("--seconds", type=float, help="how long each cluster begins new rounds (60, or no limit with a goal)")
+    add("--faults", type=int, default=0, help="goal: run until all clusters together had this many faults")
+    add("--writes", type=int, default=0, help="goal: run until they have acknowledged this many writes")
+    add("--seed", type=int, default=random.randrange(10**9), help="of the first cluster (random)")
+    add("--replicas", type=int, choices=[1, 2], default=2, help="per shard (2)")
+    add("--workers", type=int, default=1, help="per node (1)")
+    add("--append-only", choices=["off", "everysec", "always"], default="off", help="(off)")
+    add("--quorum", type=int, choices=[0, 1, 2], default=1, help="0 ends at the first loss, and fails without one (1)")
+    add("--matrix", action="store_true", help="1 and 2 replicas, 1 and 4 workers, with and without append-only file")
+    add("--jobs", type=int, default=1, help="how many clusters run side by side (1)")
+    add("--rate", type=int, default=300, help="requests per second and cluster, apart from short bursts (300)")
+    add("--recovery-seconds", type=float, default=120, help="how long a cluster may take to recover (120)")
+    add("--keep-going", action="store_true", help="replace a cluster that has failed by a new one")
+    arguments = parser.parse_args()
+    if arguments.quorum > (1 if arguments.matrix else arguments.replicas):
+        parser.error("the quorum is greater than the number of replicas")
+    if min(arguments.jobs, arguments.rate, arguments.workers) < 1:
+        parser.error("--jobs, --rate and --workers must be at least 1")
+    return arguments
+
+
+def settings_of_jobs(arguments: argparse.Namespace) -> list[Settings]:
+    variants = [(arguments.replicas, arguments.workers, arguments.append_only)] * arguments.jobs
+    if arguments.matrix:
+        # Both ways to sync the file meet each number of replicas and each number of workers.
+        with_file = [(1, 1, "everysec"), (1, 4, "always"), (2, 1, "always"), (2, 4, "everysec")]
+        variants = [*itertools.product([1, 2], [1, 4], ["off"]), *with_file]
+    return [
+        Settings(seed, replicas, workers, append_only, arguments.quorum, arguments.rate, arguments.recovery_seconds)
+        for seed, (replicas, workers, append_only) in enumerate(variants, arguments.seed)
+    ]
+
+
+def end_with_parent() -> None:
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
+def run_job(settings: Settings, goal: Goal, keeps_going: bool) -> Tally:
+    """Runs in a child process, and moves it to a new network namespace."""
+    network, total, start = Network(), Tally(), time.monotonic()
+
+    def is_enough(running: Tally) -> bool:
+        counts = total.counts + running.counts
+        return time.monotonic() - start >= goal.seconds or goal.is_reached(counts["faults"], counts["writes"])
+
+    seed, later_seeds = settings.seed, random.Random(settings.seed)
+    while True:
+        trial = Trial(replace(settings, seed=seed), network)
+        trial.run(is_enough)
+        total.add(trial.tally)
+        has_result = total.counts["failures"] or total.counts["lost"]
+        if is_enough(Tally()) or (has_result and not keeps_going) or not trial.tally.counts["rounds"]:
+            break
+        seed = later_seeds.randrange(10**9)
+    print(f"{settings}: {total}, {time.monotonic() - start:.0f} s", flush=True)
+    return total
+
+
+def verdict(total: Tally, arguments: argparse.Namespace) -> tuple[bool, str]:
+    if total.counts["failures"]:
+        return False, "failed"
+    if arguments.quorum == 0:
+        has_losses = total.counts["lost"] > 0
+        return has_losses, "passed, as losses are expected" if has_losses else "failed, as losses are expected"
+    if total.counts["faults"] < arguments.faults or total.counts["writes"] < arguments.writes:
+        return False, "failed to reach the goal in time"
+    return True, "passed"
+
+
+def main() -> int:
+    arguments = parse_arguments()
+    # Ctrl-C ends this process at once. The kernel then kills the jobs and their servers.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    probe = subprocess.run(["unshare", "--net", "true"], capture_output=True, text=True)
+    if probe.returncode != 0:
+        print(f"chaos skipped: it needs a network namespace, which root can create ({probe.stderr.strip()})")
+        return 0
+
+    jobs = settings_of_jobs(arguments)
+    goal = Goal(math.inf, math.ceil(arguments.faults / len(jobs)), math.ceil(arguments.writes / len(jobs)))
+    if arguments.seconds is not None or not goal.has_counts:
+        goal = replace(goal, seconds=60 if arguments.seconds is None else arguments.seconds)
+    print(f"seed {arguments.seed}", flush=True)
+    total = Tally()
+    with ProcessPoolExecutor(arguments.jobs, initializer=end_with_parent) as pool:
+        for tally in pool.map(partial(run_job, goal=goal, keeps_going=arguments.keep_going), jobs):
+            total.add(tally)
+
+    for error, count in total.other_errors.most_common():
+        print(f"{count} requests got this reply, which counts as an unknown outcome: {error}")
+    has_passed, words = verdict(total, arguments)
+    print(f"chaos {words}: {total}")
+    return 0 if has_passed else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,100 @@
+"""Starts, stops and kills one server, which has its own loopback address and folder."""
+
+import os
+import shlex
+import signal
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from settings import Settings
+from wire import Closed, Error, Wire
+
+PORT = 7000
+BUS_PORT = PORT + 10000
+ROOT = Path(__file__).resolve().parents[2]
+COMMAND = shlex.split(os.environ.get("APUS_SERVER", "")) or [str(ROOT / ".build/release/apus"), "server"]
+
+
+class Unsettled(Exception):
+    """The cluster is not in the expected state, but may still reach it."""
+
+
+class Exited(Exception):
+    """A server has ended, and the test did not kill it."""
+
+
+class Server:
+    def __init__(self, shard: int, number: int, folder: Path, settings: Settings) -> None:
+        self.shard = shard
+        #: The letter names the shard.
+        self.name = f"{chr(ord('a') + shard)}{number}"
+        self.host = f"127.0.{shard + 1}.{number}"
+        self.identifier = ""
+        self.folder = folder / self.name
+        self.folder.mkdir()
+        own = {"port": PORT, "bind": self.host, "bind-source-addr": self.host, "dir": self.folder}
+        directives = settings.directives() | own
+        self._options = [word for name, value in directives.items() for word in (f"--{name}", str(value))]
+        self._process: subprocess.Popen[bytes] | None = None
+        self._is_killed = False
+
+    def __repr__(self) -> str:
+        return self.name
+
+    def start(self) -> None:
+        """Starts the process, and does not wait until it listens."""
+        self.wait_for_end()
+        with (self.folder / "output.log").open("ab") as log:
+            # setpriv makes the kernel kill the server when this process ends.
+            self._process = subprocess.Popen(
+                ["setpriv", "--pdeathsig", "KILL", *COMMAND, *self._options],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                process_group=0,
+            )
+        self._is_killed = False
+
+    def kill(self) -> None:
+        self.send_signal(signal.SIGKILL)
+        self._is_killed = True
+
+    def send_signal(self, number: signal.Signals) -> None:
+        """Signals the server and its children, which write snapshots."""
+        if self._process and self._process.poll() is None:
+            os.killpg(self._process.pid, number)
+
+    def wait_for_end(self) -> None:
+        if self._process:
+            self._process.wait()
+        self.check_process()
+
+    def check_process(self) -> None:
+        """Raises Exited if the process has ended by itself."""
+        code = self._process.poll() if self._process else None
+        if code is not None and not (self._is_killed and code == -signal.SIGKILL):
+            raise Exited(f"{self} has ended by itself with the code {code}")
+
+    def connect(self, timeout_seconds: float) -> Wire:
+        return Wire((self.host, PORT), timeout_seconds)
+
+    def pipeline(self, commands: Sequence[Sequence[object]]) -> list[Any]:
+        """Returns the replies. Raises Unsettled if one is missing or an error."""
+        try:
+            with self.connect(10) as wire:
+                replies: list[Any] = wire.pipeline(commands)
+        except (OSError, Closed) as error:
+            raise Unsettled(f"{self} does not answer: {error!r}") from error
+        for words, reply in zip(commands, replies, strict=True):
+            if isinstance(reply, Error):
+                raise Unsettled(f"{self} answers {words} with {reply}")
+        return replies
+
+    def call(self, *words: object) -> Any:
+        return self.pipeline([words])[0]
+
+    def fields(self, *words: object) -> dict[str, str]:
+        """Returns the reply of a command like INFO as a dictionary."""
+        return dict(line.split(":", 1) for line in self.call(*words).decode().splitlines() if ":" in line)
