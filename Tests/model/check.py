@@ -1,0 +1,211 @@
+#!/usr/bin/env python3
+"""Checks the Promela models of docs/hand-over.md with spin. Needs `spin` and `gcc`.
+
+Each configuration either holds in an exhaustive search, or must violate one named invariant. The violations show that
+the models find the faults of the old rules, need each new rule, and reach writes after each kind of hand-over.
+"""
+
+import argparse
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+MODELS = Path(__file__).resolve().parent
+MEMORY_MEGABYTES = 3800
+TIMEOUT_SECONDS = 600
+
+ONE_OWNER = "oneOwner"
+NO_LOST_WRITE = "noLostWrite"
+NO_ORPHAN_KEYS = "noOrphanKeys"
+NO_WRITE_AFTER_GOAL = "noWriteAfterGoal"
+
+
+@dataclass(frozen=True)
+class Configuration:
+    model: str
+    name: str
+    switches: str
+    """Macros of the model, separated by spaces. Each model lists them at its top."""
+    violates: str | None = None
+    """The only invariant that is checked, and that must fail. Without one, all must hold."""
+
+
+def without(model: str, rule: str, violates: str, bounds: str = "") -> Configuration:
+    return Configuration(model, f"without {rule}", f"WITHOUT={rule} {bounds}", violates)
+
+
+def reaches(model: str, goal: str, bounds: str = "") -> Configuration:
+    return Configuration(model, f"reaches a write after {goal}", f"GOAL={goal} {bounds}", NO_WRITE_AFTER_GOAL)
+
+
+def old(model: str, name: str, faults: str, violates: str | None = None) -> Configuration:
+    return Configuration(model, f"old rules: {name}", f"OLD=1 {faults}", violates)
+
+
+THREE = "ELECTIONS=3 RESTARTS=0"
+ONE = "ELECTIONS=1 RESTARTS=0"
+
+SMALL = [
+    Configuration("failover", "2 elections, 1 restart", ""),
+    Configuration("failover", "3 elections", THREE),
+    Configuration("migration", "2 elections, 1 restart", ""),
+    Configuration("migration", "3 elections of source and target", f"{THREE} CANDIDATES=5"),
+    old("failover", "one restart is safe", "SUSPICIONS=0 OFFERS=0"),
+    old("failover", "the winner is not heard", f"{ONE} SUSPICIONS=0 WRITERS=1 PAUSE_ENDS=1", NO_LOST_WRITE),
+    old("failover", "the new primary is killed", "ELECTIONS=1 SUSPICIONS=0 WRITERS=1", NO_LOST_WRITE),
+    old("failover", "two primaries restart", "SUSPICIONS=0 OFFERS=0 VOTER_RESTARTS=1", NO_LOST_WRITE),
+    old("migration", "the target is cut off", "ELECTIONS=0 RESTARTS=0 TARGET_TAKES=1 PAUSE_ENDS=1", ONE_OWNER),
+    old("migration", "the source outranks its successor", f"{ONE} PAUSE_ENDS=1 SECOND_REPLICA=1", NO_LOST_WRITE),
+    old("migration", "the target's successor keeps keys", f"{ONE} CANDIDATES=8", NO_ORPHAN_KEYS),
+    reaches("failover", "PLANNED_FAILOVER"),
+    reaches("failover", "AUTOMATIC_FAILOVER"),
+    reaches("failover", "UNSYNCHRONIZED_WINNER", "SUSPICIONS=0"),
+    reaches("failover", "CANCELLATION", "RESTARTS=0"),
+    reaches("migration", "TRANSFER", ONE),
+    reaches("migration", "TRANSFER_TO_SUCCESSOR", "CANDIDATES=12"),
+    reaches("migration", "CANCELLATION", "CANDIDATES=1"),
+    without("failover", "SECOND_RENEWAL", NO_LOST_WRITE, "RESTARTS=0"),
+    without("failover", "WITHHELD_LEASE", ONE_OWNER),
+    without("failover", "MORE_VOTES_WITH_RIVAL", ONE_OWNER, "RESTARTS=0"),
+    without("failover", "POSITIONS_AFTER_VOTES", NO_LOST_WRITE),
+    without("migration", "SECOND_RENEWAL", ONE_OWNER, "CANDIDATES=5"),
+    without("migration", "RULE_4_CLAIM", NO_LOST_WRITE, "CANDIDATES=5"),
+    without("migration", "RULE_5_RIVAL", ONE_OWNER, "CANDIDATES=6"),
+]
+
+LARGE = [
+    Configuration("failover", "3 elections, 1 restart", "ELECTIONS=3"),
+    Configuration("failover", "2 elections, 2 restarts, 2 writes, 2 offers", "RESTARTS=2 WRITES=2 OFFERS=2"),
+    Configuration("failover", "3 elections, 2 writes", f"{THREE} WRITES=2"),
+    Configuration("failover", "4 elections, no suspicions", "ELECTIONS=4 RESTARTS=0 SUSPICIONS=0 OFFERS=2"),
+    Configuration("migration", "3 elections", THREE),
+    Configuration("migration", "3 elections in new epochs, 1 restart", "ELECTIONS=3 STALE_EPOCHS=0"),
+    Configuration("migration", "2 elections, 2 restarts, 2 writes", "RESTARTS=2 WRITES=2"),
+    Configuration("migration", "4 elections of source and target", "ELECTIONS=4 RESTARTS=0 CANDIDATES=5"),
+    reaches("failover", "FAILOVER_AFTER_RESTART"),
+    reaches("failover", "OUTRANKED_RIVAL"),
+    reaches("migration", "REPEATED_OFFER", "CANDIDATES=5"),
+    without("failover", "RULE_3", NO_LOST_WRITE),
+    without("failover", "POSITIONS_WITH_RIVAL", NO_LOST_WRITE),
+    without("failover", "DISCOUNTED_VOTE", ONE_OWNER),
+    without("failover", "NEW_HISTORY", NO_LOST_WRITE, THREE),
+    without("failover", "RESTARTED_REPLICA_WAITS", NO_LOST_WRITE),
+    without("failover", "WINNER_KEEPS_VOTES", ONE_OWNER),
+    without("failover", "EARLIER_VOTE_STAYS", ONE_OWNER, "ELECTIONS=3 STALE_EPOCHS=0"),
+    without("migration", "RULE_4_OMISSION", NO_LOST_WRITE, "CANDIDATES=12"),
+    without("migration", "RULE_5_EPOCH", ONE_OWNER, "CANDIDATES=6"),
+    without("migration", "DISCOUNTED_VOTER", ONE_OWNER),
+    without("migration", "DROPPED_IMPORT", NO_ORPHAN_KEYS),
+    without("migration", "OWN_VOTE", NO_LOST_WRITE, "CANDIDATES=5"),
+    without("migration", "NEW_HISTORY", NO_LOST_WRITE, "ELECTIONS=3 CANDIDATES=12"),
+    without("migration", "NO_TRANSFER_WITH_RIVAL", NO_LOST_WRITE, f"{THREE} CANDIDATES=12"),
+    without("migration", "NEW_VOTER_WAITS", ONE_OWNER),
+    without("migration", "NO_LEASE_FROM_REPLACED_VOTER", ONE_OWNER),
+    without("migration", "WINNER_KEEPS_VOTES", NO_LOST_WRITE, f"{THREE} CANDIDATES=13"),
+    without("migration", "ONLY_CLAIMANT_ENDS_OFFER", NO_LOST_WRITE, "CANDIDATES=12"),
+    without("migration", "VOTE_ENDS_WITH_EPOCH", ONE_OWNER, "ELECTIONS=3 CANDIDATES=14"),
+]
+
+
+class CheckError(Exception):
+    """A tool failed, or the search did not give the expected result."""
+
+
+def run(command: list[str], folder: Path) -> str:
+    try:
+        result = subprocess.run(
+            command, cwd=folder, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
+        )
+    except subprocess.TimeoutExpired as error:
+        raise CheckError(f"{command[0]} did not finish in {TIMEOUT_SECONDS} s") from error
+    output = result.stdout + result.stderr
+    if result.returncode != 0:
+        raise CheckError(f"{command[0]} exited with {result.returncode}:\n{output}")
+    return output
+
+
+def spin_command(configuration: Configuration, *options: str) -> list[str]:
+    switches = configuration.switches.split()
+    if configuration.violates:
+        switches.append(f"INVARIANT={configuration.violates}")
+    return ["spin", *(f"-D{switch}" for switch in switches), *options, f"{configuration.model}.pml"]
+
+
+def search(configuration: Configuration, folder: Path) -> str:
+    """Builds and runs the verifier, and returns its report."""
+    shutil.copy(MODELS / f"{configuration.model}.pml", folder)
+    run(spin_command(configuration, "-a"), folder)
+    if configuration in LARGE:
+        optimization = ["-O2", "-DNOBOUNDCHECK"]
+    else:
+        # A small search for a violation is so short that optimizing would take longer than it saves.
+        optimization = ["-O0" if configuration.violates else "-O1"]
+    options = ["-DSAFETY", "-DNOREDUCE", "-DNOFAIR", f"-DMEMLIM={MEMORY_MEGABYTES}"]
+    run(["gcc", "-w", *optimization, *options, "-o", "pan", "pan.c"], folder)
+    return run(["./pan", "-n", "-w24"], folder)
+
+
+def counterexample(configuration: Configuration, folder: Path) -> str:
+    """The steps that the model prints on its way to the violation."""
+    lines = run(spin_command(configuration, "-T", "-t"), folder).splitlines()
+    return "\n".join(f"    {line}" for line in lines if re.match(r"\d (?!process)[a-z]", line))
+
+
+def check(configuration: Configuration, folder: Path) -> str:
+    """Returns a summary of the search, or raises `CheckError`."""
+    report = search(configuration, folder)
+    states = re.search(r"(\S+) states, stored", report)
+    if states is None:
+        raise CheckError(f"the verifier gave no result:\n{report}")
+    # Spin also reports an invalid array index as a violated assertion.
+    is_violated = "assertion violated" in report and "invalid array index" not in report
+    is_complete = "errors: 0" in report and not re.search("not completed|too small|MEMLIM|out of memory", report)
+    count = f"{float(states[1]):,.0f} states"
+    if is_violated and configuration.violates:
+        return f"violates {configuration.violates} after {count}"
+    if is_violated:
+        raise CheckError(f"an invariant is violated:\n{counterexample(configuration, folder)}")
+    if not is_complete:
+        raise CheckError(f"the search is incomplete:\n{report}")
+    if configuration.violates:
+        raise CheckError(f"{configuration.violates} holds in {count}, but should be violated")
+    return f"holds in {count}"
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--large", action="store_true", help="use greater bounds, and remove the remaining rules")
+    parser.add_argument("--only", default="", metavar="TEXT", help="run the configurations whose name contains TEXT")
+    parser.add_argument("--trace", action="store_true", help="also print the expected counterexamples")
+    arguments = parser.parse_args()
+    for tool in ("spin", "gcc"):
+        if shutil.which(tool) is None:
+            parser.error(f"{tool} is not installed")
+    named = [(f"{entry.model}: {entry.name}", entry) for entry in (LARGE if arguments.large else SMALL)]
+    selected = [(name, entry) for name, entry in named if arguments.only in name]
+    if not selected:
+        parser.error(f"no configuration has {arguments.only!r} in its name")
+
+    failed = 0
+    for name, configuration in selected:
+        start = time.monotonic()
+        with tempfile.TemporaryDirectory(prefix="apus-model-") as folder:
+            try:
+                summary = check(configuration, Path(folder))
+                print(f"ok   {name}: {summary} ({time.monotonic() - start:.1f} s)", flush=True)
+                if arguments.trace and configuration.violates:
+                    print(counterexample(configuration, Path(folder)), flush=True)
+            except CheckError as error:
+                failed += 1
+                print(f"FAIL {name}: {error}", flush=True)
+    print(f"{len(selected) - failed} passed, {failed} failed")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
