@@ -35,6 +35,7 @@ public enum ClusterError: Error, Equatable, Sendable {
     // Atomic slot migration
     case syntax
     case migrationOnReplica
+    case migrationAfterRestart
     case manualImport
     case manualExport
     case importIsRunning
@@ -94,6 +95,7 @@ public enum ClusterError: Error, Equatable, Sendable {
 
         case .syntax: "syntax error"
         case .migrationOnReplica: "Slot migration can only be used on primary nodes."
+        case .migrationAfterRestart: "This node may have lost changes in its restart, and waits for its replicas."
         case .manualImport: "Slots are being manually imported"
         case .manualExport: "Slots are being manually migrated"
         case .importIsRunning: "Slot import in progress."

@@ -71,6 +71,8 @@ extension ClusterState {
         for index in nodes.indices where index != .myself { removeNode(index) }
         nodes[.myself].flags.remove(.attractsReplicas)
         removedNodes = RemovedNodes()
+        withdrawOffers()
+        (renewal, postponedRequest, collidingEpoch) = (Renewal(), nil, nil)
         if hard {
             currentEpoch = 0
             lastVoteEpoch = 0
@@ -94,7 +96,10 @@ extension ClusterState {
         guard primary != .myself else { throw .cannotReplicateMyself }
         guard nodes[primary].isPrimary else { throw .cannotReplicateReplica }
         guard myself.isReplica || (myself.slots.isEmpty && !hasKeys) else { throw .notEmptyEnoughToReplicate }
+        let isEmpty = myself.isPrimary
         follow(primary)
+        // A node that was reset keeps the id of its former shard.
+        if isEmpty { replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil) }
     }
 
     /// CLUSTER REPLICATE NO ONE: becomes a primary without slots and without data.
@@ -121,9 +126,15 @@ extension ClusterState {
     }
 
     /// CLUSTER BUMPEPOCH: takes a new config epoch without a vote, unless this node alone has the greatest one and that
-    /// is not 0.
+    /// is not 0. It also ends the offers of this node, which then serves their slots again.
     public mutating func bumpEpoch(at now: Instant) -> EpochBump {
         self.now = now
+        if withdrawOffers() {
+            log(.warning, "An administrator has ended the hand-over. This node keeps its slots")
+            outrunUnknownEpoch()
+            deferred.pongBroadcast = true
+            return .bumped(myself.configEpoch)
+        }
         return bumpEpochWithoutConsensus() ? .bumped(myself.configEpoch) : .still(myself.configEpoch)
     }
 

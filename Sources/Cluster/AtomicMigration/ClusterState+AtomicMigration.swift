@@ -1,6 +1,7 @@
 // Decides which slots may move atomically, and changes their owner at the end. `Server/Migration` moves the keys.
 //
-// The target takes the slots with the greatest epoch that it knows or a new one, without a vote. The source has allowed
+// Among nodes of Apus, a majority decides (`ClusterState+Offers`, `ClusterState+Imports`). This file has the rules of
+// Valkey, for other clusters. The target takes the slots with the greatest epoch that it knows or a new one, without a vote. The source has allowed
 // this before (`grant`), and therefore accepts the target's claim even if the source's epoch has become greater in the
 // meantime. Otherwise both nodes would claim the slots.
 
@@ -27,6 +28,8 @@ extension ClusterState {
     /// - Parameter moving: the slots that are being moved from this node already.
     public func exportRequests(_ words: [String], moving: SlotSet) throws(ClusterError) -> [SlotExportRequest] {
         try checkMayMigrate()
+        var moving = moving
+        for offer in offers.slots { moving.formUnion(offer.slots) }
         var (rest, requests, requested) = (words[...], [SlotExportRequest](), SlotSet())
         while let word = rest.popFirst() {
             guard word.uppercased() == "SLOTSRANGE" else { throw .syntax }
@@ -61,12 +64,15 @@ extension ClusterState {
         let request = try SlotImportRequest(words)
         guard let source = nodes.index(of: request.source) else { throw .unknownSource }
         guard try owner(of: request.ranges) == source else { throw .otherOwner }
-        guard moving.intersection(request.ranges.slots).isEmpty else { throw .slotIsImported }
+        guard !moving.overlaps(request.ranges.slots), !imports.slots.overlaps(request.ranges.slots) else {
+            throw .slotIsImported
+        }
         return request
     }
 
     private func checkMayMigrate() throws(ClusterError) {
         guard myself.isPrimary else { throw .migrationOnReplica }
+        guard !isYielding else { throw .migrationAfterRestart }
         guard slots.importing.isEmpty else { throw .manualImport }
         guard slots.migrating.isEmpty else { throw .manualExport }
     }

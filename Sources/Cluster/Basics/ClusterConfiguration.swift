@@ -88,6 +88,10 @@ public struct ClusterConfiguration: Equatable, Sendable {
     /// (`cluster-heartbeat-bandwidth`).
     public var heartbeatBytesPerSecond = 0
 
+    /// Whether this node hands slots over as Redis does, and announces no other rules. The simulator uses this for
+    /// mixed clusters, and to show the faults of these rules.
+    public var usesClassicHandOvers = false
+
     public init(port: UInt16) { self.port = port }
 
     /// The same configuration with numbers that the state machine can add and multiply without overflow.

@@ -94,6 +94,12 @@ public struct SlotSet: Sendable {
         return result
     }
 
+    public func overlaps(_ other: SlotSet) -> Bool {
+        stride(from: Swift.max(start, other.start), to: Swift.min(end, other.end), by: 1).contains {
+            word($0) & other.word($0) != 0
+        }
+    }
+
     public func intersection(_ other: SlotSet) -> SlotSet {
         var result = self
         result.formIntersection(other)

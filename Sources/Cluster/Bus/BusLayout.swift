@@ -40,6 +40,7 @@ enum BusLayout {
         static let flags = 2250
         static let state = 2252
         static let traits = 2253
+        static let handOver = 2255
     }
 
     /// Offsets in a gossip entry.

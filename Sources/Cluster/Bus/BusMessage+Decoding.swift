@@ -59,6 +59,7 @@ extension BusHeader {
         flags = packet.nodeFlags(at: Header.flags)
         seesClusterFailing = packet[Header.state] != 0
         traits = MessageTraits(rawValue: packet[Header.traits])
+        handOver = HandOverFlags(rawValue: packet[Header.handOver])
     }
 }
 

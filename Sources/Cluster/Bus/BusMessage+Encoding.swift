@@ -52,12 +52,13 @@ extension BusHeader {
         packet.append(bigEndian: flags.rawValue)
         packet.append(seesClusterFailing ? 1 : 0)
         packet.append(traits.rawValue)
-        packet.appendZeros(2)
+        packet.appendZeros(1)
+        packet.append(handOver.rawValue)
     }
 }
 
 extension BusBody {
-    fileprivate var heartbeat: Heartbeat? {
+    var heartbeat: Heartbeat? {
         switch self {
         case .ping(let heartbeat), .pong(let heartbeat), .meet(let heartbeat): heartbeat
         default: nil

@@ -59,6 +59,7 @@ public struct BusHeader: Equatable, Sendable {
     public var flags: NodeFlags
     public var seesClusterFailing: Bool
     public var traits: MessageTraits
+    var handOver: HandOverFlags = []
 }
 
 /// The first byte of the flags that describe a message, not its sender.

@@ -6,7 +6,11 @@ struct ContactQuery: Equatable {
     /// The module id that marks these messages: the name “apuslease” with version 0.
     static let module = moduleID("apuslease")
 
-    enum Kind: UInt8 { case question, answer }
+    enum Kind: UInt8 {
+        case question, answer
+        /// The sender hears the asking node, but gives it no contact, because another node may have replaced it.
+        case refusal
+    }
 
     let kind: Kind
     /// When the query was sent, in milliseconds of the sender's clock. The answer contains the same number.

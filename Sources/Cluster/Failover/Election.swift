@@ -19,7 +19,11 @@ struct Election: Sendable {
     private(set) var epoch: UInt64?
     private(set) var requestedAt: Instant?
     /// The nodes that have voted for this one.
-    private var voters: [NodeID] = []
+    private(set) var voters: [NodeID] = []
+    /// The terms of the request, and the primary's claim at that time. Nil for a request by the rules of Redis.
+    private(set) var basis: (terms: ElectionTerms, claim: SlotClaim)?
+    /// Whether a majority has voted, and the nodes of the shard were asked for their positions again.
+    var hasMajority = false
     /// The last logged reason why this node does not ask for votes.
     var obstacle: Obstacle?
 
@@ -51,7 +55,14 @@ struct Election: Sendable {
         return voters.count >= quorum ? .win(epoch: epoch) : .wait
     }
 
+    /// Whether votes were requested, and are still counted.
+    func mayWin(at now: Instant, _ configuration: ClusterConfiguration) -> Bool {
+        epoch != nil && due.map { now - $0 <= configuration.electionTimeout } ?? false
+    }
+
     mutating func noteRequest(in epoch: UInt64, at now: Instant) { (self.epoch, requestedAt) = (epoch, now) }
+
+    mutating func noteTerms(_ terms: ElectionTerms, replacing claim: SlotClaim) { basis = (terms, claim) }
 
     /// Counts a vote for this node.
     ///
@@ -100,8 +111,9 @@ extension Election {
                 "The primary is dead. This node does not replace it, because its copy of the data is too old "
                     + "(cluster-replica-validity-factor)"
             case .missingChanges:
-                "The primary is dead. This node does not replace it yet, because other replicas may have changes that "
-                    + "clients know of (replica-write-quorum)"
+                "The primary has failed. This node does not replace it yet, because other replicas may have changes that "
+                    + "clients know of (replica-write-quorum). If they are gone for good, send CLUSTER FAILOVER FORCE to "
+                    + "the replica with the most data"
             }
         }
     }

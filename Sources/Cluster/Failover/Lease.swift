@@ -86,3 +86,8 @@ struct Lease: Sendable {
 
     private mutating func noteHeld(at now: Instant) { wasHeld = end != nil && (wasHeld || isHeld(at: now)) }
 }
+
+extension ClusterConfiguration {
+    /// Whether primaries need a lease.
+    var hasLeases: Bool { needsLease && nodeTimeout >= Lease.leastNodeTimeout }
+}

@@ -4,6 +4,9 @@
 // packet headers contain the replication offset of the last write. When the replica has all data up to that offset, it
 // asks for votes at once, and voters do not check whether the primary is dead. Both nodes give up after
 // `cluster-manual-failover-timeout`, and the writers continue. As a safeguard, the pause expires after twice that time.
+//
+// Among nodes of Apus, the pause is an offer (`ClusterState+Offers`). The writers then continue only when a majority has
+// cancelled it.
 
 /// The forms of CLUSTER FAILOVER.
 public enum FailoverMode: Sendable {
@@ -32,6 +35,8 @@ struct ManualFailover: Sendable {
 
     private(set) var step: Step
     let end: Instant
+    /// On the replica: the config epoch in which the primary has paused its writers. Nil before that, and with FORCE.
+    var offerEpoch: UInt64?
 
     init(step: Step, end: Instant) { (self.step, self.end) = (step, end) }
 

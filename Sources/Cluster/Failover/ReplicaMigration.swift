@@ -31,7 +31,8 @@ struct ReplicaMigration: Sendable {
         else { return nil }
         // The current primary must have more healthy replicas than `cluster-migration-barrier`, this node included.
         let healthy = nodes.replicas(of: primary).count { nodes[$0].flags.isDisjoint(with: [.failed, .suspected]) }
-        guard healthy > configuration.migrationBarrier else { return nil }
+        // It also keeps the replicas that its write quorum needs.
+        guard healthy > max(configuration.migrationBarrier, configuration.replicaWriteQuorum) else { return nil }
         // The candidate is the replica with the smallest id among those of the primaries with the most replicas.
         let most = coverage.map(\.count).max() ?? 0
         let candidate = coverage.filter { $0.count == most }.joined().map { nodes[$0].id }.min()

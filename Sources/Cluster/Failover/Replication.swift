@@ -20,11 +20,68 @@ struct Replication: Sendable {
     private(set) var role: Role
     /// When the data here was last equal to that of the primary. Nil on a primary, and on a replica without the data of
     /// its shard.
-    var upToDateAt: Instant? { didSet { if upToDateAt != nil { hasForeignOffset = false } } }
-    /// Whether the offset may belong to another history than that of the present primary. Set only with a write quorum.
-    var hasForeignOffset = false
+    private(set) var upToDateAt: Instant?
+    /// Whether this replica has got another primary, and has not synchronized with it. Its offset may belong to another
+    /// history.
+    private(set) var hasForeignOffset = false
+    /// The beginning of the replication ID that the server has reported last.
+    var history: UInt64 = 0
+    /// The position when this node last had the data of a primary, or had loaded its files.
+    private var last = DataPosition(standing: .empty)
+    /// The slots that the primary has lost, until its deletion of their keys must have arrived.
+    private var lostSlots: (slots: SlotSet, deletedBy: Instant?)?
 
     init(role: Role) { self.role = role }
+
+    /// Whether this replica has synchronized with its present primary.
+    var isSynchronized: Bool { last.standing == .intact && !hasForeignOffset }
+
+    /// The position of a replica. Until it has synchronized with a new primary, its offset continues the former history.
+    func position(at offset: UInt64) -> DataPosition {
+        var position = last
+        if position.standing == .intact { position.offset = offset }
+        return position
+    }
+
+    /// Records that this replica had all data of its primary at `time`.
+    mutating func noteUpToDate(at time: Instant, offset: UInt64, primaryEpoch: UInt64) {
+        // The server repeats its report while the link is down. The primary may get a new epoch meanwhile, with changes
+        // that this node lacks.
+        if !isSynchronized || last.history != history || last.offset != offset {
+            last = DataPosition(standing: .intact, history: history, epoch: primaryEpoch, offset: offset)
+        }
+        (upToDateAt, hasForeignOffset) = (time, false)
+        if let end = lostSlots?.deletedBy, time > end { lostSlots = nil }
+    }
+
+    mutating func noteLoss(of slots: SlotSet) {
+        var lost = lostSlots?.slots ?? SlotSet()
+        lost.formUnion(slots)
+        lostSlots = (lost, nil)
+    }
+
+    /// Records a claim of the primary. If it shows that the primary knows its loss, the keys are deleted by `time`.
+    mutating func noteClaim(of slots: SlotSet, deletedBy time: Instant) {
+        guard let lost = lostSlots, lost.deletedBy == nil, !lost.slots.overlaps(slots) else { return }
+        lostSlots?.deletedBy = time
+    }
+
+    /// The slots of other shards in which this node may still have keys.
+    mutating func takeLostSlots() -> SlotSet { lostSlots.take()?.slots ?? SlotSet() }
+
+    /// Records that the data are being loaded, after a start or from a snapshot.
+    mutating func noteLoading() { (upToDateAt, last) = (nil, DataPosition(standing: .loading)) }
+
+    mutating func noteLoaded(history: UInt64, offset: UInt64) {
+        if last.standing == .loading { last = DataPosition(standing: .restarted, history: history, offset: offset) }
+    }
+
+    /// Records that this node has got another primary.
+    ///
+    /// - Parameter position: its position in the data of that primary's shard.
+    mutating func noteNewPrimary(at position: DataPosition, upToDateAt time: Instant?) {
+        (last, upToDateAt, hasForeignOffset) = (position, time, true)
+    }
 
     /// Changes the role.
     ///

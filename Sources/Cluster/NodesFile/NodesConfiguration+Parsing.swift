@@ -42,6 +42,9 @@ extension NodesConfiguration {
             let (name, value) = (fields[position], fields[position + 1])
             if name == "currentEpoch" { currentEpoch = try number(value, "currentEpoch") }
             if name == "lastVoteEpoch" { lastVoteEpoch = try number(value, "lastVoteEpoch") }
+            guard handOvers.read(name, value) else {
+                throw Failure(.invalidVariable(String(name), value: String(value)))
+            }
             position += 2
         }
     }

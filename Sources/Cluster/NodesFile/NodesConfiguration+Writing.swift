@@ -9,7 +9,7 @@ extension NodesConfiguration {
             text += entry.line(address: entry.address(busUsesTLS: busUsesTLS))
             text += "\n"
         }
-        return text + "vars currentEpoch \(currentEpoch) lastVoteEpoch \(lastVoteEpoch)\n"
+        return text + "vars currentEpoch \(currentEpoch) lastVoteEpoch \(lastVoteEpoch)\(handOvers.text)\n"
     }
 }
 

@@ -34,6 +34,7 @@ public struct NodesConfiguration: Equatable, Sendable {
     public var entries: [Entry]
     public var currentEpoch: UInt64
     public var lastVoteEpoch: UInt64
+    var handOvers = HandOverRecord()
 }
 
 /// The reason why a nodes.conf cannot be read.
@@ -55,6 +56,7 @@ public struct NodesConfigurationError: Error, Equatable, Sendable {
         case duplicateID(NodeID)
         case severalEntriesForMyself
         case noMyself
+        case invalidVariable(String, value: String)
     }
 
     /// The line number, counted from 1. An error about the whole file has the number of the last line.
@@ -83,6 +85,7 @@ extension NodesConfigurationError.Reason {
         case .duplicateID(let id): "node \(id) stands here a second time"
         case .severalEntriesForMyself: "a second node is “myself”"
         case .noMyself: "no node is “myself”"
+        case .invalidVariable(let name, let value): "“\(value)” is not a valid value of \(name)"
         }
     }
 }

@@ -36,6 +36,8 @@ public enum Route: Equatable, Sendable {
     case moved(NodeIndex)
     case ask(NodeIndex)
     case tryAgain
+    /// This node has offered the slot, and does not know yet whether it was taken.
+    case handOver
     case unassigned
     case down
     case downForWrites
@@ -51,6 +53,10 @@ extension SlotMap {
     public func route(_ slot: Int, _ traits: RequestTraits, presence: () -> KeyPresence) -> Route {
         guard let owner = owner(of: slot) else { return .unassigned }
         if let refusal = refusalWhenDown(traits) { return refusal }
+        if !traits.contains(.shardPubSub) {
+            if owner == .myself, waitsForHandOver(slot) || undecided.refused.contains(slot) { return .handOver }
+            if readable.contains(slot), !traits.contains(.write) { return .here }
+        }
 
         // A replica has open slots only if its nodes.conf was written by Valkey. As in Valkey, they only concern
         // clients that have sent READONLY.
@@ -88,6 +94,7 @@ extension SlotMap {
         case .moved(let index): redirection("MOVED", slot, to: index, for: client)
         case .ask(let index): redirection("ASK", slot, to: index, for: client)
         case .tryAgain: "TRYAGAIN Multiple keys request during rehashing of slot"
+        case .handOver: "TRYAGAIN The slot is being handed over to another node"
         case .unassigned: "CLUSTERDOWN Hash slot not served"
         case .down: "CLUSTERDOWN The cluster is down"
         case .downForWrites: "CLUSTERDOWN The cluster is down and only accepts read commands"

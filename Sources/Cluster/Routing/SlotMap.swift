@@ -20,6 +20,10 @@ public final class SlotMap: Sendable {
     private let owners: [UInt16]
     private let migrating: [Int: UInt16]
     private let importing: [Int: UInt16]
+    /// The slots of this node that another node may have taken. Their commands wait, or are refused if that takes long.
+    let undecided: (waiting: SlotSet, refused: SlotSet)
+    /// The slots that were offered to this node, and whose keys it may show already.
+    let readable: SlotSet
 
     /// The addresses of the nodes, indexed by `NodeIndex.rawValue`; nil for an index that is not in use.
     private let endpoints: [NodeEndpoint?]
@@ -49,10 +53,11 @@ public final class SlotMap: Sendable {
         owners = state.slots.owners
         migrating = state.slots.migrating.mapValues(\.rawValue)
         importing = state.slots.importing.mapValues(\.rawValue)
+        (undecided, readable) = (state.undecidedSlots, state.imports.readableSlots)
 
         var dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
         if state.health == .ok {
-            for range in state.myself.slots.ranges {
+            for range in state.myself.slots.subtracting(undecided.waiting).subtracting(undecided.refused).ranges {
                 dispositions.replaceSubrange(
                     range,
                     with: Array(repeating: Disposition.served.rawValue, count: range.count)
@@ -76,6 +81,7 @@ public final class SlotMap: Sendable {
         owners = map.owners
         migrating = map.migrating
         importing = map.importing
+        (undecided, readable) = (map.undecided, map.readable)
         dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
     }
 
@@ -85,6 +91,7 @@ public final class SlotMap: Sendable {
         (isPrimary, primary, health) = (true, nil, .ok)
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
         (preferredEndpoint, topologyHash) = (.ip, 0)
+        (undecided, readable) = ((SlotSet(), SlotSet()), SlotSet())
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
         }
@@ -97,6 +104,12 @@ public final class SlotMap: Sendable {
     /// Whether every command on the slot runs here without further checks, which is the common case.
     @inlinable
     public func servesHere(_ slot: Int) -> Bool { dispositions[slot] == Disposition.served.rawValue }
+
+    /// Whether commands on any slot wait for the result of a hand-over.
+    public var hasWaitingSlots: Bool { !undecided.waiting.isEmpty }
+
+    /// Whether commands on the slot wait for the result of a hand-over, which is expected in a moment.
+    public func waitsForHandOver(_ slot: Int) -> Bool { undecided.waiting.contains(slot) }
 
     public func owner(of slot: Int) -> NodeIndex? {
         owners[slot] == .max ? nil : NodeIndex(rawValue: owners[slot])

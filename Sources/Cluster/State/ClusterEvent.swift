@@ -22,6 +22,10 @@ public enum ClusterEvent: Sendable {
     /// When this replica last had all data of its primary. Nil means that the replica is about to discard its data for
     /// a full synchronization, and cannot be elected meanwhile.
     case upToDate(Instant?)
+    /// The beginning of the replication ID to which the offset belongs.
+    case history(UInt64)
+    /// The files were loaded after a start. They end at this offset of this history.
+    case loaded(history: UInt64, offset: UInt64)
     /// The result of `pauseWrites`: nothing is written beyond this offset.
     case writesPaused(at: UInt64)
 }
@@ -58,6 +62,10 @@ public enum ClusterEffect: Equatable, Sendable {
     /// Pause all clients that write, then report `writesPaused`. The pause ends at `until` if nothing else ends it.
     case pauseWrites(until: Instant)
     case resumeWrites
+    /// The slots of an `offer` were taken, or stay in this shard.
+    case offerDidEnd(name: NodeID, isTaken: Bool)
+    /// This shard owns the slots of an offer that this node has accepted, or their keys must be deleted.
+    case importDidEnd(SlotTransfer, isTaken: Bool)
     /// Refuse clients from `until` on, unless a later `renewLease` changes the time. `until` is on the clock that is
     /// passed to `handle`. Nil means no limit.
     case renewLease(until: Instant?)

@@ -56,9 +56,17 @@ extension ClusterState {
 
     /// Answers a query, or records an answer as a contact at the time when the query was sent.
     mutating func receive(_ message: ModuleMessage, from sender: NodeIndex, on link: LinkID) {
+        if let message = HandOverMessage(message) { return receive(message, from: sender, nil, on: link) }
         guard let query = ContactQuery(message) else { return }  // This server has no modules.
         switch query.kind {
-        case .question: send(ContactQuery(.answer, askedAt: query.askedAt), on: link)
+        case .question:
+            let isBacked = (!nodes[sender].isReplica || configuration.usesClassicHandOvers) && backs(sender)
+            send(ContactQuery(isBacked ? .answer : .refusal, askedAt: query.askedAt), on: link)
+        case .refusal:
+            guard link == nodes[sender].outbound else { return }
+            (nodes[sender].answersContactQueries, nodes[sender].contactAsked) = (true, now)
+            // A PING carries this node's claim, which the other node may lack.
+            if nodes[sender].pingSent == nil { sendHeartbeat(.ping, on: link, withGossip: false) }
         case .answer:
             let asked = Instant(milliseconds: query.askedAt)
             // Ignore an answer on the wrong link, or with a time that is in the future or older than the link.
@@ -75,6 +83,8 @@ extension ClusterState {
 
     /// Records that `node` has heard from this node at `time` or later.
     mutating func noteContact(with node: NodeIndex, at time: Instant) {
+        nodes[node].withholdsLeaseSince = nil
+        guard !nodes[node].isVotingPrimary || !hasRival(node) else { return }
         nodes[node].contactedAt = max(time, nodes[node].contactedAt ?? time)
     }
 }

@@ -16,6 +16,7 @@ extension ClusterState {
         repeatRemovals()
         meetSeeds()
         advanceManualFailover()
+        tickHandOvers()
         if myself.isReplica {
             leaveReplicaChain()
             advanceElection()

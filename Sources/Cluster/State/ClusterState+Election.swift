@@ -9,7 +9,9 @@ extension ClusterState {
     /// changes.
     mutating func advanceElection() {
         deferred.election = false
-        guard let primary = myself.replicaOf, mayReplace(primary) else { return }
+        guard let primary = myself.replicaOf else { return }
+        abandonElectionIfOutdated(against: primary)
+        guard mayReplace(primary) else { return }
         if election.isOver(at: now, configuration) { scheduleElection(against: primary) }
         if election.epoch == nil, !election.isForced {
             // Compute the rank again, because the other replicas may have sent new offsets.
@@ -22,26 +24,71 @@ extension ClusterState {
         }
         switch election.nextStep(quorum: nodes.quorum, at: now, configuration) {
         case .wait: break
-        case .requestVotes: requestVotes()
+        case .requestVotes: requestVotes(against: primary)
         case .win(let epoch):
+            guard confirmVictory(over: primary) else { return }
             log(.notice, "This node has won the election and is a primary with epoch \(epoch)")
             nodes[.myself].configEpoch = max(myself.configEpoch, epoch)
-            takeOver(from: primary)
+            takeOver(from: primary, with: election.basis?.terms.transfers ?? [])
         }
+    }
+
+    /// Whether this node may act on the votes for an election with terms. Only now the primary has no lease for sure,
+    /// so the other replicas are asked for their positions again.
+    private mutating func confirmVictory(over primary: NodeIndex) -> Bool {
+        guard election.basis != nil else { return true }
+        guard countedVoters(election.voters).count >= nodes.quorum else { return false }
+        guard !isElectionManual, !election.hasMajority else { return true }
+        election.hasMajority = true
+        survey.begin()
+        return hasAllAcknowledgedWrites(of: primary)
+    }
+
+    /// Begins again if the primary's claim or the transfers to this shard have changed since the request. The votes
+    /// were given for the former ones.
+    private mutating func abandonElectionIfOutdated(against primary: NodeIndex) {
+        if let offered = manualFailover?.offerEpoch, offered < nodes[primary].configEpoch, decidesByMajority {
+            log(.warning, "The primary has cancelled the manual failover")
+            endManualFailover()
+        }
+        guard let (terms, claim) = election.basis,
+            claim != self.claim(of: primary) || terms.transfers != openVotes.transfers(to: myself.shard)
+        else { return }
+        log(.notice, "The slots of the election in epoch \(terms.epoch) have changed")
+        election = Election()
+    }
+
+    private func claim(of index: NodeIndex) -> SlotClaim {
+        SlotClaim(owner: nodes[index].id, configEpoch: nodes[index].configEpoch, slots: inheritance(of: index))
     }
 
     private mutating func mayReplace(_ primary: NodeIndex) -> Bool {
         guard takesPart else { return false }
         if isElectionManual { return true }
-        guard nodes[primary].isFailed, !nodes[primary].slots.isEmpty else {
+        let hasSlots = !nodes[primary].slots.isEmpty || !openVotes.transfers(to: myself.shard).isEmpty
+        guard nodes[primary].isFailed || yields(primary), hasSlots else {
             election.obstacle = nil
+            survey.end()
             return false
         }
-        var obstacle = Election.Obstacle(dataOf: replication.upToDateAt, at: now, configuration)
-        if obstacle == nil, !hasAllConfirmedChanges(of: primary) { obstacle = .missingChanges }
+        let obstacle = obstacle(toReplacing: primary)
+        // The answers to a new survey usually come within a moment.
+        guard obstacle != .missingChanges || !survey.isNew(at: now) else { return false }
         if let obstacle, obstacle != election.obstacle { log(.warning, obstacle.text) }
         election.obstacle = obstacle
         return obstacle == nil
+    }
+
+    private mutating func obstacle(toReplacing primary: NodeIndex) -> Election.Obstacle? {
+        guard decidesByMajority else {
+            let upToDateAt = distrustsOffset ? nil : replication.upToDateAt
+            if let obstacle = Election.Obstacle(dataOf: upToDateAt, at: now, configuration) { return obstacle }
+            return hasAllConfirmedChanges(of: primary) ? nil : .missingChanges
+        }
+        // Old data are better than those of a primary that has lost them.
+        let upToDateAt = yields(primary) && position.hasData ? now : replication.upToDateAt
+        if let obstacle = Election.Obstacle(dataOf: upToDateAt, at: now, configuration) { return obstacle }
+        return hasAllAcknowledgedWrites(of: primary) ? nil : .missingChanges
     }
 
     private func rank(against primary: NodeIndex) -> ElectionRank {
@@ -77,8 +124,11 @@ extension ClusterState {
             && nodes.replicas(of: primary).allSatisfy { $0 == .myself || nodes[$0].flags.contains(.primaryFailed) }
     }
 
-    private mutating func requestVotes() {
-        guard currentEpoch < .max else { return }
+    private mutating func requestVotes(against primary: NodeIndex) {
+        let reason: ElectionTerms.Reason =
+            isElectionManual
+            ? (manualFailover?.offerEpoch == nil ? .force : .offer) : yields(primary) ? .lostData : .failure
+        guard let terms = terms(for: reason) else { return }
         currentEpoch += 1
         election.noteRequest(in: currentEpoch, at: now)
         // Sync the epoch, so that this node does not reuse it after a crash: voters vote only once per epoch.
@@ -87,11 +137,16 @@ extension ClusterState {
             .notice,
             "This node asks for votes in epoch \(currentEpoch) and needs \(nodes.quorum) of \(nodes.voterCount)"
         )
-        broadcast(.authRequest, election.isForced ? .forceAck : [])
+        let traits: MessageTraits = election.isForced || reason == .lostData ? .forceAck : []
+        guard decidesByMajority else { return broadcast(.authRequest, traits) }
+        election.noteTerms(terms, replacing: claim(of: primary))
+        requestVotes(on: terms, traits)
     }
 
     /// Counts a vote for this node (AUTH_ACK).
     mutating func receiveVote(from voter: NodeIndex, _ header: BusHeader) {
+        nodes[voter].epochAtVote = header.configEpoch
+        if renewal.addVote(of: nodes[voter].id, in: header.currentEpoch) { deferred.handOver = true }
         guard myself.isReplica, nodes[voter].isVotingPrimary,
             election.addVote(of: nodes[voter].id, in: header.currentEpoch)
         else { return }
@@ -103,6 +158,7 @@ extension ClusterState {
     /// Ends this node's election if `epoch`, the new config epoch of another primary, is at least the epoch of the
     /// election. The next election may begin at once.
     mutating func abandonElection(overtakenBy epoch: UInt64) {
+        if let attempt = renewal.attempt, attempt.terms.epoch <= epoch { giveUpRenewal() }
         guard let own = election.epoch, own <= epoch else { return }
         log(.notice, "The election in epoch \(own) was overtaken by epoch \(epoch)")
         election = Election()

@@ -18,10 +18,19 @@ extension ClusterState {
 
     /// Takes a new epoch if a primary with a greater id has the same epoch as this one. Otherwise, both could claim a
     /// slot forever.
-    mutating func resolveEpochCollision(with index: NodeIndex) {
+    ///
+    /// A node that may have been replaced must not outrank its successor. So a node that has slots, and replicas or an
+    /// offer, asks for votes. Only an administrator can give two nodes the same slot and epoch, and the voters then
+    /// disagree on the owner. So this case needs no votes either.
+    mutating func resolveEpochCollision(with index: NodeIndex, claiming claim: SlotSet) {
         guard nodes[index].isPrimary, myself.isPrimary, nodes[index].configEpoch == myself.configEpoch,
             myself.id < nodes[index].id
         else { return }
+        let mayBeReplaced = myself.isVotingPrimary && (!shardMembers.isEmpty || !offers.isEmpty)
+        if mayBeReplaced, !claim.overlaps(myself.slots), decidesByMajority {
+            (collidingEpoch, deferred.handOver) = (myself.configEpoch, true)
+            return
+        }
         takeNewEpoch()
         log(.notice, "Node \(nodes[index].id) had the same epoch. This node's epoch is \(myself.configEpoch) now")
         deferred.pongBroadcast = true

@@ -3,9 +3,14 @@
 
 extension ClusterState {
     /// Applies a PONG, which proves that the node is alive.
-    mutating func receivePong(from index: NodeIndex, on link: LinkID) {
+    mutating func receivePong(from index: NodeIndex, _ header: BusHeader, on link: LinkID) {
         if !links[link].unansweredSince.isEmpty {
-            noteContact(with: index, at: links[link].unansweredSince.removeFirst())
+            let sent = links[link].unansweredSince.removeFirst()
+            if !header.handOver.isSuperset(of: [.isCapable, .withholdsLease]) {
+                noteContact(with: index, at: sent)
+            } else if myself.isVotingPrimary, nodes[index].withholdsLeaseSince == nil {
+                nodes[index].withholdsLeaseSince = now
+            }
         }
         nodes[index].pongReceived = now
         nodes[index].heardThrough = nil

@@ -4,7 +4,12 @@ extension ClusterState {
     /// Sends a PING, PONG or MEET with gossip for the node at the other end.
     ///
     /// - Parameter withGossip: false omits the gossip, which is most of a heartbeat in a cluster of 2000 nodes.
-    mutating func sendHeartbeat(_ type: BusMessageType, on id: LinkID, withGossip: Bool = true) {
+    mutating func sendHeartbeat(
+        _ type: BusMessageType,
+        on id: LinkID,
+        withGossip: Bool = true,
+        _ flags: HandOverFlags = []
+    ) {
         guard takesPart else { return }
         let receiver = links[id].node
         if let receiver {
@@ -13,10 +18,16 @@ extension ClusterState {
             if type == .meet { nodes[receiver].handshakeRetry.noteMeetSent(at: now) }
         }
         guard links[id].isConnected else { return }
-        send(type, with: withGossip ? nextGossip(for: receiver) : [], on: id, to: receiver)
+        send(type, with: withGossip ? nextGossip(for: receiver) : [], on: id, to: receiver, flags)
     }
 
-    mutating func send(_ type: BusMessageType, with entries: [GossipEntry], on id: LinkID, to receiver: NodeIndex?) {
+    mutating func send(
+        _ type: BusMessageType,
+        with entries: [GossipEntry],
+        on id: LinkID,
+        to receiver: NodeIndex?,
+        _ flags: HandOverFlags = []
+    ) {
         if type != .pong { links[id].unansweredSince.append(now) }
         var heartbeat = Heartbeat(gossip: entries)
         let isCapable = receiver.map { nodes[$0].flags.contains(.understandsExtensions) } ?? false
@@ -27,7 +38,7 @@ extension ClusterState {
             case .meet: .meet(heartbeat)
             default: .pong(heartbeat)
             }
-        let packet = BusMessage.full(header(.extensions), body).encoded()
+        let packet = BusMessage.full(header(.extensions, flags), body).encoded()
         heartbeatLimiter.take(packet.count)
         send(packet, of: type, on: id)
     }

@@ -22,7 +22,7 @@ extension ClusterState {
             isPrimary: myself.isPrimary,
             isCovered: !configuration.requiresFullCoverage || areAllSlotsServed,
             reachesMajority: reachable >= nodes.quorum && !hasLapsed,
-            holdsLease: holdsLease
+            holdsLease: holdsLease && !isYielding
         )
         guard healthCheck.update(findings, nodeTimeout: configuration.nodeTimeout, at: now) else { return }
         log(.warning, "Cluster state changed: \(health == .ok ? "ok" : "fail")")

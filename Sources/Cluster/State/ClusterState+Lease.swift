@@ -14,7 +14,8 @@ extension ClusterState {
             let voters = nodes.indices.filter { $0 != .myself && nodes[$0].isVotingPrimary }
             lease.count(voters.compactMap { nodes[$0].contactedAt }, terms, at: now)
             // Ask for one spare contact, so that the lease survives when one or two new voters enlarge the majority.
-            requestContacts(among: voters, needed: min(terms.contactsNeeded + 1, voters.count))
+            let asked = voters.filter { !hasRival($0) }
+            requestContacts(among: asked, needed: min(terms.contactsNeeded + 1, asked.count))
         }
         if lease.end != former.end { add(.renewLease(until: lease.end)) }
         if holdsLease != former.isHeld(at: now) || !holdsLease { deferred.healthCheck = true }
@@ -24,9 +25,7 @@ extension ClusterState {
     private var leaseTerms: Lease.Terms? {
         let ownsSlots = myself.isVotingPrimary
         let needed = (nodes.voterCount + (ownsSlots ? 0 : 1)) / 2
-        guard myself.isPrimary, needed > 0, configuration.needsLease,
-            configuration.nodeTimeout >= Lease.leastNodeTimeout
-        else { return nil }
+        guard myself.isPrimary, needed > 0, configuration.hasLeases else { return nil }
         return Lease.Terms(contactsNeeded: needed, ownsSlots: ownsSlots, nodeTimeout: configuration.nodeTimeout)
     }
 }

@@ -110,15 +110,15 @@ extension ClusterState {
     }
 
     /// Sends one packet to every member that this node has a link to.
-    mutating func broadcast(_ body: BusBody, _ traits: MessageTraits = []) {
-        let packet = BusMessage.full(header(traits), body).encoded()
+    mutating func broadcast(_ body: BusBody, _ traits: MessageTraits = [], _ flags: HandOverFlags = []) {
+        let packet = BusMessage.full(header(traits, flags), body).encoded()
         for index in nodes.indices where index != .myself && !nodes[index].isInHandshake {
             if let link = nodes[index].outbound { send(packet, of: body.type, on: link) }
         }
     }
 
     /// The header of a packet, which describes this node.
-    func header(_ traits: MessageTraits = []) -> BusHeader {
+    func header(_ traits: MessageTraits = [], _ flags: HandOverFlags = []) -> BusHeader {
         let primary = nodes[.myself].replicaOf ?? .myself
         let ports = nodes[.myself].ports(onTLSBus: configuration.usesTLS)
         let primaryFailed: NodeFlags = nodes[primary].isFailed ? .primaryFailed : []
@@ -132,11 +132,12 @@ extension ClusterState {
             currentEpoch: currentEpoch,
             configEpoch: nodes[primary].configEpoch,
             replicationOffset: pausedOffset ?? comparableOffset,
-            slots: nodes[primary].slots,
+            slots: inheritance(of: primary),
             replicaOf: nodes[.myself].replicaOf.map { nodes[$0].id },
             flags: nodes[.myself].flags.union(primaryFailed),
             seesClusterFailing: health == .fail,
-            traits: traits.union(paused)
+            traits: traits.union(paused),
+            handOver: handOverFlags.union(flags)
         )
     }
 

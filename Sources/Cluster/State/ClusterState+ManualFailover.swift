@@ -41,11 +41,11 @@ extension ClusterState {
 
     /// Pauses client writes, because a replica of this node has requested a failover (MFSTART).
     mutating func receiveManualFailoverStart(from replica: NodeIndex) {
-        guard myself.isPrimary, nodes[replica].replicaOf == .myself else { return }
+        guard myself.isPrimary, !isYielding, nodes[replica].replicaOf == .myself else { return }
         log(.notice, "Replica \(nodes[replica].id) asks for a failover: pausing the writers")
         endManualFailover()
         beginManualFailover(.pausing(for: replica))
-        add(.pauseWrites(until: now + configuration.manualFailoverTimeout * 2))
+        add(.pauseWrites(until: decidesByMajority ? endlessPause : now + configuration.manualFailoverTimeout * 2))
     }
 
     /// Records that client writes are paused, and tells the replica. From now on, packet headers have the flag `paused`
@@ -53,6 +53,7 @@ extension ClusterState {
     mutating func writesPaused(at offset: UInt64) {
         guard manualFailover?.notePause(at: offset) == true else { return }
         replicationOffset = offset
+        if decidesByMajority, myself.isVotingPrimary { offerRole() }
         pingWaitingReplica()
     }
 
@@ -67,13 +68,19 @@ extension ClusterState {
 
     /// Records the replication offset that the paused primary has sent in `header`.
     mutating func primaryPaused(_ header: BusHeader) {
-        guard manualFailover?.noteOffset(header.replicationOffset) == true else { return }
+        // A late packet may belong to an earlier offer, which the primary has cancelled with a new epoch.
+        let isLate = decidesByMajority && myself.replicaOf.map { nodes[$0].configEpoch > header.configEpoch } ?? false
+        guard !isLate, manualFailover?.noteOffset(header.replicationOffset) == true else { return }
+        manualFailover?.offerEpoch = header.configEpoch
         log(.notice, "The primary has paused its writers at offset \(header.replicationOffset)")
         requestVotesIfCaughtUp()
     }
 
     mutating func requestVotesIfCaughtUp() {
-        guard manualFailover?.noteData(upTo: replicationOffset) == true else { return }
+        // An offset in another history says nothing about the data of this primary.
+        guard manualFailover != nil, replication.isSynchronized || !decidesByMajority,
+            manualFailover?.noteData(upTo: replicationOffset) == true
+        else { return }
         log(.notice, "This node has all data of the primary and asks for votes")
         election = Election()
         deferred.election = true
@@ -95,12 +102,20 @@ extension ClusterState {
         pingWaitingReplica()
     }
 
-    /// Ends a manual failover, whether it succeeded or not. A primary resumes client writes.
+    /// Ends a manual failover, whether it succeeded or not. A primary resumes client writes, unless it must
+    /// first cancel its offer.
     mutating func endManualFailover() {
         guard let failover = manualFailover else { return }
         manualFailover = nil
-        if failover.replica != nil { add(.resumeWrites) }
+        if offers.roleEpoch != nil {
+            deferred.slotMap = true
+        } else if failover.replica != nil {
+            add(.resumeWrites)
+        }
         // Also cancel the election that the manual failover has started.
-        if failover.step == .requestingVotes { election = Election() }
+        guard failover.step == .requestingVotes else { return }
+        // The voters close their votes when they hear of this.
+        if election.basis != nil { deferred.pongBroadcast = true }
+        election = Election()
     }
 }

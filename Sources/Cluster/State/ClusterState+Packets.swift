@@ -73,6 +73,10 @@ extension ClusterState {
         if let sender {
             if links[id].direction == .inbound { bind(id, to: sender) }
             adopt(header, from: sender)
+            // Voters rely on having an epoch together with its slots. A heartbeat applies the claim after its checks.
+            if body.heartbeat == nil, nodes[sender].hasMajorityRules, adoptRole(of: sender, from: header) {
+                adoptSlots(of: sender, from: header)
+            }
         }
         switch body {
         case .ping(let heartbeat): receive(heartbeat, as: .ping, from: header, member: sender, on: id)
@@ -85,8 +89,9 @@ extension ClusterState {
         case .authRequest: if let sender { receiveVoteRequest(from: sender, header) }
         case .authAck: if let sender { receiveVote(from: sender, header) }
         case .manualFailoverStart: if let sender { receiveManualFailoverStart(from: sender) }
-        case .module:
-            break  // This server has no modules.
+        case .module(let message):
+            guard let sender, let message = HandOverMessage(message) else { return }  // This server has no modules.
+            receive(message, from: sender, header, on: id)
         }
     }
 
@@ -113,6 +118,7 @@ extension ClusterState {
             nodes[index].flags.insert(.understandsExtensions)
         }
         adoptEpochs(header, from: index)
+        if !configuration.usesClassicHandOvers { adoptHandOverFlags(header, from: index) }
         if header.traits.contains(.paused), index == myself.replicaOf { primaryPaused(header) }
     }
 
@@ -139,7 +145,9 @@ extension ClusterState {
             if type == .meet { receiveMeet(from: header, member: member, on: id) }
             guard links.contains(id) else { return }  // `receiveMeet` may have closed the link.
             // Unknown nodes get an answer too, because they need this node's id.
-            sendHeartbeat(.pong, on: id)
+            let isBacked =
+                configuration.usesClassicHandOvers || header.replicaOf == nil && member.map { backs($0) } ?? true
+            sendHeartbeat(.pong, on: id, isBacked ? [] : .withholdsLease)
         }
         var sender = member
         if links[id].direction == .outbound, let index = links[id].node {
@@ -154,7 +162,7 @@ extension ClusterState {
             if type == .pong {
                 if isKnown { links[id].hasAnswered = true }
                 if let ping = nodes[index].pingSent { removedNodes.confirm(by: index, pingSent: ping) }
-                receivePong(from: index, on: id)
+                receivePong(from: index, header, on: id)
             }
         }
         guard let sender else { return }
@@ -162,7 +170,7 @@ extension ClusterState {
         if type == .ping { learnAddress(of: sender, from: header, on: id) }
         guard adoptRole(of: sender, from: header) else { return }
         adoptSlots(of: sender, from: header)
-        resolveEpochCollision(with: sender)
+        resolveEpochCollision(with: sender, claiming: header.slots)
         receive(heartbeat.gossip, from: sender)
         receive(heartbeat.extensions, from: sender)
     }

@@ -6,7 +6,8 @@ extension ClusterState {
         NodesConfiguration(
             entries: nodes.indices.filter { !nodes[$0].isInHandshake }.map(entry(for:)),
             currentEpoch: currentEpoch,
-            lastVoteEpoch: lastVoteEpoch
+            lastVoteEpoch: lastVoteEpoch,
+            handOvers: handOverRecord
         ).text(busUsesTLS: configuration.usesTLS)
     }
 
@@ -88,6 +89,8 @@ extension ClusterState {
         isOwnAddressOld = true
         lastVoteEpoch = saved.lastVoteEpoch
         currentEpoch = nodes.indices.reduce(saved.currentEpoch) { max($0, nodes[$1].configEpoch) }
+        replication.noteLoading()
+        restore(saved.handOvers)
     }
 }
 

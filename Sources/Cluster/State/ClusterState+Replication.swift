@@ -13,6 +13,17 @@ extension ClusterState {
         }
     }
 
+    /// Applies the event `upToDate`.
+    mutating func noteUpToDate(at time: Instant?) {
+        guard let time else { return replication.noteLoading() }
+        // While the address of a new primary is unknown, the server still copies the former one.
+        guard let primary = myself.replicaOf, !replication.hasForeignOffset || source(at: primary) != nil else {
+            return
+        }
+        replication.noteUpToDate(at: time, offset: replicationOffset, primaryEpoch: nodes[primary].configEpoch)
+        requestVotesIfCaughtUp()
+    }
+
     private func source(at index: NodeIndex) -> ReplicationSource? {
         let node = nodes[index]
         guard !node.flags.contains(.withoutAddress), !node.ip.isEmpty else { return nil }

@@ -40,6 +40,10 @@ extension ClusterState {
             return true
         }
         // The packet was sent before a failover that this node knows of already.
+        let isCapable = nodes[sender].hasMajorityRules
+        guard !isCapable || nodes[sender].slots.isEmpty || nodes[sender].configEpoch <= header.configEpoch else {
+            return false
+        }
         guard nodes[claimed].configEpoch <= header.configEpoch else { return false }
         // The sender has replaced its dead primary since. Its two links can deliver packets in the wrong order.
         let hasReplaced = nodes[claimed].isFailed && nodes[claimed].slots.isEmpty && !nodes[sender].slots.isEmpty
@@ -54,7 +58,10 @@ extension ClusterState {
         log(.notice, "Node \(nodes[claimed].id) has taken over from node \(nodes[sender].id)")
         becomePrimary(claimed)
         nodes[claimed].configEpoch = header.configEpoch
-        for slot in nodes[sender].slots { setOwner(of: slot, to: claimed) }
+        // The sender may have handed slots over before the failover.
+        for slot in nodes[sender].slots {
+            setOwner(of: slot, to: !isCapable || header.slots.contains(slot) ? claimed : nil)
+        }
         repointOpenSlots(from: sender, to: claimed)
         deferred.durableSave = true
         return true
@@ -84,6 +91,16 @@ extension ClusterState {
         endManualFailover()
         election = Election()
         let former = myself.replicaOf
+        if nodes[primary].shard == myself.shard {
+            let hasAllData = myself.isPrimary && !isYielding && configuration.replicaWriteQuorum > 0
+            replication.noteNewPrimary(at: position, upToDateAt: hasAllData ? now : replication.upToDateAt)
+        } else {
+            // This node's data belongs to its old shard, so it cannot be elected until it has copied the new primary.
+            replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil)
+            setShard(nodes[primary].shard, of: .myself)
+        }
+        survey.end()
+        stopYielding()
         nodes[.myself].flags.subtract([.primary, .attractsReplicas])
         nodes[.myself].flags.insert(.replica)
         nodes[.myself].replicaOf = primary
@@ -91,12 +108,6 @@ extension ClusterState {
         if let former { replicaLeft(former, except: .myself) }
         slots.migrating = [:]
         slots.importing = [:]
-        if nodes[primary].shard != myself.shard {
-            // This node's data belongs to its old shard, so it cannot be elected until it has copied the new primary.
-            replication.upToDateAt = nil
-            setShard(nodes[primary].shard, of: .myself)
-        }
-        distrustOffset()
         log(.notice, "This node is a replica of node \(nodes[primary].id) now")
         deferred.durableSave = true
         deferred.healthCheck = true
@@ -129,13 +140,21 @@ extension ClusterState {
         follow(target)
     }
 
-    /// Replaces this node's primary and takes all its slots.
-    mutating func takeOver(from primary: NodeIndex) {
+    /// Replaces this node's primary and takes all its slots, and those of `transfers`.
+    mutating func takeOver(from primary: NodeIndex, with transfers: [SlotTransfer] = []) {
         endManualFailover()
         election = Election()
-        let formerSlots = nodes[primary].slots
+        let inherited = inheritance(of: primary)
+        replication.noteLoss(of: nodes[primary].slots.subtracting(inherited))
         becomePrimary(.myself)
-        for slot in formerSlots { setOwner(of: slot, to: .myself) }
+        for slot in nodes[primary].slots { setOwner(of: slot, to: inherited.contains(slot) ? .myself : nil) }
+        take(transfers)
+        votesSince = now
+        survey.end()
+        for index in nodes.indices { nodes[index].withholdsLeaseSince = nil }
+        // The former primary may have failed before it could delete the keys of the slots that it has lost.
+        let orphaned = replication.takeLostSlots().subtracting(myself.slots)
+        if !orphaned.isEmpty { add(.dropKeys(of: orphaned)) }
         renewLease()
         deferred.durableSave = true
         deferred.pongBroadcast = true

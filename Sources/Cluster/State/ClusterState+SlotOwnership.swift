@@ -15,6 +15,13 @@ extension ClusterState {
         deferred.healthCheck = true
     }
 
+    /// The slots that a successor of this primary takes. By the rules of Redis, these include the slots that the primary
+    /// has handed over to a node that was not heard yet.
+    func inheritance(of primary: NodeIndex) -> SlotSet {
+        slots.unclaimed.isEmpty || !decidesByMajority
+            ? nodes[primary].slots : nodes[primary].slots.subtracting(slots.unclaimed)
+    }
+
     /// Handles the slots that have keys after the server has loaded its files. This node takes those without an owner,
     /// and deletes the keys of those that were moved to other nodes after the files were written.
     public mutating func keysWereLoaded(of loaded: SlotSet, at now: Instant) {
@@ -22,7 +29,9 @@ extension ClusterState {
         self.now = now
         let unowned = SlotSet(loaded.filter { slots.owner(of: $0) == nil })
         let foreign = SlotSet(
-            loaded.subtracting(unowned).filter { slots.owner(of: $0) != .myself && slots.importing[$0] == nil }
+            loaded.subtracting(unowned).subtracting(imports.slots).filter {
+                slots.owner(of: $0) != .myself && slots.importing[$0] == nil
+            }
         )
         if !unowned.isEmpty {
             log(.notice, "This node takes the slots \(unowned), because it has keys in them and no node owns them")
@@ -44,6 +53,9 @@ extension ClusterState {
         if nodes[sender].isPrimary {
             apply(header.slots, claimedBy: sender, epoch: header.configEpoch)
             followIfReplacedWithoutSlots(by: sender, from: header)
+            if sender == myself.replicaOf {
+                replication.noteClaim(of: header.slots, deletedBy: now + configuration.nodeTimeout)
+            }
         }
         let primary = nodes[sender].replicaOf ?? sender
         guard header.slots != nodes[primary].slots else { return }
@@ -87,8 +99,13 @@ extension ClusterState {
         var isMyShardsLoss = false
         guard claim != record || !slots.unclaimed.isEmpty else { return }
         slots.unclaimed.subtract(claim.intersection(record))
-        slots.unclaimed.formUnion(record.subtracting(claim))
+        // The two links of a node can deliver an older claim after a newer one.
+        if epoch >= nodes[claimant].configEpoch || !nodes[claimant].hasMajorityRules {
+            slots.unclaimed.formUnion(record.subtracting(claim))
+        }
+        let formerSlots = nodes[primary].slots
         var lost = SlotSet()
+        var predecessor: NodeIndex?
         for slot in claim.subtracting(record) {
             let owner = slots.owner(of: slot)
             if let owner {
@@ -97,17 +114,25 @@ extension ClusterState {
                         || owner == .myself && isGranted(slot, to: claimant)
                 else { continue }
                 if owner == .myself { lost.insert(slot) }
+                if nodes[owner].shard == nodes[claimant].shard { predecessor = owner }
                 if owner == primary { isMyShardsLoss = true }
             }
             settleOpenSlot(slot, takenBy: claimant)
             setOwner(of: slot, to: claimant)
             deferred.save = true
         }
+        if let predecessor, inheritance(of: predecessor).isEmpty {
+            for slot in nodes[predecessor].slots { setOwner(of: slot, to: nil) }
+        }
         if !lost.isEmpty { log(.notice, "Node \(nodes[claimant].id) owns the slots \(lost) now, with epoch \(epoch)") }
         let mayFollow = configuration.allowsReplicaMigration || nodes[claimant].shard == myself.shard
         if isMyShardsLoss, nodes[primary].slots.isEmpty, mayFollow {
             // The new primary's data replaces all keys here, so none have to be deleted.
             return follow(claimant)
+        }
+        if isMyShardsLoss, myself.isReplica {
+            replication.noteLoss(of: formerSlots.subtracting(nodes[primary].slots))
+            deferred.election = true
         }
         guard !lost.isEmpty else { return }
         add(.dropKeys(of: lost))

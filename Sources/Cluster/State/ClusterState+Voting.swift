@@ -9,6 +9,8 @@
 // the rule with two exceptions. The same replica may ask again, because it does not count the votes of its last
 // attempt. Another replica may ask when the first is dead, was removed, or no longer replicates that primary. As in
 // Redis, a restarted voter remembers the epoch of its last vote, but not the replica.
+//
+// `ClusterState+OpenVotes` has the stricter rules for requests that come with terms.
 
 extension ClusterState {
     /// Answers AUTH_REQUEST, with which a replica asks for a vote to replace its primary. A refused candidate gets no
@@ -16,6 +18,9 @@ extension ClusterState {
     ///
     /// `currentEpoch` is already at least that of the request, because the header was applied first.
     mutating func receiveVoteRequest(from candidate: NodeIndex, _ header: BusHeader) {
+        if header.handOver.contains(.hasTerms), !configuration.usesClassicHandOvers {
+            return receiveRequestWithTerms(from: candidate, header)
+        }
         guard mayVote, let link = nodes[candidate].outbound, links[link].isConnected else { return }
         if let reason = refusal(of: candidate, header) {
             let epoch = header.currentEpoch
@@ -29,6 +34,10 @@ extension ClusterState {
             )
             return sendUpdate(about: owner, to: candidate)
         }
+        vote(for: candidate, on: link)
+    }
+
+    mutating func vote(for candidate: NodeIndex, on link: LinkID) {
         lastVoteEpoch = currentEpoch
         if let primary = nodes[candidate].replicaOf {
             nodes[primary].vote = Vote(candidate: nodes[candidate].id, time: now)
@@ -43,14 +52,23 @@ extension ClusterState {
     private var mayVote: Bool { myself.isVotingPrimary && takesPart && healthCheck.hasListenedSinceStart(at: now) }
 
     private func refusal(of candidate: NodeIndex, _ request: BusHeader) -> String? {
+        if let reason = refusal(inEpochOf: request) ?? refusal(ofReplica: candidate, request) { return reason }
+        guard let primary = nodes[candidate].replicaOf, let vote = nodes[primary].vote,
+            vote.candidate != nodes[candidate].id, mayStillWin(vote, over: primary)
+        else { return nil }
+        return "this node has voted for node \(vote.candidate), which may still win"
+    }
+
+    func refusal(inEpochOf request: BusHeader) -> String? {
         guard request.currentEpoch >= currentEpoch else { return "this node is in epoch \(currentEpoch) already" }
         guard lastVoteEpoch < currentEpoch else { return "this node has voted in epoch \(lastVoteEpoch)" }
+        return nil
+    }
+
+    func refusal(ofReplica candidate: NodeIndex, _ request: BusHeader) -> String? {
         guard nodes[candidate].isReplica else { return "it is a primary" }
         guard let primary = nodes[candidate].replicaOf else { return "its primary is not known here" }
         guard nodes[primary].isFailed || request.traits.contains(.forceAck) else { return "its primary is not dead" }
-        if let vote = nodes[primary].vote, vote.candidate != nodes[candidate].id, mayStillWin(vote, over: primary) {
-            return "this node has voted for node \(vote.candidate), which may still win"
-        }
         return nil
     }
 
@@ -62,7 +80,7 @@ extension ClusterState {
     }
 
     /// A node that owns one of the requested slots and has a greater epoch than the candidate's primary.
-    private func newerOwner(ofSlotsIn request: BusHeader) -> NodeIndex? {
+    func newerOwner(ofSlotsIn request: BusHeader) -> NodeIndex? {
         for index in nodes.indices where nodes[index].configEpoch > request.configEpoch {
             let contested = nodes[index].slots.intersection(request.slots)
             if !contested.isEmpty, !contested.subtracting(slots.unclaimed).isEmpty { return index }

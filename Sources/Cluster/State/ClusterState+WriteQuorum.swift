@@ -1,5 +1,8 @@
 // Applies `replica-write-quorum` to elections and restarts, so that no acknowledged write is lost when a primary dies.
 //
+// `ClusterState+Positions` has the rules for clusters in which a majority decides all hand-overs. The rest of this comment
+// is about other clusters.
+//
 // With a quorum of N, a write is acknowledged when N replicas have it, and a replica has all writes up to its offset.
 // So a candidate has every acknowledged write if fewer than N other replicas have a greater offset.
 //
@@ -8,12 +11,11 @@
 
 extension ClusterState {
     /// The offset for other nodes.
-    var comparableOffset: UInt64 { myself.isReplica && replication.hasForeignOffset ? 0 : replicationOffset }
+    var comparableOffset: UInt64 { distrustsOffset ? 0 : replicationOffset }
 
-    /// Called when this node gets another primary.
-    mutating func distrustOffset() {
-        guard configuration.replicaWriteQuorum > 0 else { return }
-        (replication.upToDateAt, replication.hasForeignOffset) = (nil, true)
+    /// Whether this node has got another primary, and no `DataPosition` can tell others what its offset means.
+    var distrustsOffset: Bool {
+        myself.isReplica && replication.hasForeignOffset && configuration.replicaWriteQuorum > 0 && !decidesByMajority
     }
 
     /// Whether this replica has all changes that its dead primary has confirmed to clients. Asks the other replicas for
@@ -45,24 +47,37 @@ extension ClusterState {
     /// With a write quorum, lets a replica replace this primary after a restart that may have lost changes that clients
     /// know of.
     public mutating func yieldAfterRestart() {
-        guard configuration.replicaWriteQuorum > 0, myself.isVotingPrimary, !nodes.replicas(of: .myself).isEmpty else {
+        guard configuration.replicaWriteQuorum > 0, myself.isVotingPrimary, !shardMembers.isEmpty else {
             return
         }
         let duration = configuration.nodeTimeout * 4 + .seconds(2)
         yieldsUntil = now + duration
+        deferred.healthCheck = true
         log(
             .notice,
-            "The last changes before the restart may be missing here, so a replica should replace this node, which "
-                + "sends no packets for up to \(duration.wholeMilliseconds / 1000) seconds (replica-write-quorum)"
+            "The last changes before the restart may be missing here, so a replica should replace this node "
+                + "(replica-write-quorum)"
         )
     }
 
-    /// Lets this node send packets again when it was replaced, or when the wait for a replacement has timed out.
+    /// Ends the wait for a replacement if this node has the best data. If some members lack the rules for that, this
+    /// node sends no packets, so that they declare it dead, and the wait ends with a timeout. Called at every tick.
     mutating func endYielding() {
-        guard let end = yieldsUntil, !myself.isVotingPrimary || now >= end else { return }
-        yieldsUntil = nil
-        if takesPart { closeInboundLinks() }
-        guard myself.isVotingPrimary else { return }
+        guard let end = yieldsUntil else { return }
+        guard myself.isVotingPrimary else { return stopYielding() }
+        guard !decidesByMajority else { return resumeIfBest(deadline: end) }
+        guard now >= end else { return }
+        stopYielding()
         log(.warning, "No replica has replaced this node. It goes on with the data that it has loaded")
+    }
+
+    mutating func stopYielding() {
+        guard isYielding else { return }
+        let wasSilent = !takesPart
+        yieldsUntil = nil
+        survey.end()
+        report(obstacle: nil)
+        deferred.healthCheck = true
+        if wasSilent, takesPart { closeInboundLinks() }
     }
 }

@@ -36,6 +36,21 @@ public struct ClusterState: Sendable {
     var election = Election()
     var manualFailover: ManualFailover?
     var replicaMigration = ReplicaMigration()
+
+    var openVotes = OpenVotes()
+    /// A request for votes that only has to wait, for example for the end of a lease.
+    var postponedRequest: VoteRequest?
+    /// When this node has started, or has last become a primary.
+    var votesSince: Instant
+    var renewal = Renewal()
+    /// A config epoch that this node shares with another primary, and gives up by a `Renewal`.
+    var collidingEpoch: UInt64?
+    var offers = Offers()
+    var imports = SlotImports()
+    var survey = ShardSurvey()
+    /// The last logged reason why this primary does not serve its slots.
+    var obstacle: String?
+
     var lease = Lease()
     var workersRespond = true
     /// Until when this node waits for a replica to replace it, because its own data may be old; nil: it does not wait.
@@ -62,6 +77,7 @@ public struct ClusterState: Sendable {
         var durableSave = false
         var healthCheck = false
         var election = false
+        var handOver = false
         var pongBroadcast = false
         var slotMap = false
         /// The reply to CLUSTER NODES, SLOTS or SHARDS has changed, although no save or new slot map is needed.
@@ -89,6 +105,7 @@ public struct ClusterState: Sendable {
     init(myself: ClusterNode, configuration: ClusterConfiguration, random: SeededGenerator, at now: Instant) {
         (self.configuration, self.random, self.now) = (configuration.bounded(), random, now)
         nodes = NodeTable(myself: myself)
+        votesSince = now
         replication = Replication(role: myself.isPrimary ? .primary : .replica(of: nil))
         deferred.healthCheck = true
         deferred.slotMap = true
@@ -98,7 +115,7 @@ public struct ClusterState: Sendable {
     public var myself: ClusterNode { _read { yield nodes[.myself] } }
 
     /// Whether this node sends packets. If it sends none, the other nodes declare it dead.
-    var takesPart: Bool { workersRespond && yieldsUntil == nil }
+    var takesPart: Bool { workersRespond && (yieldsUntil == nil || decidesByMajority) }
 
     /// Applies an event. `settle` returns its effects.
     public mutating func handle(_ event: ClusterEvent, at now: Instant) {
@@ -119,7 +136,9 @@ public struct ClusterState: Sendable {
             if (offset == 0) != (replicationOffset == 0) { deferred.view = true }
             replicationOffset = offset
             requestVotesIfCaughtUp()
-        case .upToDate(let time): replication.upToDateAt = time
+        case .upToDate(let time): noteUpToDate(at: time)
+        case .history(let history): replication.history = history
+        case .loaded(let history, let offset): replication.noteLoaded(history: history, offset: offset)
         case .writesPaused(let offset): writesPaused(at: offset)
         }
     }
@@ -129,6 +148,8 @@ public struct ClusterState: Sendable {
         self.now = now
         // If another shard has just elected its primary, this one may be next.
         if deferred.election || deferred.slotMap && election.rank.amongShards > 0 { advanceElection() }
+        if deferred.slotMap { deferred.handOver = true }
+        while deferred.handOver { advanceHandOvers() }
         if deferred.healthCheck { updateHealth() }
         if deferred.pongBroadcast { broadcastPong() }
         if deferred.save || deferred.durableSave {

@@ -57,6 +57,19 @@ public struct ClusterNode: Sendable {
     var vote: Vote?
     var failureReports = FailureReports()
 
+    /// The lasting flags in the node's last header; nil before its first packet.
+    var handOverFlags: HandOverFlags?
+    /// The config epoch in which the node has last announced `HandOverFlags.yields`.
+    var yieldEpoch: UInt64?
+    /// The terms of the node's next request for votes.
+    var electionTerms: ElectionTerms?
+    /// The node's config epoch when it last voted for this node.
+    var epochAtVote: UInt64?
+    /// When this node last gave the node a contact or a vote, on which its lease may rest.
+    var backedAt: Instant?
+    /// Since when the node has refused contacts to this node.
+    var withholdsLeaseSince: Instant?
+
     /// The link that this node opened to the other one, even while the link is being opened.
     var outbound: LinkID?
     /// The link that the other node opened to this one.
@@ -92,6 +105,8 @@ public struct ClusterNode: Sendable {
     public var isFailed: Bool { flags.contains(.failed) }
     public var isSuspected: Bool { flags.contains(.suspected) }
     public var isInHandshake: Bool { flags.contains(.handshake) }
+    /// Whether the node is known to follow the rules of docs/hand-over.md.
+    var hasMajorityRules: Bool { handOverFlags?.contains(.isCapable) == true }
     /// Whether the node votes in elections, and its failure reports count.
     public var isVotingPrimary: Bool { isPrimary && !slots.isEmpty }
 

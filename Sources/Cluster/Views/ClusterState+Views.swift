@@ -157,6 +157,7 @@ extension ClusterState {
         add("cluster_topology_hash", topologyText)
         add("cluster_forget_pending", removedNodes.unconfirmedCount)
         for (name, value) in trafficFields { add(name, value) }
+        for (name, value) in handOverFields { add(name, value) }
         return text
     }
 }

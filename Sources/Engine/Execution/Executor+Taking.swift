@@ -12,7 +12,7 @@ enum Taking {
     case taken
     /// This node does not serve the keys: the command was answered with a redirection or an error.
     case refused
-    /// One of the partitions is locked for other work.
+    /// One of the partitions is locked for other work, or the slot is being handed over.
     case busy
 }
 
@@ -82,6 +82,11 @@ extension Executor {
             command.keyRange.isSingle || Self.hasOnlyKeys(of: slot, command, arguments)
         {
             return .taken
+        }
+        if slotMap.hasWaitingSlots, let first = routedKeys(of: command, arguments, session).first,
+            slotMap.waitsForHandOver(first.key.slot)
+        {
+            return .busy
         }
         guard let refusal = redirection(of: command, arguments, session, by: slotMap) else { return .taken }
         redirect(command, session, refusal)
@@ -277,6 +282,7 @@ extension Executor {
         slotMap = importMap ?? conditions.slotMap
         // A paused replica also delays the commands of its primary.
         pauses = Array((isFollowing ? current : conditions).pauses.values)
+        isOnReplica = conditions.isReplica
         isWritableReplica = conditions.isReplica && !conditions.isReadOnly && !isReplaying
         // The cluster sends clients to a replica that it has just promoted. Their writes wait until this node has left
         // its former primary.
@@ -352,6 +358,7 @@ extension Executor {
         let route = map.route(slot, traits) {
             isQueued ? KeyPresence(distinctCount: keys.count, missingCount: 0) : presence(of: keys)
         }
+        if route == .handOver, isQueued { return nil }
         // While a slot moves, the key in the other database may be on either node.
         if route == .here, !map.servesHere(slot), !isQueued, keys.contains(where: \.changesDatabase) {
             return map.errorText(.tryAgain, slot: slot, for: session.view)

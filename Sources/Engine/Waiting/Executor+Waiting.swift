@@ -269,6 +269,7 @@ extension Executor {
     public func redirectWait(of session: Session) {
         guard let slotMap, case .keys(let wait) = session.suspension, let first = wait.items.first else { return }
         let slot = first.bytes.withBytes { hashSlot(of: $0) }
+        guard !slotMap.waitsForHandOver(slot) else { return }
         var traits: RequestTraits = .asking
         if wait.command.flags.contains(.write) { traits.insert(.write) }
         if session.isReadOnly { traits.insert(.readOnlyClient) }

@@ -101,8 +101,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             let sleep = port.mailbox.prepareToSleep() ? Int32(clamping: max(0, nextTick - monotonic)) : 0
             let count = poller.wait(milliseconds: sleep)
             port.mailbox.didWake()
-            reportAgeOfData()  // This comes first, so that the offset is not older.
-            state.handle(.replicationOffset(announcedOffset), at: now)
+            reportPosition()
             for index in 0..<count {
                 guard let (token, readiness) = poller.event(at: index) else { continue }
                 if token < Self.firstLinkToken {
@@ -135,7 +134,6 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         }
         port.unsentByteCount = sockets.values.reduce(0) { $0 + $1.allocatedByteCount }
         state.handle(.tick, at: now)
-        node.replication.writeQuorum.isYielding = state.isYielding
     }
 
     /// 0 while the node has no usable data, so that CLUSTER SLOTS sends no clients here. With `replica-write-quorum`, the
@@ -145,8 +143,13 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             ? 0 : UInt64(clamping: node.storage.changeLog.endOffset)
     }
 
-    private func reportAgeOfData() {
-        guard roleChangeCount == 0, let time = node.replication.status.upToDateAt else { return }
+    /// Reports the offset and history of the data, and when this replica last had all data of its primary.
+    private func reportPosition() {
+        let status = node.replication.status  // This comes first, so that the offset is not older.
+        let offset = announcedOffset
+        state.handle(.history(ReplicationHistory.number(of: node.storage.changeLog.history.id)), at: now)
+        state.handle(.replicationOffset(offset), at: now)
+        guard roleChangeCount == 0, let time = status.upToDateAt, offset >= status.catchUpOffset else { return }
         state.handle(.upToDate(now - .milliseconds(max(0, Clock.unixMilliseconds() - time))), at: now)
     }
 
@@ -176,6 +179,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             for effect in batch { carryOut(effect) }
             state.settle(at: now, into: &effects)
         }
+        node.replication.writeQuorum.isYielding = state.isYielding
     }
 
     private func carryOut(_ effect: ClusterEffect) {
@@ -198,6 +202,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .startPromotion: follow(nil)
         case .pauseWrites(let until): node.pauseWrites(milliseconds: (until - now) / .milliseconds(1), port)
         case .resumeWrites: node.resumeWrites()
+        case .offerDidEnd(let name, let isTaken): node.slotMigrations.offerDidEnd(name, isTaken: isTaken)
+        case .importDidEnd(let transfer, let isTaken): node.slotMigrations.importDidEnd(transfer, isTaken: isTaken)
         case .renewLease(let end): node.core.conditions.leaseEnd = end.map { $0.milliseconds - clockOffset } ?? .max
         case .log(let level, let text): node.log.write(Log.Level(level)) { text }
         }
@@ -205,7 +211,13 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
 
     private func follow(_ primary: SocketAddress?) {
         roleChangeCount += 1
-        node.replication.follow(primary) { [self] in port.tell { _ in self.roleChangeCount -= 1 } }
+        node.replication.follow(primary) { [self] in
+            port.tell { [self] _ in
+                roleChangeCount -= 1
+                // The slot map is published by now. It shows which imports of the former primary this node has won.
+                if primary == nil { node.core.post(.perform { $0.worker.node.slotMigrations.endTracking($0) }, to: 0) }
+            }
+        }
     }
 
     /// Resolves a host name on another thread, because the resolver may block.

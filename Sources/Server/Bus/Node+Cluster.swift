@@ -33,6 +33,16 @@ extension Node {
         }
     }
 
+    /// Tells the cluster's thread where the loaded files end, so that it can compare them with the data of other nodes.
+    func reportLoadedPosition() {
+        let (id, offset) = storage.loading.withLock { ($0.history, $0.historyOffset) }
+        let event = ClusterEvent.loaded(
+            history: id.map(ReplicationHistory.number) ?? 0,
+            offset: id == nil ? 0 : UInt64(clamping: offset)
+        )
+        cluster?.tell { $0.state.handle(event, at: $0.now) }
+    }
+
     func dropAllKeys() {
         core.post(
             .perform { executor in
@@ -105,7 +115,7 @@ extension Node {
                 let saved = try NodesConfiguration(parsing: bytes, busUsesTLS: clusterConfiguration.usesTLS)
                 state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
                 log.notice("Node configuration loaded, I'm \(state.myself.id)")
-                if !configuration.savesEachChange { state.yieldAfterRestart() }
+                if !configuration.savesEachChange || !storage.hasManifest { state.yieldAfterRestart() }
                 replication.writeQuorum.isYielding = state.isYielding
             } else {
                 state = ClusterState(configuration: clusterConfiguration, random: random, at: now)

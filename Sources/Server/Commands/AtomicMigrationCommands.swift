@@ -93,7 +93,7 @@ enum AtomicMigrationCommands {
         let word = call.arguments[2].text.uppercased()
         // There is no client while an append-only file is replayed. The file contains these commands only for replicas.
         guard let client = call.session as? Client else { return }
-        if client.slotImport != nil { return call.worker.receive(word, from: client) }
+        if client.slotImport != nil { return call.worker.receive(word, call.words(from: 3), from: client) }
         if client.isPrimary { return track(call, word) }
         switch word {
         case "ESTABLISH": try establish(call)

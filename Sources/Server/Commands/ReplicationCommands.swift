@@ -156,10 +156,22 @@ enum ReplicationCommands {
         if next > 0, let history = log.addReader(id, continuing: name, from: next - 1, worker: worker) {
             call.node.replication.count(\.partial)
             call.node.log.notice("Partial resynchronization request from \(call.client.address) accepted.")
-            return confirm(history, from: next - 1, to: id, call.leaveGap(), call.node)
+            return confirm(history + catchUp(call), from: next - 1, to: id, call.leaveGap(), call.node)
+        }
+        // A replica may have less than a member that takes it for a primary.
+        guard call.client.replica?.tracksCatchUp != true || call.node.replication.primary == nil else {
+            throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }
         if name != "?" { call.node.replication.count(\.refusedPartial) }
         requestSnapshot(for: call, wantsPosition: true)
+    }
+
+    /// The last word of +CONTINUE for a member of the cluster: the offset at which it has caught up with this primary.
+    private static func catchUp(_ call: Call) -> String {
+        guard let replica = call.client.replica, replica.tracksCatchUp else { return "" }
+        let isPrimary = call.node.replication.primary == nil
+        replica.catchUpOffset = isPrimary ? call.node.storage.changeLog.endOffset : ChangeLog.validOffsets.upperBound
+        return " \(replica.catchUpOffset)"
     }
 
     /// Makes this replica a primary, because its own primary wants to become its replica.
@@ -300,6 +312,7 @@ enum ReplicationCommands {
             replica().announcedHost = value.text
         } else if option.isWord("capa") {
             if value.isWord("eof") { replica().understandsEndMark = true }
+            if value.isWord("catch-up"), call.isClusterEnabled { replica().tracksCatchUp = true }
         } else if option.isWord("rdb-only") {
             let error = CommandError.text("ERR value is out of range, value must between 0 and 1")
             replica().wantsOnlySnapshot = try call.integer(index + 1, in: 0...1, orThrow: error) == 1

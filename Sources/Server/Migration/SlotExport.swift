@@ -16,8 +16,10 @@ final class SlotExport: Sendable {
         case change([UInt8], database: Int)
         case snapshotDidEnd(SystemError?)
         /// All changes before the pause were sent as events before this one.
-        case writesArePaused(until: Int64)
-        case ownershipIsGranted
+        case writesArePaused
+        /// The target may take the slots. With an offer, it needs a majority for that.
+        case ownershipIsGranted(offer: SlotTransfer?)
+        case offerDidEnd(isTaken: Bool)
         case ownersDidChange(SlotMap)
         /// The migration was ended by another thread.
         case ended

@@ -19,6 +19,7 @@ struct SlotMigrationFailure: Error {
     static let silence = SlotMigrationFailure("Timed out after too long with no interaction")
     static let lostSlots = SlotMigrationFailure("Slots are no longer owned by source node")
     static let unconfirmed = SlotMigrationFailure("The replicas or the disk did not confirm the keys in time")
+    static let cancelledOffer = SlotMigrationFailure("The target did not get a majority for the slots in time")
     static let lostTarget = SlotMigrationFailure(
         "Connection lost to target. Check CLUSTER GETSLOTMIGRATIONS on the target node for more information."
     )
@@ -33,6 +34,13 @@ struct SlotMigrationFailure: Error {
 extension SlotMigrationMessage {
     /// The command that sends the message.
     var command: [UInt8] { ChangeGroup.command(["CLUSTER", "SYNCSLOTS", rawValue]) }
+
+    /// The command that offers the slots: `FAILOVER-GRANTED <config epoch of the source> [READS]`.
+    static func grant(in epoch: UInt64, allowsReads: Bool) -> [UInt8] {
+        ChangeGroup.command(
+            ["CLUSTER", "SYNCSLOTS", ownershipGrant.rawValue, "\(epoch)"] + (allowsReads ? ["READS"] : [])
+        )
+    }
 }
 
 /// Memory: owns its descriptor. Thread: one.

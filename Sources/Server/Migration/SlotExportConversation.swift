@@ -23,11 +23,22 @@ final class SlotExportConversation {
     private var selectedDatabase: Int?
     /// Whether a worker was asked to pause all writes.
     private var hasAskedForPause = false
-    /// When the pause ends, in Unix milliseconds.
+    /// When this thread gives up and ends the pause, in Unix milliseconds.
     private var pauseEnd = Int64.max
+    private var handOver = HandOver.notBegun
     private var lastAcknowledgement: Int64 = 0
     /// When writes were paused, in monotonic nanoseconds.
     private var pauseStart: Int64 = 0
+
+    private enum HandOver {
+        case notBegun
+        /// The cluster's thread decides between the next two.
+        case requested
+        /// A majority decides, and no time limit applies.
+        case offered
+        /// The target may take the slots until the pause ends.
+        case granted
+    }
 
     private var migration: SlotMigration { export.migration }
 
@@ -90,7 +101,7 @@ final class SlotExportConversation {
     /// Takes the next step if its time has come, and checks the time limits.
     private func advance(at now: Int64) throws(SlotMigrationFailure) {
         let progress = migration.progress
-        guard !progress.state.isFinal else { return }
+        guard !progress.state.isFinal, handOver == .notBegun || handOver == .granted else { return }
         if now >= pauseEnd {
             throw SlotMigrationFailure(
                 "Unpaused before migration completed (migration may have succeeded with lost writes)"
@@ -144,53 +155,63 @@ final class SlotExportConversation {
 
     private func pauseWrites() {
         hasAskedForPause = true
-        let (export, pause) = (export, Int64(configuration.clusterManualFailoverTimeoutMilliseconds) * 2)
-        migrations.core.post(.perform { Self.pauseWrites(for: export, milliseconds: pause, $0) }, to: 0)
+        migrations.core.post(.perform { [export] in Self.pauseWrites(for: export, $0) }, to: 0)
     }
 
-    /// Pauses the writes of all clients. All changes before the pause arrive as events before `writesArePaused`.
-    private static func pauseWrites(for export: SlotExport, milliseconds: Int64, _ executor: Executor) {
+    /// Pauses the writes of all clients, until this thread ends the pause. All changes before the pause arrive as events
+    /// before `writesArePaused`.
+    private static func pauseWrites(for export: SlotExport, _ executor: Executor) {
         guard !export.migration.current.isFinal else { return }
-        let end = executor.now + milliseconds
+        let reason = PauseReason.migration(export.migration.name)
         // A long command would store its result after the pause has begun.
-        let isPaused = executor.withAllValues {
-            executor.pause(.write, until: end, for: .migration(export.migration.name))
+        guard executor.withAllValues({ executor.pause(.write, until: .max, for: reason) }) else {
+            return executor.afterNextTick { pauseWrites(for: export, $0) }
         }
-        guard isPaused else {
-            return executor.afterNextTick { pauseWrites(for: export, milliseconds: milliseconds, $0) }
-        }
-        export.events.post(.writesArePaused(until: end))
+        // The export may have ended just before the pause began.
+        if export.migration.current.isFinal { executor.core.endPause(for: reason) }
+        export.events.post(.writesArePaused)
     }
 
     /// How long to wait for the target to claim the slots after the connection has closed, in milliseconds.
     private static let longestClaim: Int64 = 2000
 
-    /// Allows the target to take the slots. The pause then lasts at least two more seconds.
-    private func grantOwnership() {
-        let (export, cluster, least) = (export, migrations.cluster, Clock.unixMilliseconds() + 2000)
-        let grant: @Sendable () -> Void = {
-            cluster?.tell { context in
-                if let target = export.migration.target { context.state.grant(export.migration.slots, to: target) }
-                export.events.post(.ownershipIsGranted)
+    /// Asks the cluster's thread to let the target take the slots.
+    private func requestHandOver() {
+        handOver = .requested
+        let (export, migration, cluster) = (export, migration, migrations.cluster)
+        cluster?.tell { context in
+            guard let target = migration.target, !migration.current.isFinal else { return }
+            var offer: SlotTransfer?
+            if context.state.canOffer(to: target) {
+                offer = try? context.state.offer(migration.slots, name: migration.name, at: context.now)
+                guard offer != nil else { return export.events.post(.offerDidEnd(isTaken: false)) }
+            } else {
+                context.state.grant(migration.slots, to: target)
             }
+            // The next request runs after nodes.conf was saved and the slot map was published.
+            cluster?.tell { [offer] _ in export.events.post(.ownershipIsGranted(offer: offer)) }
         }
-        guard pauseEnd < least else { return grant() }
-        pauseEnd = least
-        migrations.core.post(
-            .perform { executor in
-                executor.withPartitions(executor.core.partitions.all) {
-                    executor.pause(.write, until: least, for: .migration(export.migration.name))
-                }
-                grant()
-            },
-            to: 0
-        )
+    }
+
+    private func sendGrant(offer: SlotTransfer?) {
+        guard let offer else {
+            (handOver, pauseEnd) = (.granted, max(pauseEnd, Clock.unixMilliseconds() + Self.longestClaim))
+            return connection.queue(.ownershipGrant)
+        }
+        handOver = .offered
+        // The target must not show changes that this shard could still lose.
+        let isConfirmed = !migrations.replication.writeQuorum.isMissing(migrations.storage.changeLog)
+        connection.queue(SlotMigrationMessage.grant(in: offer.sourceEpoch, allowsReads: isConfirmed))
+        connection.flush()
+        // From now on, the slot map holds back the commands on the offered slots, and no others.
+        migrations.core.endPause(for: .migration(migration.name))
     }
 
     // MARK: Events
 
     private func handle(_ event: SlotExport.Event) throws(SlotMigrationFailure) {
         switch event {
+        case .change where handOver == .offered: break  // Keys may expire or be evicted.
         case .change(let change, let database):
             let command = database == selectedDatabase ? change : ChangeGroup.select(database) + change
             selectedDatabase = database
@@ -209,11 +230,16 @@ final class SlotExportConversation {
             waitingChanges.forEach(connection.queue)
             (waitingChanges, waitingByteCount, isStreaming) = ([], 0, true)
             migration.move(to: .sendsChanges)
-        case .writesArePaused(let end):
-            (pauseEnd, pauseStart) = (end, Clock.monotonicNanoseconds())
+        case .writesArePaused:
+            let limit = Int64(min(configuration.clusterManualFailoverTimeoutMilliseconds, 1 << 40)) * 2
+            (pauseEnd, pauseStart) = (Clock.unixMilliseconds() + limit, Clock.monotonicNanoseconds())
             migration.move(to: .isPaused)
             connection.queue(.pause)
-        case .ownershipIsGranted: connection.queue(.ownershipGrant)
+        case .ownershipIsGranted(let offer): sendGrant(offer: offer)
+        case .offerDidEnd(let isTaken):
+            guard isTaken else { throw .cancelledOffer }
+            migration.move(to: .succeeded)
+        case .ownersDidChange where handOver == .offered: break
         case .ownersDidChange(let map):
             let isTaken = migration.target.map { map.isOwner($0, of: migration.slots) } ?? false
             if isTaken, migration.current == .isGranted {
@@ -229,7 +255,7 @@ final class SlotExportConversation {
         migration.noteSignOfLife()
         guard let next = migration.current.after(message) else { throw .transition }
         migration.move(to: next)
-        if message == .ownershipRequest { grantOwnership() }
+        if message == .ownershipRequest { requestHandOver() }
     }
 
     private func noteUnsentChanges() {

@@ -21,7 +21,38 @@ final class SlotImport {
 }
 
 extension SlotMigrations {
-    /// Asks the cluster's thread to take the slots, and then makes their keys visible.
+    /// Asks the cluster's thread to win the slots that the source has offered in `epoch`.
+    ///
+    /// - Parameter readsEnd: until when reads of the slots may be answered, in milliseconds since boot.
+    func acceptOffer(of migration: SlotMigration, in epoch: UInt64, readsEnd: Int64?) {
+        cluster?.tell { [self] context in
+            // FLUSHALL may have deleted the keys.
+            guard migration.current == .isGranted else { return }
+            let transfer = SlotTransfer(name: migration.name, slots: migration.slots, sourceEpoch: epoch)
+            let readsUntil = readsEnd.map { context.now + .milliseconds($0 - Clock.bootMilliseconds()) }
+            do throws(ClusterError) {
+                try context.state.accept(transfer, readsUntil: readsUntil, at: context.now)
+            } catch {
+                abandonImport(migration, SlotMigrationFailure(error.text), evenIfGranted: true)
+            }
+        }
+    }
+
+    /// Makes the keys of an accepted offer visible, or deletes them. Thread: the cluster's, after it has saved nodes.conf
+    /// and published the slot map.
+    func importDidEnd(_ transfer: SlotTransfer, isTaken: Bool) {
+        guard let migration = all.first(where: { $0.name == transfer.name && !$0.isExport }) else {
+            // This node has restarted. Its replicas may still hide the slots.
+            return core.dropKeys(of: transfer.slots, log) { [storage] _ in
+                storage.changeLog.append(words: SlotMigration.end(transfer.name, isTaken ? .succeeded : .failed))
+            }
+        }
+        guard isTaken else { return abandonImport(migration, .cancelledOffer, evenIfGranted: true) }
+        guard migration.current == .isGranted, migration.move(to: .succeeded) else { return }
+        core.post(.perform { [self] in conclude(migration, $0) }, to: 0)
+    }
+
+    /// By the rules of Valkey: asks the cluster's thread to take the slots, and then makes their keys visible.
     ///
     /// - Parameter deadline: in milliseconds since boot.
     func takeSlots(of migration: SlotMigration, before deadline: Int64) {
@@ -80,7 +111,10 @@ extension SlotMigration {
     /// The command that tells the replicas of the target the result.
     var end: [String] {
         let progress = progress
-        let message = progress.message.isEmpty ? [] : ["MESSAGE", progress.message]
-        return ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", progress.state.rawValue, "NAME", "\(name)"] + message
+        return Self.end(name, progress.state) + (progress.message.isEmpty ? [] : ["MESSAGE", progress.message])
+    }
+
+    static func end(_ name: NodeID, _ result: SlotMigrationState) -> [String] {
+        ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", result.rawValue, "NAME", "\(name)"]
     }
 }

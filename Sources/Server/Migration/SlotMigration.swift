@@ -7,8 +7,9 @@
 // 3. The target runs these commands like those of clients, but hides the keys in the migrating slots
 //    (`Keyspace+Hiding`).
 // 4. When the target has caught up or its time is over, the source pauses all writes and sends the rest.
-// 5. The target takes the slots with a new epoch, tells all nodes, and makes the keys visible.
-// 6. The source sees the claim, ends the pause, and deletes its keys. Clients are redirected.
+// 5. The source offers the slots. The target wins them in an election (docs/hand-over.md), tells all nodes, and makes
+//    the keys visible. If a member lacks these rules, the target takes a new epoch alone, while the pause lasts.
+// 6. The source sees the claim, and deletes its keys. Clients are redirected.
 //
 // If the migration fails before step 5, the source keeps the slots, and the target deletes the keys that it has got.
 // After a restart it deletes them too, like all keys of slots that it does not own. Its replicas get the keys at once,

@@ -45,8 +45,10 @@ extension SlotMigrations {
 
     /// Ends the migrations to the former primary, after this node has become a primary. Thread: the first worker's.
     func endTracking(_ executor: Executor) {
+        guard let map = core.conditions.current.slotMap, map.isPrimary else { return }
         for migration in all where migration.current == .followsPrimary {
-            endTracking(migration, .failed, "The primary has failed", executor)
+            let isOwned = migration.slots.allSatisfy(map.isMine)
+            endTracking(migration, isOwned ? .succeeded : .failed, isOwned ? "" : "The primary has failed", executor)
             storage.changeLog.append(words: migration.end)  // Other replicas of the former primary hide the slots, too.
         }
     }

@@ -122,8 +122,19 @@ final class SlotMigrations: Sendable {
         let isFlush = changes.record(effects)
         guard isFlush else { return }
         let message = "Data was flushed"
-        for migration in all where migration.isExport { end(migration, .failed, message) }
-        for migration in imports { abandonImport(migration, SlotMigrationFailure(message), evenIfGranted: true) }
+        // Granted slots may have their new owner already.
+        for migration in all where migration.isExport && migration.current != .isGranted {
+            end(migration, .failed, message)
+        }
+        for migration in imports {
+            abandonImport(migration, SlotMigrationFailure(message), evenIfGranted: true)
+            cluster?.tell { $0.state.giveUpImport(migration.name) }
+        }
+    }
+
+    /// Tells an export the result of its offer. After a restart, there is no export. Thread: the cluster's.
+    func offerDidEnd(_ name: NodeID, isTaken: Bool) {
+        state.withLock { $0.exports }.first { $0.migration.name == name }?.events.post(.offerDidEnd(isTaken: isTaken))
     }
 
     /// Called when a new slot map is published. Thread: the cluster's.

@@ -48,10 +48,6 @@ extension Node: ReplicationHost {
     func roleDidChange(isReplica: Bool, _ executor: Executor) {
         oomScore.setRole(isReplica: isReplica)
         applyMemoryLimit(executor.worker.configuration, executor)
-        if isReplica {
-            onAllWorkers { worker in worker.clients.values.forEach(worker.executor.endWrite) }
-        } else {
-            core.post(.perform { [slotMigrations] in slotMigrations.endTracking($0) }, to: 0)
-        }
+        if isReplica { onAllWorkers { worker in worker.clients.values.forEach(worker.executor.endWrite) } }
     }
 }

@@ -51,7 +51,7 @@ extension Worker {
     }
 
     /// Handles a CLUSTER SYNCSLOTS message of the source. Called while `runImport` runs that command.
-    func receive(_ word: String, from client: Client) {
+    func receive(_ word: String, _ arguments: [String], from client: Client) {
         guard let current = client.slotImport, word != "CAPA" else { return }
         let migration = current.migration
         guard let message = SlotMigrationMessage(word: word) else {
@@ -69,7 +69,11 @@ extension Worker {
             core.post(.perform { $0.worker.requestPause(id, at: limit) }, to: index)
         case .pause: core.post(.perform { $0.worker.requestOwnership(id) }, to: index)
         case .ownershipGrant:
-            node.slotMigrations.takeSlots(of: migration, before: current.ownershipRequestTime + Self.longestTaking)
+            let end = current.ownershipRequestTime + Self.longestTaking
+            guard let epoch = arguments.first.flatMap({ UInt64($0) }) else {
+                return node.slotMigrations.takeSlots(of: migration, before: end)
+            }
+            node.slotMigrations.acceptOffer(of: migration, in: epoch, readsEnd: arguments.last == "READS" ? end : nil)
         case .pauseRequest, .ownershipRequest: break
         }
     }
@@ -83,8 +87,8 @@ extension Worker {
     /// The maximum time for processing the changes that have arrived during the snapshot, in milliseconds. After it, the
     /// source is asked to pause writes even if some changes were not processed yet.
     private static let longestCatchUp: Int64 = 5000
-    /// This node takes the slots only within this many milliseconds after its request, well before the source's pause
-    /// ends.
+    /// For this many milliseconds after this node's request, the source is sure to accept no write. Without a majority,
+    /// this node takes the slots or shows their keys only within this time.
     private static let longestTaking: Int64 = 1000
 
     /// Asks the source to pause writes, when all its commands were processed or at the time `limit`. Catching up first

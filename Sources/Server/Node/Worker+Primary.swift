@@ -38,7 +38,7 @@ extension Worker {
         let now = executor.now
         node.replication.changeStatus(stream.link) { status in
             (status.phase, status.downSince) = (.connected, nil)
-            (status.lastContact, status.upToDateAt) = (now, now)
+            (status.lastContact, status.upToDateAt, status.catchUpOffset) = (now, now, stream.catchUpOffset)
         }
         node.replication.updateRole(configuration)
         node.log.notice("MASTER <-> REPLICA sync: Finished with success")

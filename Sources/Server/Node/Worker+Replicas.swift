@@ -86,7 +86,8 @@ extension Worker {
                 port: replica.port,
                 nodeID: replica.nodeID,
                 phase: replica.phase,
-                confirmedAt: executor.now
+                confirmedAt: executor.now,
+                catchUpOffset: replica.catchUpOffset
             ),
             of: client.id
         )

@@ -35,6 +35,9 @@ struct ReplicationHistory: Equatable, Sendable {
         id.lowercased() == self.id || id.lowercased() == previousID && offset <= previousEnd
     }
 
+    /// The beginning of a replication ID, as the cluster compares it.
+    static func number(of id: String) -> UInt64 { UInt64(id.prefix(16), radix: 16) ?? 0 }
+
     /// The history after a promotion at `offset`.
     func branched(at offset: Int64) -> ReplicationHistory {
         ReplicationHistory(previousID: id, previousEnd: offset)

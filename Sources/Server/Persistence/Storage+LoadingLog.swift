@@ -37,10 +37,14 @@ extension Storage {
         log.startDiskThread()
     }
 
+    private var manifestPath: String { "\(appendOnlyFile.folder)/\(AOFManifest.name(for: appendOnlyFile.fileName))" }
+
+    /// Whether there is an append-only file to load.
+    var hasManifest: Bool { Files.size(manifestPath) > 0 }
+
     /// Reads the manifest if there is one.
     func loadManifest() throws(LoadingFailure) {
-        let log = appendOnlyFile
-        let path = "\(log.folder)/\(AOFManifest.name(for: log.fileName))"
+        let (log, path) = (appendOnlyFile, manifestPath)
         guard let text = Files.read(path) else {
             guard errno == ENOENT || errno == ENOTDIR else { throw .system(SystemError("read \(path)")) }
             return

@@ -43,6 +43,7 @@ extension Node {
     private func load(_ configuration: Configuration) {
         storage.loadAtStart(configuration)
         reportLoadedSlots()
+        reportLoadedPosition()
         storage.restoreHistory()
         storage.endLoading()
         if let primary = configuration.primary {

@@ -51,6 +51,8 @@ struct PrimaryStream: Sendable {
     let offset: Int64
     /// Whether this was a full resynchronization, not a partial one.
     let isNew: Bool
+    /// The offset at which this node has caught up; 0 if the primary has not named one.
+    let catchUpOffset: Int64
 }
 
 /// Follows one primary until it is stopped. If the connection breaks, it connects again.
@@ -143,7 +145,13 @@ final class PrimaryLink: Sendable {
         let words = reply.split(separator: " ").map(String.init)
         if words.first == "+CONTINUE" {
             log.notice("Successful partial resynchronization with master.")
-            return handOver(connection, history: words.count > 1 ? words[1] : history ?? "", at: offset)
+            let catchUp = words.count > 2 ? Int64(words[2]) ?? 0 : 0
+            return handOver(
+                connection,
+                history: words.count > 1 ? words[1] : history ?? "",
+                at: offset,
+                catchUp: catchUp
+            )
         }
         guard words.count == 3, words[0] == "+FULLRESYNC", let start = Int64(words[2]),
             ChangeLog.validOffsets.contains(start)
@@ -194,7 +202,8 @@ final class PrimaryLink: Sendable {
         if !configuration.replicaAnnouncedHost.isEmpty {
             _ = try connection.ask("REPLCONF", "ip-address", configuration.replicaAnnouncedHost)
         }
-        _ = try connection.ask("REPLCONF", "capa", "eof", "capa", "psync2")
+        let catchUp = core.isClusterEnabled ? ["capa", "catch-up"] : []
+        _ = try connection.ask(["REPLCONF", "capa", "eof", "capa", "psync2"] + catchUp)
         // Valkey then sends the newest RDB version that this server reads. Older servers refuse the option.
         _ = try connection.ask("REPLCONF", "version", Product.snapshotReaderVersion)
         // With this node's id, the primary can ask this replica to take over its slots.
@@ -206,7 +215,13 @@ final class PrimaryLink: Sendable {
     /// Lets the first worker continue with the connection.
     ///
     /// - Parameter isNew: whether this was a full resynchronization, not a partial one.
-    private func handOver(_ connection: PrimaryConnection, history: String, at offset: Int64, isNew: Bool = false) {
+    private func handOver(
+        _ connection: PrimaryConnection,
+        history: String,
+        at offset: Int64,
+        isNew: Bool = false,
+        catchUp: Int64 = 0
+    ) {
         isHandedOver.store(true, ordering: .sequentiallyConsistent)
         let (transport, received) = connection.release()
         let stream = PrimaryStream(
@@ -215,7 +230,8 @@ final class PrimaryLink: Sendable {
             received: received,
             history: history,
             offset: offset,
-            isNew: isNew
+            isNew: isNew,
+            catchUpOffset: catchUp
         )
         core.post(.perform { [host = replication.host] in host.adopt(stream, $0) }, to: 0)
     }

@@ -27,6 +27,11 @@ final class Replica {
     var understandsEndMark = false
     /// Whether the replica has announced a version whose RDB format has hash fields with an expiry.
     var readsFieldExpiry = false
+    /// Whether the replica is a member of the cluster that wants to know `catchUpOffset`.
+    var tracksCatchUp = false
+    /// The end of the change log when the replica began a partial resynchronization. Before it has reached this offset,
+    /// it does not count itself as synchronized, and so does not count for the write quorum.
+    var catchUpOffset: Int64 = 0
     /// Whether the replica wants only a snapshot, and no changes after it.
     var wantsOnlySnapshot = false
     /// Whether the replica sends REPLCONF ACK. After SYNC, it does not.
@@ -60,6 +65,7 @@ struct ReplicaReport: Sendable {
     var syncedOffset: Int64?
     /// When the replica last confirmed an offset or was registered, in Unix milliseconds.
     var confirmedAt: Int64
+    var catchUpOffset: Int64 = 0
 
     var address: SocketAddress { SocketAddress(host: host, port: port) }
 

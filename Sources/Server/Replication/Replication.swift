@@ -19,6 +19,8 @@ struct PrimaryLinkStatus: Sendable {
     var lastContact: Int64?
     /// When this node last had all data of the primary, in Unix milliseconds; nil if something may be missing.
     var upToDateAt: Int64?
+    /// The offset that this node must reach before it counts as synchronized with the primary.
+    var catchUpOffset: Int64 = 0
     /// When the connection was lost, in Unix milliseconds.
     var downSince: Int64?
     /// The number of bytes of the snapshot that were received.
@@ -138,7 +140,8 @@ final class Replication: Sendable {
 
     /// The offset that the given number of replicas have confirmed; nil if there are too few.
     func offset(confirmedBy count: Int) -> Int64? {
-        let offsets = state.withLock { $0.replicas.values.filter { $0.phase == .online }.map(\.offset) }
+        let online = state.withLock { $0.replicas.values.filter { $0.phase == .online } }
+        let offsets = online.map { $0.offset >= $0.catchUpOffset ? $0.offset : 0 }
         return offsets.count < count ? nil : offsets.sorted(by: >)[count - 1]
     }
 

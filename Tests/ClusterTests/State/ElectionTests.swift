@@ -241,7 +241,7 @@ func timeUntilRequest(_ shard: inout Shard, within limit: Duration = .seconds(1)
     @Test func `does not ask for votes without a copy of the data`() throws {
         for factor in [10, 0] {
             var shard = try Shard { $0.replicaValidityFactor = factor }
-            shard.subject.state.replication.upToDateAt = nil
+            shard.subject.state.handle(.upToDate(nil), at: shard.subject.now)
             shard.losePrimary()
 
             #expect(timeUntilRequest(&shard) == nil)
