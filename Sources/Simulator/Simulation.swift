@@ -119,6 +119,8 @@ public struct Simulation {
     public var fingerprint: UInt64 { trace.fingerprint }
     /// The last events, oldest first.
     public func recentEvents(_ count: Int) -> [String] { trace.lines(last: count) }
+    /// The last faults and log lines, oldest first.
+    public func recentStory(_ count: Int) -> [String] { trace.storyLines(last: count) }
     /// The first broken safety rule. The run has stopped there.
     public var violation: SafetyWatch.Violation? { watch.violation }
 

@@ -16,8 +16,16 @@ struct Trace {
     private(set) var fingerprint: UInt64 = 0x6170_7573
     private var ring: [(at: Moment, entry: Entry)] = []
     private var next = 0
+    /// The last faults and log lines. They reach further back than `ring`, which packets fill.
+    private var story: [(at: Moment, entry: Entry)] = []
 
     mutating func note(_ entry: Entry, at moment: Moment) {
+        switch entry {
+        case .log(.notice, _, _), .log(.warning, _, _), .fault:
+            if story.count == 2 * Trace.capacity { story.removeFirst(Trace.capacity) }
+            story.append((moment, entry))
+        default: break
+        }
         if ring.count < Trace.capacity {
             ring.append((moment, entry))
         } else {
@@ -52,6 +60,9 @@ struct Trace {
         let ordered = ring[next...] + ring[..<next]
         return ordered.suffix(count).map { "\($0.at)  \(Trace.text(of: $0.entry))" }
     }
+
+    /// The last faults and log lines, oldest first.
+    func storyLines(last count: Int) -> [String] { story.suffix(count).map { "\($0.at)  \(Trace.text(of: $0.entry))" } }
 
     private static func text(of entry: Entry) -> String {
         switch entry {

@@ -7,10 +7,26 @@ internal import Engine
 internal import Keyspace
 internal import Protocol
 
+/// A list that clients append to.
+struct ListKey: Equatable {
+    let name: String
+    let slot: Int
+
+    init(_ name: String) { (self.name, slot) = (name, Array(name.utf8).withBytes { hashSlot(of: $0) }) }
+}
+
 /// An engine that carries out the effects of the cluster's state machine, as `ClusterThread` does. Not thread-safe.
 final class DataNode {
     struct Change {
-        let command: [UInt8]
+        enum Content {
+            case command([UInt8])
+            /// The words of CLUSTER SYNCSLOTS with which a primary tells its replicas of an import.
+            case importBegins(ListKey), importEnds(ListKey)
+        }
+
+        let content: Content
+        /// The replication ID of the node that has made the change.
+        let history: UInt64
         /// The hash of the log up to and including this change. Equal hashes mean that two logs are equal up to this
         /// change.
         let hash: UInt64
@@ -19,18 +35,19 @@ final class DataNode {
     /// Keeps the changes of an engine. It does not refer to the engine, which would then never be freed.
     private final class Recorder: ChangeRecorder, @unchecked Sendable {
         var log: [Change] = []
+        var history: UInt64 = 0
         var isFollowing = false
         var readingWorkers: UInt64 { 0 }
 
         func record(_ effects: Effects) {
             guard !isFollowing else { return }
-            effects.forEach { _, command in append(command.array) }
+            effects.forEach { _, command in append(.command(command.array)) }
         }
 
-        private func append(_ command: [UInt8]) {
-            var hash = log.last?.hash ?? 14_695_981_039_346_656_037
-            for byte in command { hash = (hash ^ UInt64(byte)) &* 1_099_511_628_211 }
-            log.append(Change(command: command, hash: hash))
+        func append(_ content: Change.Content) {
+            // Only one node makes changes under a replication ID, so the ID identifies them.
+            let hash = ((log.last?.hash ?? 14_695_981_039_346_656_037) ^ history) &* 1_099_511_628_211 &+ 1
+            log.append(Change(content: content, history: history, hash: hash))
         }
     }
 
@@ -38,17 +55,28 @@ final class DataNode {
 
     private let engine = TestNode(table, workers: 1, cluster: true, seed: 1)
     private let recorder = Recorder()
+    private let keys: [ListKey]
     private var client: TestClient
+    /// The keys whose import has begun in the log, and has not ended.
+    private var imports: [ListKey] = []
 
     /// - Parameter log: the changes that the process finds on its disk, or copies from its primary.
-    init(log: [Change] = []) {
+    init(keys: [ListKey], history: UInt64, log: [Change] = []) {
+        self.keys = keys
         client = engine.client()
+        recorder.history = history
         engine.executors[0].setRecorder(recorder)
         for change in log { apply(change) }
     }
 
     var log: [Change] { recorder.log }
     var hasLeaseEnded: Bool { engine.executors[0].hasLeaseEnded }
+
+    /// The replication ID.
+    var history: UInt64 {
+        get { recorder.history }
+        set { recorder.history = newValue }
+    }
 
     /// Sets the clock of the engine.
     func advance(to time: Instant) { engine.advance(milliseconds: time.milliseconds - engine.now) }
@@ -62,6 +90,15 @@ final class DataNode {
         return reply.first == UInt8(ascii: ":")
     }
 
+    /// The keys for which this node would run a client's write now.
+    var writableKeys: [ListKey] {
+        let conditions = engine.core.conditions.current
+        guard let map = conditions.slotMap, !conditions.isReplica, !hasLeaseEnded,
+            !conditions.pauses.values.contains(where: { $0.end > engine.now })
+        else { return [] }
+        return keys.filter { map.servesHere($0.slot) }
+    }
+
     /// Replaces the client if its command has not run yet. Returns whether a command was dropped.
     @discardableResult private func dropWaitingCommand() -> Bool {
         guard !client.session.input.isEmpty else { return false }
@@ -70,22 +107,40 @@ final class DataNode {
         return true
     }
 
-    /// Returns the reply to LRANGE for the whole list. Also works on a replica.
-    func list(_ key: String) -> String {
-        let reader = engine.client()
-        reader.session.isReadOnly = true
-        return reader.say("LRANGE \(key) 0 -1")
+    /// The elements of a list, whichever node owns its slot.
+    func list(_ key: ListKey) -> [Int] {
+        runUnchecked("LRANGE \(key.name) 0 -1").split(separator: " ").dropFirst().compactMap { Int($0) }
+    }
+
+    /// Runs a command without the checks that apply to clients. Its changes are recorded.
+    @discardableResult private func runUnchecked(_ command: String) -> String {
+        withoutPauses {
+            engine.executors[0].isFollowing = true
+            defer { engine.executors[0].isFollowing = false }
+            return client.say(command)
+        }
+    }
+
+    private func withoutPauses<Result>(_ body: () -> Result) -> Result {
+        let pauses = engine.core.conditions.current.pauses
+        guard !pauses.isEmpty else { return body() }
+        engine.core.conditions.change { $0.pauses = [:] }
+        defer { engine.core.conditions.change { $0.pauses = pauses } }
+        return body()
     }
 
     // MARK: Replication
 
     /// Runs a command of the primary. Returns false if it would have to wait.
     @discardableResult func apply(_ change: Change) -> Bool {
-        (recorder.isFollowing, engine.executors[0].isFollowing) = (true, true)
-        defer { (recorder.isFollowing, engine.executors[0].isFollowing) = (false, false) }
-        let reply = change.command.withBytes { client.send($0) }
-        precondition(reply.first != UInt8(ascii: "-"), "a replica refuses a change: \(reply.withBytes { $0.text })")
-        guard !dropWaitingCommand() else { return false }
+        if case .command(let command) = change.content {
+            (recorder.isFollowing, engine.executors[0].isFollowing) = (true, true)
+            defer { (recorder.isFollowing, engine.executors[0].isFollowing) = (false, false) }
+            let reply = command.withBytes { client.send($0) }
+            precondition(reply.first != UInt8(ascii: "-"), "a replica refuses a change: \(reply.withBytes { $0.text })")
+            guard !dropWaitingCommand() else { return false }
+        }
+        track(change.content)
         recorder.log.append(change)
         return true
     }
@@ -96,9 +151,43 @@ final class DataNode {
         return log.count >= other.count && log[other.count - 1].hash == last.hash
     }
 
+    // MARK: Migrations
+
+    /// Pauses writes for a migration, or ends the pause.
+    func setPause(_ isOn: Bool, for migration: NodeID) {
+        engine.core.conditions.change { $0.pauses[.migration(migration)] = isOn ? Pause(mode: .write, end: .max) : nil }
+    }
+
+    func beginImport(of key: ListKey, _ elements: [Int]) {
+        record(.importBegins(key))
+        runUnchecked("DEL \(key.name)")
+        guard !elements.isEmpty else { return }
+        runUnchecked("RPUSH \(key.name) \(elements.map { "\($0)" }.joined(separator: " "))")
+    }
+
+    /// Ends an import, and deletes the key unless this shard owns its slot.
+    func endImport(of key: ListKey) {
+        drop(SlotSet([key.slot]))
+        if !engine.core.conditions.current.isReplica { record(.importEnds(key)) }
+    }
+
+    private func record(_ content: Change.Content) {
+        track(content)
+        recorder.append(content)
+    }
+
+    private func track(_ content: Change.Content) {
+        switch content {
+        case .command: break
+        case .importBegins(let key): imports.append(key)
+        case .importEnds(let key): imports.removeAll { $0 == key }
+        }
+    }
+
     // MARK: The cluster's decisions
 
-    func carryOut(_ effect: ClusterEffect, of state: ClusterState) {
+    /// Carries out an effect that changes the conditions of commands.
+    func adopt(_ effect: ClusterEffect, of state: ClusterState) {
         let conditions = engine.core.conditions
         switch effect {
         case .publishSlotMap: conditions.change { [map = state.slotMap] in $0.slotMap = map }
@@ -108,16 +197,24 @@ final class DataNode {
         case .pauseWrites(let end):
             conditions.change { $0.pauses[.failover] = Pause(mode: .write, end: end.milliseconds) }
         case .resumeWrites: conditions.change { $0.pauses[.failover] = nil }
-        case .dropKeys(let slots): drop(slots, state.slotMap)
         default: break
         }
     }
 
-    private func drop(_ slots: SlotSet, _ map: SlotMap) {
-        for slot in slots where !map.holds(slot) {
-            engine.executors[0].withPartitions(.only(engine.core.partitions.partition(ofSlot: slot))) {
-                _ = engine.executors[0].flush(slot: slot, lazily: false)
-            }
+    /// Carries out an effect that changes data. The slot map must be current.
+    func changeData(for effect: ClusterEffect) {
+        switch effect {
+        case .startPromotion: imports.forEach(endImport)
+        case .dropKeys(let slots): drop(slots)
+        case .importDidEnd(let transfer, _): keys.filter { transfer.slots.contains($0.slot) }.forEach(endImport)
+        default: break
+        }
+    }
+
+    private func drop(_ slots: SlotSet) {
+        let map = engine.core.conditions.current.slotMap
+        for key in keys where slots.contains(key.slot) && map?.holds(key.slot) != true {
+            runUnchecked("DEL \(key.name)")
         }
     }
 }

@@ -1,321 +1,265 @@
-// A seeded simulation in which primaries with data die or are cut off. It checks for lost acknowledged writes.
+// A seeded simulation in which faults meet failovers and slot migrations. It checks for lost acknowledged writes.
 
 internal import Cluster
 internal import Protocol
 public import Simulator
 
-/// Three shards, whose nodes have the real state machine of the cluster and a real engine. Replication is simulated:
-/// each replica gets random parts of the changes that it lacks.
+/// Three to five primaries. Two of them have keys, and one or two replicas.
 ///
-/// A replica needs some time to connect, and a second failure may come meanwhile.
-///
-/// Clients append numbers to lists. With `replica-write-quorum 1`, a write is acknowledged when one replica has it, and
-/// no acknowledged write may be lost. Without a quorum, only writes around a failure may be lost. After each failure,
-/// all nodes of a shard must converge to the same data.
+/// No key may ever have two nodes that accept writes. With `replica-write-quorum 1`, no acknowledged write may be lost.
+/// Without a quorum, only writes around a failure may be lost. After each episode, the cluster must recover, the nodes
+/// of a shard must have the same data, and no node may have the keys of another shard.
 public struct DataRun {
-    public struct Size: Sendable {
-        /// The number of shards that have keys and two replicas. The other primaries only vote.
-        let dataShardCount: Int
-        let failureCount: Int
-
-        public static let full = Size(dataShardCount: 3, failureCount: 5)
-        /// For very many seeds.
-        public static let small = Size(dataShardCount: 1, failureCount: 1)
+    public enum Size: Int, Sendable {
+        /// One episode, for very many seeds.
+        case small = 1
+        case full = 5
     }
 
-    private struct Write {
-        let key: String
-        let number: Int
-        /// The length of the primary's log with this write.
-        let position: Int
-        let time: Moment
-    }
-
-    public private(set) var cluster: Simulation
+    private let data: DataCluster
     private let size: Size
-    private let keys: [String]
-    private let quorum: Int
-    private let nodeTimeout: Duration
-    private var random: SeededGenerator
-    private var data: [DataNode]
-    /// The number of each node's effects that its `DataNode` has carried out.
-    private var effectCounts: [Int]
-    /// The primary from which each replica copies.
-    private var sources: [Int?]
-    /// When each replica that has lost its source gets the data of its primary.
-    private var connectionTimes: [Moment?]
-    /// The primaries to which a replica has connected. They do not notice at once when it is cut off.
-    private var connectedPrimaries: Set<Int> = []
-    /// The node that has last acknowledged a write.
-    private var lastWriter: Int?
-    /// The number of changes that each replica has confirmed to its source.
-    private var confirmed: [Int]
-    /// The writes of each node whose clients wait for replicas.
-    private var pending: [[Write]]
-    /// The writes that were acknowledged to clients, except those whose loss `checkData` has tolerated.
-    private var known: [Write] = []
-    private var writeCount = 0
+    private let episode: Episode?
+    /// The nodes of the two shards with keys, and the other primaries. The first of each is its first primary.
+    private let shards: [[Int]]
+    /// Whether the second shard begins without slots.
+    private let hasEmptyShard: Bool
+    /// Whether a process keeps all changes in a restart. Without a quorum, nothing else would protect old writes.
+    private let keepsAllData: Bool
+    private var migration: SimulatedMigration?
 
-    private static let shardCount = 3
     /// Without a quorum, a write may be lost if it came at most this long before a failure began, or later.
     private static let longestLag = Duration.seconds(1)
 
-    public init(seed: UInt64, size: Size = .full) {
-        self.size = size
-        keys = (0..<12).map { "key:\($0)" }.filter { key in
-            Array(key.utf8).withBytes { hashSlot(of: $0) } < slotCount * size.dataShardCount / Self.shardCount
+    /// - Parameters:
+    ///   - episode: the episode to repeat, in three shards with two replicas and a write quorum. By default, the seed
+    ///     chooses these.
+    ///   - usesClassicHandOvers: whether the nodes follow the rules of Redis, which lose writes.
+    public init(seed: UInt64, size: Size = .full, episode: Episode? = nil, usesClassicHandOvers: Bool = false) {
+        var random = SeededGenerator(seed: seed)
+        func choose<Value>(_ usual: Value, _ others: Value...) -> Value {
+            episode == nil ? ([usual] + others).randomElement(using: &random) ?? usual : usual
         }
-        let nodeCount = Self.shardCount + 2 * size.dataShardCount
-        random = SeededGenerator(seed: seed)
-        let quorum = seed % 4 == 0 ? 0 : 1
+        let (quorum, primaryCount, replicaCount) = (choose(1, 1, 1, 0), choose(3, 3, 4, 5), choose(2, 2, 1))
+        (hasEmptyShard, keepsAllData) = (
+            primaryCount > 3 && choose(false, false, true), quorum == 0 || choose(false, false, true)
+        )
         let nodeTimeout = Duration.seconds(Int.random(in: 1...3, using: &random))
-        (self.quorum, self.nodeTimeout) = (quorum, nodeTimeout)
-        cluster = Simulation(seed: seed, nodeCount: nodeCount, nodeTimeout: nodeTimeout) { _, configuration in
+        let nodeCount = primaryCount + 2 * replicaCount
+        let simulation = Simulation(seed: seed, nodeCount: nodeCount, nodeTimeout: nodeTimeout) { _, configuration in
             configuration.replicaWriteQuorum = quorum
+            configuration.allowsReplicaMigration = false
+            configuration.manualFailoverTimeout = .seconds(2)
+            configuration.usesClassicHandOvers = usesClassicHandOvers
         }
-        data = (0..<nodeCount).map { _ in DataNode() }
-        effectCounts = Array(repeating: 0, count: nodeCount)
-        sources = Array(repeating: nil, count: nodeCount)
-        connectionTimes = Array(repeating: nil, count: nodeCount)
-        confirmed = effectCounts
-        pending = Array(repeating: [], count: nodeCount)
+        let ownedCount = hasEmptyShard ? slotCount / (primaryCount - 1) : slotCount * 2 / primaryCount
+        let keys = (0..<40).map { ListKey("key:\($0)") }.filter { $0.slot < ownedCount }.prefix(6)
+        data = DataCluster(simulation, keys: Array(keys), quorum: quorum, nodeTimeout: nodeTimeout, random: random)
+        let replicas = Array(primaryCount..<nodeCount)
+        shards = [[0] + replicas.prefix(replicaCount), [1] + replicas.suffix(replicaCount), Array(2..<primaryCount)]
+        (self.size, self.episode) = (size, episode)
     }
+
+    public var cluster: Simulation { data.simulation }
 
     /// Returns the first failure; nil if there was none.
     public mutating func run() -> FaultRun.Failure? {
         guard form() else { return failure("the cluster did not form") }
-        catchUpReplicas()  // Replicas get no changes in the next pause, so they would seem to lag for that long.
-        for _ in 0..<size.failureCount {
-            cluster.run(for: nodeTimeout * 2)  // The lease needs this time between two failures.
-            run(for: .milliseconds(Int64.random(in: 200...1000, using: &random)))
-            let start = cluster.now
-            let victim = fail()
-            run(for: nodeTimeout * Int.random(in: 1...5, using: &random))
-            recover(victim)
-            if quorum > 0, victim == nil, Bool.random(using: &random) { crashNextWriter() }
-            run(for: .seconds(60) + nodeTimeout * 20) { $0.isWell }
+        for _ in 0..<size.rawValue {
+            run(for: .milliseconds(Int64.random(in: 200...1000, using: &data.random)))
+            let (start, episode) = (cluster.now, episode ?? Episode(using: &data.random))
+            play(episode)
+            run(for: .seconds(60) + data.nodeTimeout * 20) { $0.isWell }
             if let violation = cluster.violation { return failure(violation.description) }
-            guard isWell else {
-                return failure("the cluster did not recover\n" + cluster.disagreements.joined(separator: "\n"))
-            }
-            if let finding = checkData(since: start) { return failure(finding) }
+            let findings = [data.doubleOwnership, isWell ? checkData(since: start) : stagnation].compactMap { $0 }
+            guard findings.isEmpty else { return failure("\(episode)\n" + findings.joined(separator: "\n")) }
         }
         return nil
     }
 
     private mutating func form() -> Bool {
-        cluster.shareSlots(amongFirst: Self.shardCount)
-        for number in 1..<cluster.nodeCount { try? cluster.meet(0, number) }
-        _ = cluster.run(within: .seconds(60)) { $0.isServing && $0.allKnow($0.nodeCount) && $0.allNodesAgree }
-        cluster.addReplicas(ofFirst: size.dataShardCount, from: Self.shardCount)
+        let owners = hasEmptyShard ? [0] + shards[2] : [0, 1] + shards[2]
+        for (place, number) in owners.enumerated() {
+            let share = Array(slotCount * place / owners.count..<slotCount * (place + 1) / owners.count)
+            data.simulation.administer(number) { state, now in try? state.addSlots(share, at: now) }
+        }
+        for number in 1..<cluster.nodeCount { try? data.simulation.meet(0, number) }
+        _ = data.simulation.run(within: .seconds(60)) { $0.isServing && $0.allKnow($0.nodeCount) && $0.allNodesAgree }
+        for shard in shards.prefix(2) {
+            let primary = "\(data.simulation[shard[0]].myself.id)"
+            for number in shard.dropFirst() {
+                data.simulation.administer(number) { state, now in
+                    try? state.replicate(primary, hasKeys: false, at: now)
+                }
+            }
+        }
         run(for: .seconds(60)) { $0.isWell }
         return isWell
     }
 
     private var isWell: Bool {
-        cluster.isServing && cluster.allKnow(cluster.nodeCount) && cluster.allNodesAgree
-            && cluster.running.allSatisfy { number in
-                guard cluster[number].myself.isReplica else { return true }
-                return sources[number].map { data[$0].continues(data[number].log) } ?? false
+        migration?.hasEnded != false && data.simulation.running.allSatisfy(isSettled) && data.simulation.isServing
+            && data.simulation.allKnow(data.simulation.nodeCount) && data.simulation.allNodesAgree
+    }
+
+    private func isSettled(_ number: Int) -> Bool {
+        guard !data.simulation[number].hasUndecidedHandOvers else { return false }
+        guard data.simulation[number].myself.isReplica else { return true }
+        let process = data.processes[number]
+        return process.source.map {
+            data[$0].continues(process.data.log) && process.confirmedCount >= process.catchUpCount
+        } ?? false
+    }
+
+    // MARK: Episodes
+
+    private mutating func play(_ episode: Episode) {
+        let key = data.keys.randomElement(using: &data.random) ?? data.keys[0]
+        let cast = cast(around: key)
+        var blows = episode.blows.map { (blow: $0, due: $0.stepCount ?? .random(in: 0...14, using: &data.random)) }
+        var stepCount = 0
+        let firstLine = data.logLineCount
+        let end = cluster.now + .milliseconds(episode.operation == .none ? 1 : 300)
+        begin(episode.operation, key, cast)
+        // Time passes in single milliseconds, so that a fault can come between any two steps.
+        while !blows.isEmpty, cluster.violation == nil {
+            let isDue = { [isLate = cluster.now >= end, steps = stepCount + data.logLineCount - firstLine] (due: Int) in
+                isLate || due <= steps
             }
-    }
-
-    // MARK: Failures
-
-    /// Pauses, isolates, fails over or crashes one node, usually a primary with replicas. Returns the node if it has crashed.
-    private mutating func fail() -> Int? {
-        let primaries = cluster.running.filter { sources.contains($0) }
-        let candidates = Int.random(in: 0..<4, using: &random) == 0 ? cluster.running : primaries
-        guard let number = candidates.randomElement(using: &random) else { return nil }
-        switch Int.random(in: 0..<5, using: &random) {
-        case 0: cluster.pause(number)
-        case 1: cluster.partition([number])
-        case 2:
-            // Isolate the node with one of its replicas. The two satisfy the write quorum, but cannot reach the
-            // majority.
-            let companion = cluster.running.first { sources[$0] == number } ?? number
-            cluster.partition([number, companion])
-        case 3:
-            let replica = cluster.running.first { sources[$0] == number } ?? number
-            cluster.administer(replica) { state, now in try? state.failover(.agreed, at: now) }
-        default:
-            crash(number)
-            return number
+            for (blow, due) in blows where isDue(due) { strike(cast[blow.victim] ?? 0, with: blow.fault) }
+            blows.removeAll { isDue($0.due) }
+            data.step(.milliseconds(1))
+            if migration?.advance(in: data) == true { stepCount += 1 }
         }
-        return nil
+        run(for: data.nodeTimeout * Int.random(in: 1...12, using: &data.random) / 2)
+        endFaults()
+        let hasRestarts = episode.blows.contains { $0.fault == .crash || $0.fault == .restart }
+        if self.episode == nil, data.quorum > 0, !hasRestarts, Bool.random(using: &data.random) { crashNextWriter() }
     }
 
-    private mutating func crash(_ number: Int) {
-        cluster.crash(number, silently: Bool.random(using: &random))
-        (pending[number], sources[number], confirmed[number]) = ([], nil, 0)
-        connectedPrimaries.remove(number)
+    /// The nodes in the roles of an episode, in which the shard with `key` is the source.
+    private func cast(around key: ListKey) -> [Episode.Victim: Int] {
+        func isPrimary(_ number: Int) -> Bool { data.simulation[number].myself.isPrimary }
+        func pick(_ numbers: [Int]) -> Int { numbers.randomElement(using: &data.random) ?? 0 }
+        let isFirst = shards[0].contains { data.simulation[$0].myself.slots.contains(key.slot) }
+        let (source, target) = isFirst ? (shards[0], shards[1]) : (shards[1], shards[0])
+        return [
+            .source: pick(source.filter(isPrimary)), .sourceReplica: pick(source.filter { !isPrimary($0) }),
+            .target: pick(target.filter(isPrimary)), .targetReplica: pick(target.filter { !isPrimary($0) }),
+            .voter: pick(shards[2]),
+        ]
+    }
+
+    private mutating func begin(_ operation: Episode.Operation, _ key: ListKey, _ cast: [Episode.Victim: Int]) {
+        switch operation {
+        case .none: break
+        case .plannedFailover:
+            data.simulation.administer(cast[.sourceReplica] ?? 0) { state, now in try? state.failover(.agreed, at: now)
+            }
+        case .migration: migration = SimulatedMigration(key, from: cast[.source] ?? 0, to: cast[.target] ?? 0, in: data)
+        }
+    }
+
+    private func strike(_ number: Int, with fault: Episode.Fault) {
+        let others = (0..<data.simulation.nodeCount).filter { $0 != number }
+        switch fault {
+        case .crash: data.crash(number)
+        case .restart:
+            data.crash(number)
+            data.restart(number, keepingAllData: keepsAllData)
+        case .stop: data.simulation.pause(number)
+        case .isolation: isolate([number], includingData: true)
+        case .isolationWithCompanion:
+            let companion = shards.prefix(2).first { $0.contains(number) }?.first { $0 != number }
+            isolate([number, companion ?? number], includingData: true)
+        case .busCut: isolate([number], includingData: false)
+        case .mute: for other in others { data.simulation.cut(from: number, to: other) }
+        case .deaf: for other in others { data.simulation.cut(from: other, to: number) }
+        case .randomCuts:
+            for other in others {
+                if Bool.random(using: &data.random) { data.simulation.cut(from: number, to: other) }
+                if Bool.random(using: &data.random) { data.simulation.cut(from: other, to: number) }
+                if Bool.random(using: &data.random) { data.dataCuts.append([min(number, other), max(number, other)]) }
+            }
+        }
+    }
+
+    private func isolate(_ group: [Int], includingData: Bool) {
+        for number in group {
+            for other in 0..<data.simulation.nodeCount where !group.contains(other) {
+                data.simulation.cut(from: number, to: other)
+                data.simulation.cut(from: other, to: number)
+                if includingData { data.dataCuts.append([min(number, other), max(number, other)]) }
+            }
+        }
+    }
+
+    private func endFaults() {
+        data.simulation.heal()
+        data.dataCuts = []
+        for number in 0..<data.simulation.nodeCount {
+            data.simulation.resume(number)
+            if !data.simulation.running.contains(number) { data.restart(number, keepingAllData: keepsAllData) }
+        }
     }
 
     /// Crashes the next primary that acknowledges a write. Its former primary may still have data of another history.
     private mutating func crashNextWriter() {
-        lastWriter = nil
-        run(for: nodeTimeout * 2) { $0.lastWriter != nil }
-        guard let victim = lastWriter else { return }
-        crash(victim)
-        run(for: nodeTimeout * Int.random(in: 1...3, using: &random))
-        recover(victim)
+        data.lastWriter = nil
+        run(for: data.nodeTimeout * 2) { $0.data.lastWriter != nil }
+        guard let victim = data.lastWriter else { return }
+        data.crash(victim)
+        run(for: data.nodeTimeout * Int.random(in: 1...3, using: &data.random))
+        endFaults()
     }
-
-    private mutating func recover(_ victim: Int?) {
-        cluster.heal()
-        for number in cluster.running { cluster.resume(number) }
-        guard let victim else { return }
-        // The process restarts with a random prefix of its log. Without a quorum it keeps the whole log, because
-        // nothing else would prevent the loss of old writes.
-        let savedCount = quorum == 0 ? data[victim].log.count : .random(in: 0...data[victim].log.count, using: &random)
-        data[victim] = DataNode(log: Array(data[victim].log[..<savedCount]))
-        cluster.start(victim)
-        effectCounts[victim] = 0
-        cluster.administer(victim) { state, _ in state.yieldAfterRestart() }
-    }
-
-    // MARK: Time
 
     private mutating func run(for limit: Duration, until isDone: (DataRun) -> Bool = { _ in false }) {
-        let end = cluster.now + limit
-        let longestStep = Int64(nodeTimeout / .milliseconds(50))
-        let awake = cluster.running.filter { !cluster.isPaused($0) }
+        let end = data.simulation.now + limit
+        let longestStep = Int64(data.nodeTimeout / .milliseconds(25))
         var steps = 0
-        while cluster.now < end, cluster.violation == nil {
-            cluster.run(for: .milliseconds(Int64.random(in: 1...longestStep, using: &random)))
-            for number in awake {
-                data[number].advance(to: cluster.time(of: number))
-                carryOutEffects(of: number)
-            }
-            for number in awake { replicate(number, among: awake) }
-            for number in awake { release(number) }
-            write(to: awake)
+        while data.simulation.now < end, data.simulation.violation == nil {
+            data.step(.milliseconds(Int64.random(in: 1...longestStep, using: &data.random)))
+            _ = migration?.advance(in: data)
             steps += 1
             if steps % 10 == 0, isDone(self) { return }
         }
     }
 
-    private mutating func carryOutEffects(of number: Int) {
-        while effectCounts[number] < cluster.effects(of: number).count {
-            let effect = cluster.effects(of: number)[effectCounts[number]]
-            effectCounts[number] += 1
-            data[number].carryOut(effect, of: cluster[number])
-            if case .pauseWrites = effect {
-                cluster.handle(.writesPaused(at: UInt64(data[number].log.count)), on: number)
-            }
-        }
-        cluster.handle(.replicationOffset(UInt64(data[number].log.count)), on: number)
-    }
-
-    // MARK: Replication
-
-    /// Gives a replica a part of the changes that it lacks, and its primary a confirmation.
-    private mutating func replicate(_ number: Int, among awake: [Int]) {
-        guard let source = source(of: number, among: awake) else {
-            return (sources[number], connectionTimes[number]) = (nil, nil)
-        }
-        if sources[number] != source {
-            guard hasConnected(number, needsSnapshot: !data[source].continues(data[number].log)) else {
-                return sources[number] = nil
-            }
-            (sources[number], confirmed[number]) = (source, 0)
-            connectedPrimaries.insert(source)
-            connectedPrimaries.remove(number)
-        }
-        if !data[source].continues(data[number].log) {
-            confirmed[number] = 0
-            data[number] = DataNode(log: data[source].log)
-            data[number].advance(to: cluster.time(of: number))
-            // Replay the cluster's effects, so that the new engine gets the current slot map, role and lease.
-            for effect in cluster.effects(of: number) { data[number].carryOut(effect, of: cluster[number]) }
-        }
-        if Bool.random(using: &random) { confirmed[number] = data[number].log.count }
-        let missing = data[source].log[data[number].log.count...]
-        for change in missing.prefix(.random(in: 0...missing.count, using: &random)) {
-            guard data[number].apply(change) else { break }
-        }
-        cluster.handle(.upToDate(cluster.time(of: number)), on: number)
-    }
-
-    /// Gives each replica all changes that it lacks.
-    private mutating func catchUpReplicas() {
-        for (replica, source) in sources.enumerated() {
-            guard let source else { continue }
-            for change in data[source].log[data[replica].log.count...] { data[replica].apply(change) }
-        }
-    }
-
-    /// Whether the time has passed that a replica needs to connect. It keeps its old data until then.
-    private mutating func hasConnected(_ number: Int, needsSnapshot: Bool) -> Bool {
-        let longest = needsSnapshot ? Int64(nodeTimeout / .milliseconds(1)) * 2 : 50
-        let time = connectionTimes[number] ?? cluster.now + .milliseconds(Int64.random(in: 0...longest, using: &random))
-        connectionTimes[number] = time > cluster.now ? time : nil
-        return connectionTimes[number] == nil
-    }
-
-    /// Returns the primary that a replica can copy from.
-    private func source(of number: Int, among awake: [Int]) -> Int? {
-        guard let index = cluster[number].myself.replicaOf else { return nil }
-        let id = cluster[number].nodes[index].id
-        let source = awake.first { cluster[$0].myself.id == id }
-        return source.flatMap { cluster.canReachEachOther($0, number) && !cluster[$0].isYielding ? $0 : nil }
-    }
-
-    // MARK: Clients
-
-    /// Appends the next number to a list, on the first node that accepts it.
-    private mutating func write(to awake: [Int]) {
-        guard let key = keys.randomElement(using: &random) else { return }
-        writeCount += 1
-        let command = "RPUSH \(key) \(writeCount)"
-        for number in awake.shuffled(using: &random) {
-            // A real primary replies NOREPLICAS until its replicas have connected.
-            guard quorum == 0 || connectedPrimaries.contains(number), data[number].accepts(command) else { continue }
-            let position = data[number].log.count
-            pending[number].append(Write(key: key, number: writeCount, position: position, time: cluster.now))
-            return release(number)
-        }
-    }
-
-    /// Acknowledges the writes that enough replicas have confirmed. A node drops its pending writes without
-    /// acknowledging them if it has lost its slots or, with a quorum, its lease.
-    private mutating func release(_ number: Int) {
-        guard !pending[number].isEmpty else { return }
-        guard cluster[number].myself.isVotingPrimary, quorum == 0 || !data[number].hasLeaseEnded else {
-            return pending[number] = []
-        }
-        let offsets = cluster.running.filter { sources[$0] == number }.map { confirmed[$0] }.sorted(by: >)
-        let limit = quorum == 0 ? Int.max : offsets.count < quorum ? 0 : offsets[quorum - 1]
-        if pending[number][0].position <= limit { lastWriter = number }
-        known += pending[number].prefix { $0.position <= limit }
-        pending[number].removeAll { $0.position <= limit }
-    }
-
     // MARK: Checks
 
-    /// Returns a finding if a key is not served, a write is lost, or a replica differs from its primary. `start` is the
-    /// time when the last failure began.
-    private mutating func checkData(since start: Moment) -> String? {
-        catchUpReplicas()
-        for key in keys {
-            guard let owner = cluster.running.first(where: { data[$0].accepts("EXISTS \(key)") }) else {
-                return "no node serves \(key)"
+    private var stagnation: String {
+        let obstacles = cluster.running.map { "node \($0): \(cluster[$0].infoText.split(separator: "\r\n").suffix(3))" }
+        return (["the cluster did not recover"] + cluster.disagreements + obstacles).joined(separator: "\n")
+    }
+
+    /// Returns a finding if a key is not served, a write is lost, or a node has other data than it should. `start` is the
+    /// time when the last episode began.
+    private func checkData(since start: Moment) -> String? {
+        for number in data.awake { data.carryOutEffects(of: number) }
+        data.catchUpReplicas()
+        for key in data.keys {
+            guard let owner = data.awake.first(where: { data[$0].accepts("EXISTS \(key.name)") }) else {
+                return "no node serves \(key.name)"
             }
             let list = data[owner].list(key)
-            let numbers = Set(list.split(separator: " ").dropFirst().map(String.init))
-            let lost = known.filter { $0.key == key && !numbers.contains(String($0.number)) }
-            if let write = lost.first(where: { quorum > 0 || $0.time + Self.longestLag < start }) {
-                return "\(write.time): the write \(write.number) to \(key) is lost on node \(owner)"
+            let numbers = Set(list)
+            let lost = data.acknowledged.filter { $0.key == key && !numbers.contains($0.number) }
+            if let write = lost.first(where: { data.quorum > 0 || $0.time + Self.longestLag < start }) {
+                return "\(write.time): the write \(write.number) to \(key.name) is lost on node \(owner)"
             }
-            known.removeAll { write in lost.contains { $0.number == write.number } }
-            for replica in cluster.running where sources[replica] == owner && data[replica].list(key) != list {
-                return "node \(replica) has other data than its primary \(owner): \(data[replica].list(key)), \(list)"
+            data.acknowledged.removeAll { write in lost.contains { $0.number == write.number } }
+            for other in data.awake where other != owner {
+                let (own, isReplica) = (data[other].list(key), data.processes[other].source == owner)
+                if isReplica, own != list {
+                    return "node \(other) has other data than its primary \(owner): \(own), \(list)"
+                }
+                if !isReplica, !own.isEmpty { return "node \(other) has the orphaned key \(key.name)" }
             }
         }
         return nil
     }
 
     private func failure(_ finding: String) -> FaultRun.Failure {
-        FaultRun.Failure(finding: finding, trace: cluster.recentEvents(400))
+        let names = cluster.running.map { "node \($0) is \(cluster[$0].myself.id)" }
+        return FaultRun.Failure(finding: finding, trace: cluster.recentStory(400) + names)
     }
 }

@@ -1,0 +1,164 @@
+// The conversation of an atomic slot migration, as `Server/Migration` has it. The state machines decide on the owner.
+
+internal import Cluster
+internal import Simulator
+
+/// Moves the slot of one list.
+struct SimulatedMigration {
+    private enum Step {
+        case copy
+        /// The target waits until its replicas have this many changes.
+        case confirm(count: Int)
+        case grant
+        /// The grant is on its way to the target.
+        case deliver(offer: SlotTransfer?)
+        /// By the rules of Valkey, the source waits for the claim of the target.
+        case awaitClaim
+        case ended
+    }
+
+    /// A process that takes part. A restart ends its part.
+    private struct Side {
+        let number: Int
+        let incarnation: Int
+        let id: NodeID
+    }
+
+    private let key: ListKey
+    private let name: NodeID
+    private let source: Side
+    private let target: Side
+    private var step = Step.copy
+    private var deadline: Moment
+    private var isPaused = false
+    /// Whether the target must delete the key if the conversation fails.
+    private var isImporting = false
+
+    /// The time for each step. The server has longer limits for some, and the same for the wait for a claim.
+    private static let patience = Duration.seconds(2)
+
+    init(_ key: ListKey, from source: Int, to target: Int, in cluster: DataCluster) {
+        func side(_ number: Int) -> Side {
+            Side(
+                number: number,
+                incarnation: cluster.processes[number].incarnation,
+                id: cluster.simulation[number].myself.id
+            )
+        }
+        (self.key, self.source, self.target) = (key, side(source), side(target))
+        name = .random(using: &cluster.random)
+        deadline = cluster.simulation.now + Self.patience
+    }
+
+    var hasEnded: Bool { if case .ended = step { !isPaused && !isImporting } else { false } }
+    private var slots: SlotSet { SlotSet([key.slot]) }
+
+    /// Takes the next step if it is possible. Returns whether it has taken one.
+    mutating func advance(in cluster: DataCluster) -> Bool {
+        if cluster.simulation.now > deadline { step = .ended }
+        let isConnected =
+            isAwake(source, cluster) && isAwake(target, cluster)
+            && cluster.canExchangeData(source.number, target.number)
+        switch step {
+        case .ended: cleanUp(in: cluster)
+        case .awaitClaim:
+            if isAwake(source, cluster), !cluster.simulation[source.number].myself.slots.contains(key.slot) {
+                step = .ended
+            }
+        case .copy where isConnected: return go(to: copy(in: cluster), cluster)
+        case .confirm(let count) where isConnected:
+            let confirmations = cluster.confirmations(to: target.number)
+            guard confirmations.count >= cluster.quorum, confirmations.allSatisfy({ $0 >= count }) else { return false }
+            return go(to: .grant, cluster)
+        case .grant where isConnected: return go(to: grant(in: cluster), cluster)
+        // The grant has left the source, so it arrives even if the source has died since.
+        case .deliver(let offer)
+        where isAwake(target, cluster) && cluster.dataCuts.allSatisfy({ !$0.contains(target.number) }):
+            return go(to: deliver(offer, in: cluster), cluster)
+        default: break
+        }
+        return false
+    }
+
+    private mutating func go(to next: Step, _ cluster: DataCluster) -> Bool {
+        // The target may act on a grant for only half of the time that the source waits.
+        let patience = if case .deliver = next { Self.patience / 2 } else { Self.patience }
+        (step, deadline) = (next, cluster.simulation.now + patience)
+        for side in [source, target] where isAwake(side, cluster) { cluster.carryOutEffects(of: side.number) }
+        return true
+    }
+
+    private func isAwake(_ side: Side, _ cluster: DataCluster) -> Bool {
+        cluster.processes[side.number].incarnation == side.incarnation && cluster.awake.contains(side.number)
+    }
+
+    // MARK: Steps
+
+    private mutating func copy(in cluster: DataCluster) -> Step {
+        let range = ["SLOTSRANGE", "\(key.slot)", "\(key.slot)"]
+        let beginning = ["SOURCE", "\(source.id)", "NAME", "\(name)"] + range
+        guard
+            (try? cluster.simulation[source.number].exportRequests(range + ["NODE", "\(target.id)"], moving: SlotSet()))
+                != nil,
+            (try? cluster.simulation[target.number].importRequest(beginning, moving: SlotSet())) != nil
+        else { return .ended }
+        (isPaused, isImporting) = (true, true)
+        cluster[source.number].setPause(true, for: name)
+        cluster[target.number].beginImport(of: key, cluster[source.number].list(key))
+        return .confirm(count: cluster[target.number].log.count)
+    }
+
+    private mutating func grant(in cluster: DataCluster) -> Step {
+        let (slots, name, target) = (slots, name, target.id)
+        guard cluster.simulation[source.number].canOffer(to: target) else {
+            cluster.simulation.administer(source.number) { state, _ in state.grant(slots, to: target) }
+            return .deliver(offer: nil)
+        }
+        let offer = cluster.simulation.administer(source.number) { state, now in
+            try? state.offer(slots, name: name, at: now)
+        }
+        guard let offer else { return .ended }
+        cluster.carryOutEffects(of: source.number)
+        resume(in: cluster)
+        return .deliver(offer: offer)
+    }
+
+    private mutating func deliver(_ offer: SlotTransfer?, in cluster: DataCluster) -> Step {
+        let (slots, source) = (slots, source.id)
+        let isAccepted: Void? = cluster.simulation.administer(target.number) { state, now in
+            if let offer {
+                try? state.accept(offer, readsUntil: nil, at: now)
+            } else {
+                try? state.take(slots, from: source, at: now)
+            }
+        }
+        guard isAccepted != nil else { return .ended }
+        isImporting = false
+        guard offer == nil else { return .ended }
+        cluster.carryOutEffects(of: target.number)
+        cluster[target.number].endImport(of: key)
+        return .awaitClaim
+    }
+
+    /// Ends the pause and the import, as soon as their processes run.
+    private mutating func cleanUp(in cluster: DataCluster) {
+        if cluster.processes[source.number].incarnation != source.incarnation { isPaused = false }
+        if cluster.processes[target.number].incarnation != target.incarnation { isImporting = false }
+        if isPaused, isAwake(source, cluster) {
+            let (slots, target) = (slots, target.id)
+            cluster.simulation.administer(source.number) { state, now in state.endGrant(of: slots, to: target, at: now)
+            }
+            cluster.carryOutEffects(of: source.number)
+            resume(in: cluster)
+        }
+        if isImporting, isAwake(target, cluster) {
+            cluster[target.number].endImport(of: key)
+            isImporting = false
+        }
+    }
+
+    private mutating func resume(in cluster: DataCluster) {
+        cluster[source.number].setPause(false, for: name)
+        isPaused = false
+    }
+}
