@@ -108,7 +108,7 @@ let package = Package(
         tests(of: "Persistence", with: "Protocol", "Keyspace"),
         tests(of: "Configuration", with: "Protocol"),
         tests(of: "Commands", with: "Protocol", "Keyspace"),
-        tests(of: "Engine", with: "NodeSimulator", "Commands", "Configuration", "Keyspace", "Protocol"),
+        tests(of: "Engine", with: "NodeSimulator", "Simulator", "Commands", "Configuration", "Keyspace", "Protocol"),
         tests(of: "Server", with: "Configuration", "Engine", "Keyspace", "Protocol"),
     ]
 )

@@ -33,7 +33,8 @@ struct ElectionRank: Equatable, Sendable {
         let recency = configuration.nodeTimeout * configuration.replicaValidityFactor
         var earlier: Set<NodeIndex> = []
         for replica in nodes.indices {
-            guard let index = nodes[replica].replicaOf, nodes[index].isFailed || nodes[index].isSuspected,
+            guard let index = nodes[replica].replicaOf,
+                nodes[index].isFailed || nodes[index].isSuspected || nodes[index].yields,
                 nodes[index].isVotingPrimary, nodes[index].shard < myself.shard,
                 nodes[replica].flags.isDisjoint(with: [.noFailover, .failed])
             else { continue }

@@ -69,8 +69,14 @@ struct Replication: Sendable {
     /// The slots of other shards in which this node may still have keys.
     mutating func takeLostSlots() -> SlotSet { lostSlots.take()?.slots ?? SlotSet() }
 
-    /// Records that the data are being loaded, after a start or from a snapshot.
-    mutating func noteLoading() { (upToDateAt, last) = (nil, DataPosition(standing: .loading)) }
+    /// Records that the node has started, and loads its files.
+    mutating func noteStart() { last = DataPosition(standing: .loading) }
+
+    /// Records that the data are deleted for a snapshot.
+    mutating func noteRemoval() {
+        upToDateAt = nil
+        if last.standing != .empty { last = DataPosition(standing: .loading) }
+    }
 
     mutating func noteLoaded(history: UInt64, offset: UInt64) {
         if last.standing == .loading { last = DataPosition(standing: .restarted, history: history, offset: offset) }

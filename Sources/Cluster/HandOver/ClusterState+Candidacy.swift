@@ -10,10 +10,18 @@ extension ClusterState {
             epoch: currentEpoch + 1,
             reason: reason,
             shard: myself.shard,
-            // Another node of this shard may have won transfers. This node has their keys, too.
-            transfers: ((transfer.map { [$0] } ?? []) + openVotes.transfers(to: myself.shard)).distinct,
-            knownEpochs: Array(epochs.sorted(by: >).prefix(ElectionTerms.knownEpochLimit))
+            transfers: ((transfer.map { [$0] } ?? []) + inheritedTransfers.kept).distinct,
+            knownEpochs: Array(epochs.sorted(by: >).prefix(ElectionTerms.knownEpochLimit)),
+            declined: inheritedTransfers.declined
         )
+    }
+
+    /// The transfers that another node of this shard may have won. This node finishes those whose keys it has. It can
+    /// lack them only without a write quorum, or with FORCE.
+    var inheritedTransfers: (kept: [SlotTransfer], declined: [NodeID]) {
+        let (transfers, own) = (openVotes.transfers(to: myself.shard), position)
+        func hasKeys(_ transfer: SlotTransfer) -> Bool { own.hasData && own.offset >= transfer.keysEnd }
+        return (transfers.filter(hasKeys), transfers.filter { !hasKeys($0) }.map(\.name))
     }
 
     /// Sends the terms to the voters, and the request to all members.
@@ -44,7 +52,7 @@ extension ClusterState {
 
     /// Begins, ends or wins the election of this primary.
     mutating func advanceRenewal() {
-        guard myself.isPrimary, takesPart, !isYielding, pausedOffset == nil else { return renewal.abandon() }
+        guard myself.isPrimary, takesPart, !isYielding, manualFailover == nil else { return renewal.abandon() }
         // A rival that has won without the transfers has deleted their keys, and may be elected again later.
         if hasRival(.myself) { for entry in imports.entries where entry.isWanted { giveUpImport(entry.transfer.name) } }
         if let attempt = renewal.attempt { advance(attempt) }
@@ -71,7 +79,7 @@ extension ClusterState {
         // A voter would refuse before a node timeout has passed. Until then, the rival's claim usually arrives.
         let limit = now - configuration.nodeTimeout
         return hasRival(.myself) || collidingEpoch == myself.configEpoch
-            || nodes.indices.contains { nodes[$0].isVotingPrimary && nodes[$0].withholdsLeaseSince ?? now < limit }
+            || nodes.indices.contains { nodes[$0].isVotingPrimary && nodes[$0].knowsRivalSince ?? now < limit }
     }
 
     private mutating func advance(_ attempt: Renewal.Attempt) {
@@ -82,7 +90,7 @@ extension ClusterState {
         else { return giveUpRenewal() }
         guard now <= attempt.end, conflict(with: attempt.terms, of: .myself, claiming: myself.slots) == nil else {
             log(.notice, "This node has got no majority for the epoch \(attempt.terms.epoch)")
-            renewal.fail(at: now, using: &random)
+            renewal.fail(among: nodes.voterCount, at: now, using: &random)
             reportOpenOffers()
             return deferred.pongBroadcast = true
         }
@@ -96,7 +104,7 @@ extension ClusterState {
         for transfer in renewal.attempt?.terms.transfers ?? [] {
             imports.noteOffer(transfer.name, in: transfer.sourceEpoch)
         }
-        renewal.abandon()
+        renewal.fail(among: nodes.voterCount, at: now, using: &random)
         (deferred.pongBroadcast, deferred.handOver) = (true, true)
     }
 
@@ -128,7 +136,7 @@ extension ClusterState {
         offers.followsRival = hasRival(.myself) && configuration.replicaWriteQuorum > 0
         if offers.followsRival { offerRole() }
         nodes[.myself].configEpoch = attempt.terms.epoch
-        for index in nodes.indices { nodes[index].withholdsLeaseSince = nil }
+        for index in nodes.indices { nodes[index].knowsRivalSince = nil }
         for voter in voters { noteContact(with: voter, at: attempt.requestedAt) }
         take(attempt.terms.transfers)
         cancelOffers(madeBefore: attempt.shownEpoch)

@@ -14,7 +14,9 @@ extension ClusterState {
     var handOverFlags: HandOverFlags {
         guard !configuration.usesClassicHandOvers else { return [] }
         let isCandidate = renewal.attempt != nil || election.mayWin(at: now, configuration)
-        return HandOverFlags.isCapable.union(isCandidate ? .isCandidate : []).union(isYielding ? .yields : [])
+        return HandOverFlags.isCapable.union(isCandidate ? .isCandidate : []).union(
+            isYielding && offers.roleEpoch != nil ? .yields : []
+        )
     }
 
     /// Applies the flags in a member's header, after its epochs.
@@ -82,6 +84,7 @@ extension ClusterState {
         HandOverRecord(
             openVotes: openVotes.all,
             offersRole: offers.roleEpoch != nil,
+            lacksChanges: isYielding && !trustsFiles,
             offers: offers.slots.map { SlotTransfer(name: $0.name, slots: $0.slots, sourceEpoch: $0.epoch) },
             imports: imports.transfers,
             unclaimed: slots.unclaimed
@@ -92,10 +95,10 @@ extension ClusterState {
     mutating func restore(_ record: HandOverRecord) {
         slots.unclaimed = SlotSet(record.unclaimed.filter { slots.owner(of: $0).map { $0 != .myself } ?? false })
         for vote in record.openVotes { openVotes.add(vote) }
+        if record.lacksChanges { yieldAfterRestart() }
         if record.offersRole, myself.isVotingPrimary {
-            offerRole()
+            pauseAndOfferRole()
             offers.followsRival = true
-            add(.pauseWrites(until: endlessPause))
         }
         for offer in record.offers {
             offers.add(SlotOffer(name: offer.name, slots: offer.slots, shard: myself.shard, epoch: myself.configEpoch))

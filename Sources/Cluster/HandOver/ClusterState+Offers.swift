@@ -29,6 +29,11 @@ extension ClusterState {
         (deferred.durableSave, deferred.slotMap, deferred.handOver) = (true, true, true)
     }
 
+    mutating func pauseAndOfferRole() {
+        offerRole()
+        add(.pauseWrites(until: endlessPause))
+    }
+
     /// The end of a pause that only `resumeWrites` ends.
     var endlessPause: Instant { now + .milliseconds(1 << 40) }
 

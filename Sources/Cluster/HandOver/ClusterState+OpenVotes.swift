@@ -25,7 +25,9 @@ extension ClusterState {
             log(.notice, "No vote for node \(header.sender) in epoch \(terms.epoch): \(reason)")
             return inform(candidate, terms)
         }
-        guard healthCheck.hasListenedSinceStart(at: now), !hasPromisedLease(against: candidate, terms),
+        // Of two primaries that ask at the same time, the one with the lesser id goes first.
+        let goesFirst = renewal.attempt != nil && terms.reason == .renewal && myself.id < header.sender
+        guard healthCheck.hasListenedSinceStart(at: now), !goesFirst, !hasPromisedLease(against: candidate, terms),
             let link = nodes[candidate].outbound, links[link].isConnected
         else {
             if postponedRequest.map({ $0.terms.epoch < terms.epoch }) ?? true { postponedRequest = request }
@@ -59,7 +61,7 @@ extension ClusterState {
             for transfer in vote.transfers {
                 let conflicts =
                     vote.shard == terms.shard
-                    ? !terms.transfers.contains { $0.name == transfer.name }
+                    ? !(terms.transfers.map(\.name) + terms.declined).contains(transfer.name)
                     : transfer.slots.overlaps(claim) || terms.transfers.contains { $0.slots.overlaps(transfer.slots) }
                 if conflicts { return "node \(vote.candidate) may have won the slots \(transfer.slots)" }
             }
@@ -169,6 +171,13 @@ extension ClusterState {
         }
         nodes[index].backedAt = now
         return true
+    }
+
+    /// The flags of the PONG that answers a PING with this header.
+    mutating func leaseFlags(for header: BusHeader, from member: NodeIndex?) -> HandOverFlags {
+        guard !configuration.usesClassicHandOvers, let member else { return [] }
+        guard header.replicaOf == nil else { return .withholdsLease }
+        return backs(member) ? [] : hasRival(member) ? [.withholdsLease, .knowsRival] : .withholdsLease
     }
 
     /// Whether another node may have replaced this primary. It would then vote, and give contacts, in its place.

@@ -35,15 +35,9 @@ extension ClusterState {
 
     // MARK: On a replica
 
-    /// Whether a primary has offered its role in its present epoch, because it may have lost changes.
-    func yields(_ primary: NodeIndex) -> Bool {
-        nodes[primary].handOverFlags?.contains(.yields) == true
-            && nodes[primary].yieldEpoch == nodes[primary].configEpoch
-    }
-
     /// Whether this replica has all writes that its dead or yielding primary has acknowledged. Asks the other nodes.
     mutating func hasAllAcknowledgedWrites(of primary: NodeIndex) -> Bool {
-        let (own, members, yields) = (position, shardMembers, yields(primary))
+        let (own, members, yields) = (position, shardMembers, nodes[primary].yields)
         guard configuration.replicaWriteQuorum > 0 || yields else { return true }
         let names = members.map { nodes[$0].id }
         if own.standing == .intact,
@@ -61,17 +55,24 @@ extension ClusterState {
 
     // MARK: On a primary that has restarted
 
-    /// Lets this yielding primary go on if no other node has more data. A replica that has kept running has until
-    /// `deadline` to take over.
+    /// Offers the role of this yielding primary if a replica should take over, and goes on if no other node has more
+    /// data. A replica that has kept running has until `deadline` to take over, unless the files here are trusted.
     mutating func resumeIfBest(deadline: Instant) {
-        let members = shardMembers
+        let (own, members) = (position, shardMembers)
         ask(members)
-        guard position.hasData else { return }
+        guard own.hasData || !trustsFiles else { return }
         let names = members.map { nodes[$0].id }
-        let superiors = survey.superiors(among: names, to: position)
-        let hasSuccessor = names.contains { survey.position(of: $0)?.standing == .intact }
-        guard superiors.isEmpty, !hasSuccessor || now >= deadline else {
-            guard now >= deadline, let other = superiors.first else { return }
+        let positions = names.compactMap(survey.position(of:))
+        let isBehind = positions.contains { $0.isAhead(of: own) }
+        let prefersReplica = !trustsFiles && now < deadline && positions.contains { $0.standing == .intact }
+        if isBehind || prefersReplica, offers.roleEpoch == nil {
+            pauseAndOfferRole()
+            deferred.pongBroadcast = true
+        }
+        guard own.hasData, !prefersReplica else { return }
+        // With trusted files, a silent replica is the only node of the shard that has failed.
+        if let other = survey.superiors(among: names, to: own).first, isBehind || !trustsFiles || now < deadline {
+            guard now >= deadline else { return }
             return report(
                 obstacle:
                     "This node may have lost changes in its restart, and node \(other) may have them. To choose the "
@@ -80,7 +81,5 @@ extension ClusterState {
         }
         log(.notice, "No replica has more data than this node, which goes on with the data that it has loaded")
         stopYielding()
-        offerRole()
-        add(.pauseWrites(until: endlessPause))
     }
 }

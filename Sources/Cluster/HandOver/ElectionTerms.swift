@@ -7,9 +7,11 @@ public struct SlotTransfer: Equatable, Sendable {
     public let slots: SlotSet
     /// The config epoch in which the owner has offered the slots.
     public internal(set) var sourceEpoch: UInt64
+    /// The replication offset from which the nodes of the target's shard have all keys of the slots.
+    public let keysEnd: UInt64
 
-    public init(name: NodeID, slots: SlotSet, sourceEpoch: UInt64) {
-        (self.name, self.slots, self.sourceEpoch) = (name, slots, sourceEpoch)
+    public init(name: NodeID, slots: SlotSet, sourceEpoch: UInt64, keysEnd: UInt64 = 0) {
+        (self.name, self.slots, self.sourceEpoch, self.keysEnd) = (name, slots, sourceEpoch, keysEnd)
     }
 }
 
@@ -33,6 +35,8 @@ struct ElectionTerms: Equatable, Sendable {
     let transfers: [SlotTransfer]
     /// The newest config epochs of slot owners that the candidate knows, so that voters can send the claims it lacks.
     let knownEpochs: [UInt64]
+    /// The transfers to this shard that the candidate leaves to their source, because it lacks their keys.
+    var declined: [NodeID] = []
 
     /// The greatest length of `knownEpochs`.
     static let knownEpochLimit = 32
@@ -55,4 +59,6 @@ struct HandOverFlags: OptionSet, Equatable, Sendable {
     static let withholdsLease = HandOverFlags(rawValue: 0x08)
     /// The sender is a primary that may have lost changes, and offers its role to its replicas.
     static let yields = HandOverFlags(rawValue: 0x10)
+    /// The receiver of this PONG has a rival, and must renew its epoch.
+    static let knowsRival = HandOverFlags(rawValue: 0x20)
 }

@@ -22,7 +22,7 @@ enum HandOverMessage: Equatable, Sendable {
         let words = String(decoding: message.payload, as: UTF8.self).split(separator: " ")
         let parsed: HandOverMessage? =
             switch (message.type, words.count) {
-            case (0, 4...): ElectionTerms(words: words).map { .terms($0) }
+            case (0, _): ElectionTerms(words: words).map { .terms($0) }
             case (1, _): words.parsed(by: OpenVote.init(word:)).map { .openVotes($0) }
             case (2, 1): UInt64(words[0]).map { .positionQuestion(round: $0) }
             case (3, 2):

@@ -3,6 +3,8 @@
 struct HandOverRecord: Equatable, Sendable {
     var openVotes: [OpenVote] = []
     var offersRole = false
+    /// Whether this primary may have lost changes in an earlier restart. Its files say nothing about that.
+    var lacksChanges = false
     /// The slots that this node has offered, and those that were offered to it.
     var offers: [SlotTransfer] = []
     var imports: [SlotTransfer] = []
@@ -13,6 +15,7 @@ struct HandOverRecord: Equatable, Sendable {
     var text: String {
         let pairs =
             openVotes.map { " openVote \($0.word)" } + (offersRole ? [" offer role"] : [])
+            + (lacksChanges ? [" lacksChanges 1"] : [])
             + offers.map { " offer \($0.word)" } + imports.map { " transfer \($0.word)" }
         return pairs.joined() + (unclaimed.isEmpty ? "" : " unclaimed \(unclaimed.word)")
     }
@@ -23,6 +26,7 @@ struct HandOverRecord: Equatable, Sendable {
         case "openVote":
             guard let vote = OpenVote(word: value) else { return false }
             openVotes.append(vote)
+        case "lacksChanges": lacksChanges = value != "0"
         case "offer" where value == "role": offersRole = true
         case "offer", "transfer":
             guard let transfer = SlotTransfer(word: value) else { return false }

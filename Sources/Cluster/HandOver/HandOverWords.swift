@@ -1,10 +1,10 @@
 // The words for the values of a hand-over, in messages and in nodes.conf. Each parser returns nil for an invalid word.
 //
 //     slots      0-10,12
-//     transfer   <name>:<source epoch>:<slots>
+//     transfer   <name>:<source epoch>:<end of the keys>:<slots>
 //     open vote  <epoch>:<candidate>:<shard>[/<transfer>]…
 //     position   <standing>:<history>:<epoch>:<offset>
-//     terms      <epoch> <reason> <shard> :<known epoch>:… [<transfer>]…
+//     terms      <epoch> <reason> <shard> :<known epoch>:… :<declined name>:… [<transfer>]…
 
 import Protocol
 
@@ -26,14 +26,14 @@ extension SlotSet {
 }
 
 extension SlotTransfer {
-    var word: String { "\(name):\(sourceEpoch):\(slots.word)" }
+    var word: String { "\(name):\(sourceEpoch):\(keysEnd):\(slots.word)" }
 
     init?(word: Substring) {
         let fields = word.fields(separatedBy: ":")
-        guard fields.count == 3, let name = NodeID(fields[0]), let epoch = UInt64(fields[1]),
-            let slots = SlotSet(word: fields[2])
+        guard fields.count == 4, let name = NodeID(fields[0]), let epoch = UInt64(fields[1]),
+            let keysEnd = UInt64(fields[2]), let slots = SlotSet(word: fields[3])
         else { return nil }
-        self.init(name: name, slots: slots, sourceEpoch: epoch)
+        self.init(name: name, slots: slots, sourceEpoch: epoch, keysEnd: keysEnd)
     }
 }
 
@@ -64,16 +64,27 @@ extension DataPosition {
 
 extension ElectionTerms {
     var words: [String] {
-        ["\(epoch)", reason.rawValue, "\(shard)", ":" + knownEpochs.map { "\($0)" }.joined(separator: ":")]
-            + transfers.map(\.word)
+        func list(_ items: [some CustomStringConvertible]) -> String {
+            ":" + items.map(\.description).joined(separator: ":")
+        }
+        return ["\(epoch)", reason.rawValue, "\(shard)", list(knownEpochs), list(declined)] + transfers.map(\.word)
     }
 
     init?(words: [Substring]) {
-        guard words.count >= 4, let epoch = UInt64(words[0]), let reason = Reason(rawValue: String(words[1])),
+        guard words.count >= 5, let epoch = UInt64(words[0]), let reason = Reason(rawValue: String(words[1])),
             let shard = NodeID(words[2]), let known = words[3].split(separator: ":").parsed(by: { UInt64($0) }),
-            known.count <= Self.knownEpochLimit, let transfers = words[4...].parsed(by: SlotTransfer.init(word:))
+            known.count <= Self.knownEpochLimit,
+            let declined = words[4].split(separator: ":").parsed(by: { NodeID($0) }),
+            let transfers = words[5...].parsed(by: SlotTransfer.init(word:))
         else { return nil }
-        self.init(epoch: epoch, reason: reason, shard: ShardID(shard), transfers: transfers, knownEpochs: known)
+        self.init(
+            epoch: epoch,
+            reason: reason,
+            shard: ShardID(shard),
+            transfers: transfers,
+            knownEpochs: known,
+            declined: declined
+        )
     }
 }
 

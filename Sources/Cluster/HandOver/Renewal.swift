@@ -14,9 +14,10 @@ struct Renewal: Sendable {
 
     private(set) var attempt: Attempt?
     private var failureCount = 0
+    private var timeoutCount = 0
     private var nextStart = Instant(milliseconds: .min)
 
-    /// How long the first attempt waits for votes. Each failure doubles this time.
+    /// How long the first attempt waits for votes. Each timeout doubles this time.
     private static let leastPatience = Duration.milliseconds(250)
 
     func mayBegin(at now: Instant) -> Bool { attempt == nil && now >= nextStart }
@@ -27,7 +28,7 @@ struct Renewal: Sendable {
         at now: Instant,
         _ configuration: ClusterConfiguration
     ) {
-        let patience = min(Self.leastPatience * (1 << min(failureCount, 16)), configuration.electionTimeout)
+        let patience = min(Self.leastPatience * (1 << min(timeoutCount, 16)), configuration.electionTimeout)
         attempt = Attempt(terms: terms, shownEpoch: shownEpoch, requestedAt: now, end: now + patience)
     }
 
@@ -40,13 +41,16 @@ struct Renewal: Sendable {
 
     mutating func noteMajority() { attempt?.hasMajority = true }
 
-    /// Gives the attempt up. The next one may begin at once.
+    /// Ends the attempt. The next one may begin at once.
     mutating func abandon() { attempt = nil }
 
-    /// Gives the attempt up for lack of votes. A random delay keeps two candidates from splitting the votes again.
-    mutating func fail(at now: Instant, using random: inout SeededGenerator) {
-        attempt = nil
+    /// Ends an attempt that another election has disturbed, or that has got too few votes. The next one begins after a
+    /// random delay that doubles each time, so that even many candidates soon take turns.
+    mutating func fail(among voterCount: Int, at now: Instant, using random: inout SeededGenerator) {
+        guard let attempt = attempt.take() else { return }
+        if now > attempt.end { timeoutCount += 1 }
         failureCount += 1
-        nextStart = now + .milliseconds(Int64.random(in: 0...(100 * Int64(min(failureCount, 5))), using: &random))
+        let longest = min(10 << min(failureCount, 16), 500 + 100 * voterCount)
+        nextStart = now + .milliseconds(Int.random(in: 1...longest, using: &random))
     }
 }

@@ -24,7 +24,8 @@ public enum ClusterEvent: Sendable {
     case upToDate(Instant?)
     /// The beginning of the replication ID to which the offset belongs.
     case history(UInt64)
-    /// The files were loaded after a start. They end at this offset of this history.
+    /// The loading of files or of a snapshot has ended. The data end at this offset of this history; both are 0 if that
+    /// is unknown.
     case loaded(history: UInt64, offset: UInt64)
     /// The result of `pauseWrites`: nothing is written beyond this offset.
     case writesPaused(at: UInt64)

@@ -83,7 +83,7 @@ extension ClusterState {
 
     /// Records that `node` has heard from this node at `time` or later.
     mutating func noteContact(with node: NodeIndex, at time: Instant) {
-        nodes[node].withholdsLeaseSince = nil
+        nodes[node].knowsRivalSince = nil
         guard !nodes[node].isVotingPrimary || !hasRival(node) else { return }
         nodes[node].contactedAt = max(time, nodes[node].contactedAt ?? time)
     }

@@ -52,7 +52,7 @@ extension ClusterState {
             endManualFailover()
         }
         guard let (terms, claim) = election.basis,
-            claim != self.claim(of: primary) || terms.transfers != openVotes.transfers(to: myself.shard)
+            claim != self.claim(of: primary) || (terms.transfers, terms.declined) != inheritedTransfers
         else { return }
         log(.notice, "The slots of the election in epoch \(terms.epoch) have changed")
         election = Election()
@@ -65,8 +65,8 @@ extension ClusterState {
     private mutating func mayReplace(_ primary: NodeIndex) -> Bool {
         guard takesPart else { return false }
         if isElectionManual { return true }
-        let hasSlots = !nodes[primary].slots.isEmpty || !openVotes.transfers(to: myself.shard).isEmpty
-        guard nodes[primary].isFailed || yields(primary), hasSlots else {
+        let hasSlots = !nodes[primary].slots.isEmpty || !inheritedTransfers.kept.isEmpty
+        guard nodes[primary].isFailed || nodes[primary].yields, hasSlots else {
             election.obstacle = nil
             survey.end()
             return false
@@ -86,7 +86,7 @@ extension ClusterState {
             return hasAllConfirmedChanges(of: primary) ? nil : .missingChanges
         }
         // Old data are better than those of a primary that has lost them.
-        let upToDateAt = yields(primary) && position.hasData ? now : replication.upToDateAt
+        let upToDateAt = nodes[primary].yields && position.hasData ? now : replication.upToDateAt
         if let obstacle = Election.Obstacle(dataOf: upToDateAt, at: now, configuration) { return obstacle }
         return hasAllAcknowledgedWrites(of: primary) ? nil : .missingChanges
     }
@@ -127,7 +127,7 @@ extension ClusterState {
     private mutating func requestVotes(against primary: NodeIndex) {
         let reason: ElectionTerms.Reason =
             isElectionManual
-            ? (manualFailover?.offerEpoch == nil ? .force : .offer) : yields(primary) ? .lostData : .failure
+            ? (manualFailover?.offerEpoch == nil ? .force : .offer) : nodes[primary].yields ? .lostData : .failure
         guard let terms = terms(for: reason) else { return }
         currentEpoch += 1
         election.noteRequest(in: currentEpoch, at: now)

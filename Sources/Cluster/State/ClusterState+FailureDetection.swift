@@ -6,11 +6,9 @@ extension ClusterState {
     mutating func receivePong(from index: NodeIndex, _ header: BusHeader, on link: LinkID) {
         if !links[link].unansweredSince.isEmpty {
             let sent = links[link].unansweredSince.removeFirst()
-            if !header.handOver.isSuperset(of: [.isCapable, .withholdsLease]) {
-                noteContact(with: index, at: sent)
-            } else if myself.isVotingPrimary, nodes[index].withholdsLeaseSince == nil {
-                nodes[index].withholdsLeaseSince = now
-            }
+            let flags = header.handOver.contains(.isCapable) ? header.handOver : []
+            if !flags.contains(.withholdsLease) { noteContact(with: index, at: sent) }
+            nodes[index].knowsRivalSince = flags.contains(.knowsRival) ? nodes[index].knowsRivalSince ?? now : nil
         }
         nodes[index].pongReceived = now
         nodes[index].heardThrough = nil

@@ -145,9 +145,7 @@ extension ClusterState {
             if type == .meet { receiveMeet(from: header, member: member, on: id) }
             guard links.contains(id) else { return }  // `receiveMeet` may have closed the link.
             // Unknown nodes get an answer too, because they need this node's id.
-            let isBacked =
-                configuration.usesClassicHandOvers || header.replicaOf == nil && member.map { backs($0) } ?? true
-            sendHeartbeat(.pong, on: id, isBacked ? [] : .withholdsLease)
+            sendHeartbeat(.pong, on: id, leaseFlags(for: header, from: member))
         }
         var sender = member
         if links[id].direction == .outbound, let index = links[id].node {
@@ -173,5 +171,6 @@ extension ClusterState {
         resolveEpochCollision(with: sender, claiming: header.slots)
         receive(heartbeat.gossip, from: sender)
         receive(heartbeat.extensions, from: sender)
+        if nodes.contains(sender) { followIfReplacedWithoutSlots(by: sender, from: header) }
     }
 }

@@ -89,7 +89,7 @@ extension ClusterState {
         isOwnAddressOld = true
         lastVoteEpoch = saved.lastVoteEpoch
         currentEpoch = nodes.indices.reduce(saved.currentEpoch) { max($0, nodes[$1].configEpoch) }
-        replication.noteLoading()
+        replication.noteStart()
         restore(saved.handOvers)
     }
 }

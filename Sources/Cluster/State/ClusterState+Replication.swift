@@ -15,7 +15,7 @@ extension ClusterState {
 
     /// Applies the event `upToDate`.
     mutating func noteUpToDate(at time: Instant?) {
-        guard let time else { return replication.noteLoading() }
+        guard let time else { return replication.noteRemoval() }
         // While the address of a new primary is unknown, the server still copies the former one.
         guard let primary = myself.replicaOf, !replication.hasForeignOffset || source(at: primary) != nil else {
             return

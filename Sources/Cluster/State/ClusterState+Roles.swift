@@ -151,7 +151,7 @@ extension ClusterState {
         take(transfers)
         votesSince = now
         survey.end()
-        for index in nodes.indices { nodes[index].withholdsLeaseSince = nil }
+        for index in nodes.indices { nodes[index].knowsRivalSince = nil }
         // The former primary may have failed before it could delete the keys of the slots that it has lost.
         let orphaned = replication.takeLostSlots().subtracting(myself.slots)
         if !orphaned.isEmpty { add(.dropKeys(of: orphaned)) }

@@ -27,11 +27,11 @@ extension ClusterState {
     public mutating func keysWereLoaded(of loaded: SlotSet, at now: Instant) {
         guard myself.isPrimary else { return }
         self.now = now
-        let unowned = SlotSet(loaded.filter { slots.owner(of: $0) == nil })
+        let loaded = loaded.subtracting(imports.slots)
+        // Files that may be old prove no claim: a node that was not heard yet may have won the slots.
+        let unowned = isYielding ? SlotSet() : SlotSet(loaded.filter { slots.owner(of: $0) == nil })
         let foreign = SlotSet(
-            loaded.subtracting(unowned).subtracting(imports.slots).filter {
-                slots.owner(of: $0) != .myself && slots.importing[$0] == nil
-            }
+            loaded.filter { (slots.owner(of: $0) ?? .myself) != .myself && slots.importing[$0] == nil }
         )
         if !unowned.isEmpty {
             log(.notice, "This node takes the slots \(unowned), because it has keys in them and no node owns them")
@@ -52,7 +52,6 @@ extension ClusterState {
     mutating func adoptSlots(of sender: NodeIndex, from header: BusHeader) {
         if nodes[sender].isPrimary {
             apply(header.slots, claimedBy: sender, epoch: header.configEpoch)
-            followIfReplacedWithoutSlots(by: sender, from: header)
             if sender == myself.replicaOf {
                 replication.noteClaim(of: header.slots, deletedBy: now + configuration.nodeTimeout)
             }
@@ -141,8 +140,12 @@ extension ClusterState {
 
     /// Makes this node a replica of `sender` if both are primaries of the same shard without slots, and `sender` has
     /// the greater epoch. Without slots, only the epoch reveals a failover.
-    private mutating func followIfReplacedWithoutSlots(by sender: NodeIndex, from header: BusHeader) {
-        guard header.slots.isEmpty, myself.isPrimary, myself.slots.isEmpty, nodes[sender].shard == myself.shard,
+    ///
+    /// The shard must be the one in the same heartbeat. That may be older than a packet in which the sender has joined
+    /// this shard as a replica.
+    mutating func followIfReplacedWithoutSlots(by sender: NodeIndex, from header: BusHeader) {
+        guard nodes[sender].isPrimary, header.slots.isEmpty, myself.isPrimary, myself.slots.isEmpty,
+            nodes[sender].shard == myself.shard,
             myself.configEpoch < header.configEpoch
         else { return }
         follow(sender)

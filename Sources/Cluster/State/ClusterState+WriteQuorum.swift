@@ -46,13 +46,17 @@ extension ClusterState {
 
     /// With a write quorum, lets a replica replace this primary after a restart that may have lost changes that clients
     /// know of.
-    public mutating func yieldAfterRestart() {
-        guard configuration.replicaWriteQuorum > 0, myself.isVotingPrimary, !shardMembers.isEmpty else {
+    ///
+    /// - Parameter trustsFiles: whether the files should have all changes. They are still compared with the replicas,
+    ///   because they may be those of a backup.
+    public mutating func yieldAfterRestart(trustsFiles: Bool = false) {
+        guard !isYielding, configuration.replicaWriteQuorum > 0, myself.isVotingPrimary, !shardMembers.isEmpty else {
             return
         }
-        let duration = configuration.nodeTimeout * 4 + .seconds(2)
-        yieldsUntil = now + duration
-        deferred.healthCheck = true
+        self.trustsFiles = trustsFiles
+        yieldsUntil = now + (trustsFiles ? configuration.nodeTimeout : configuration.nodeTimeout * 4 + .seconds(2))
+        (deferred.healthCheck, deferred.durableSave) = (true, true)
+        guard !trustsFiles else { return }
         log(
             .notice,
             "The last changes before the restart may be missing here, so a replica should replace this node "
@@ -66,6 +70,7 @@ extension ClusterState {
         guard let end = yieldsUntil else { return }
         guard myself.isVotingPrimary else { return stopYielding() }
         guard !decidesByMajority else { return resumeIfBest(deadline: end) }
+        guard !trustsFiles else { return stopYielding() }
         guard now >= end else { return }
         stopYielding()
         log(.warning, "No replica has replaced this node. It goes on with the data that it has loaded")
@@ -77,7 +82,7 @@ extension ClusterState {
         yieldsUntil = nil
         survey.end()
         report(obstacle: nil)
-        deferred.healthCheck = true
+        (deferred.healthCheck, deferred.save) = (true, true)
         if wasSilent, takesPart { closeInboundLinks() }
     }
 }

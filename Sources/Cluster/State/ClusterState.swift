@@ -55,6 +55,8 @@ public struct ClusterState: Sendable {
     var workersRespond = true
     /// Until when this node waits for a replica to replace it, because its own data may be old; nil: it does not wait.
     var yieldsUntil: Instant?
+    /// Whether the files of this yielding node should have all changes, so that it only waits for a comparison.
+    var trustsFiles = false
     /// The received packets that this node ignores, for tests; nil for none.
     public var droppedPackets: PacketFilter?
     var tickCount: UInt64 = 0
@@ -115,7 +117,7 @@ public struct ClusterState: Sendable {
     public var myself: ClusterNode { _read { yield nodes[.myself] } }
 
     /// Whether this node sends packets. If it sends none, the other nodes declare it dead.
-    var takesPart: Bool { workersRespond && (yieldsUntil == nil || decidesByMajority) }
+    var takesPart: Bool { workersRespond && (yieldsUntil == nil || trustsFiles || decidesByMajority) }
 
     /// Applies an event. `settle` returns its effects.
     public mutating func handle(_ event: ClusterEvent, at now: Instant) {

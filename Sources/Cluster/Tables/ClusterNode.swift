@@ -67,8 +67,8 @@ public struct ClusterNode: Sendable {
     var epochAtVote: UInt64?
     /// When this node last gave the node a contact or a vote, on which its lease may rest.
     var backedAt: Instant?
-    /// Since when the node has refused contacts to this node.
-    var withholdsLeaseSince: Instant?
+    /// Since when the node has refused contacts to this node because of a rival.
+    var knowsRivalSince: Instant?
 
     /// The link that this node opened to the other one, even while the link is being opened.
     var outbound: LinkID?
@@ -107,6 +107,8 @@ public struct ClusterNode: Sendable {
     public var isInHandshake: Bool { flags.contains(.handshake) }
     /// Whether the node is known to follow the rules of docs/hand-over.md.
     var hasMajorityRules: Bool { handOverFlags?.contains(.isCapable) == true }
+    /// Whether the node has offered its role in its present epoch, because it may have lost changes.
+    var yields: Bool { handOverFlags?.contains(.yields) == true && yieldEpoch == configEpoch }
     /// Whether the node votes in elections, and its failure reports count.
     public var isVotingPrimary: Bool { isPrimary && !slots.isEmpty }
 

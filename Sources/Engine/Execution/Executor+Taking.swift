@@ -282,7 +282,6 @@ extension Executor {
         slotMap = importMap ?? conditions.slotMap
         // A paused replica also delays the commands of its primary.
         pauses = Array((isFollowing ? current : conditions).pauses.values)
-        isOnReplica = conditions.isReplica
         isWritableReplica = conditions.isReplica && !conditions.isReadOnly && !isReplaying
         // The cluster sends clients to a replica that it has just promoted. Their writes wait until this node has left
         // its former primary.

@@ -137,8 +137,6 @@ public final class Executor {
     var loadingDelayEnd: Int64 = 0
     /// Whether the running commands come from clients of a writable replica.
     var isWritableReplica = false
-    /// Whether the node was a replica when this worker last read the conditions.
-    public internal(set) var isOnReplica = false
     /// The error that sends clients to the primary; nil on a primary and in a cluster.
     var redirectionToPrimary: String?
     /// The keys that clients have changed on this replica, and that may expire.

@@ -101,7 +101,7 @@ final class DataCluster {
         simulation.start(number)
         let loaded = SlotSet(keys.filter { !self[number].list($0).isEmpty }.map(\.slot))
         simulation.administer(number) { state, now in
-            if !keepingAllData { state.yieldAfterRestart() }
+            state.yieldAfterRestart(trustsFiles: keepingAllData)
             state.keysWereLoaded(of: loaded, at: now)
         }
         simulation.handle(

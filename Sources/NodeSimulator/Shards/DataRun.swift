@@ -70,7 +70,7 @@ public struct DataRun {
             play(episode)
             run(for: .seconds(60) + data.nodeTimeout * 20) { $0.isWell }
             if let violation = cluster.violation { return failure(violation.description) }
-            let findings = [data.doubleOwnership, isWell ? checkData(since: start) : stagnation].compactMap { $0 }
+            let findings = (data.doubleOwnership.map { [$0] } ?? []) + (isWell ? checkData(since: start) : [stagnation])
             guard findings.isEmpty else { return failure("\(episode)\n" + findings.joined(separator: "\n")) }
         }
         return nil
@@ -231,31 +231,36 @@ public struct DataRun {
         return (["the cluster did not recover"] + cluster.disagreements + obstacles).joined(separator: "\n")
     }
 
-    /// Returns a finding if a key is not served, a write is lost, or a node has other data than it should. `start` is the
-    /// time when the last episode began.
-    private func checkData(since start: Moment) -> String? {
+    /// Finds keys that are not served, lost writes, and nodes with other data than they should have. `start` is the time
+    /// when the last episode began.
+    private func checkData(since start: Moment) -> [String] {
         for number in data.awake { data.carryOutEffects(of: number) }
         data.catchUpReplicas()
-        for key in data.keys {
+        return data.keys.flatMap { key in
             guard let owner = data.awake.first(where: { data[$0].accepts("EXISTS \(key.name)") }) else {
-                return "no node serves \(key.name)"
+                return ["no node serves \(key.name)"]
             }
-            let list = data[owner].list(key)
-            let numbers = Set(list)
-            let lost = data.acknowledged.filter { $0.key == key && !numbers.contains($0.number) }
-            if let write = lost.first(where: { data.quorum > 0 || $0.time + Self.longestLag < start }) {
-                return "\(write.time): the write \(write.number) to \(key.name) is lost on node \(owner)"
-            }
-            data.acknowledged.removeAll { write in lost.contains { $0.number == write.number } }
-            for other in data.awake where other != owner {
-                let (own, isReplica) = (data[other].list(key), data.processes[other].source == owner)
-                if isReplica, own != list {
-                    return "node \(other) has other data than its primary \(owner): \(own), \(list)"
-                }
-                if !isReplica, !own.isEmpty { return "node \(other) has the orphaned key \(key.name)" }
-            }
+            return checkWrites(to: key, on: owner, since: start) + checkCopies(of: key, on: owner)
         }
-        return nil
+    }
+
+    private func checkWrites(to key: ListKey, on owner: Int, since start: Moment) -> [String] {
+        let numbers = Set(data[owner].list(key))
+        let isLost = { (write: DataCluster.Write) in write.key == key && !numbers.contains(write.number) }
+        let lost = data.acknowledged.filter { isLost($0) && (data.quorum > 0 || $0.time + Self.longestLag < start) }
+        data.acknowledged.removeAll(where: isLost)
+        return lost.prefix(1).map { "\($0.time): the write \($0.number) to \(key.name) is lost on node \(owner)" }
+    }
+
+    private func checkCopies(of key: ListKey, on owner: Int) -> [String] {
+        let list = data[owner].list(key)
+        return data.awake.filter { $0 != owner }.compactMap { other in
+            let copy = data[other].list(key)
+            guard data.processes[other].source == owner else {
+                return copy.isEmpty ? nil : "node \(other) has the orphaned key \(key.name)"
+            }
+            return copy == list ? nil : "node \(other) has other data than its primary \(owner): \(copy), \(list)"
+        }
     }
 
     private func failure(_ finding: String) -> FaultRun.Failure {

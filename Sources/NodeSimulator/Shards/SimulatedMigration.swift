@@ -7,8 +7,8 @@ internal import Simulator
 struct SimulatedMigration {
     private enum Step {
         case copy
-        /// The target waits until its replicas have this many changes.
-        case confirm(count: Int)
+        /// The target waits until its replicas have the key.
+        case confirm
         case grant
         /// The grant is on its way to the target.
         case deliver(offer: SlotTransfer?)
@@ -33,6 +33,8 @@ struct SimulatedMigration {
     private var isPaused = false
     /// Whether the target must delete the key if the conversation fails.
     private var isImporting = false
+    /// The length of the target's log with the key.
+    private var keysEnd = 0
 
     /// The time for each step. The server has longer limits for some, and the same for the wait for a claim.
     private static let patience = Duration.seconds(2)
@@ -66,9 +68,11 @@ struct SimulatedMigration {
                 step = .ended
             }
         case .copy where isConnected: return go(to: copy(in: cluster), cluster)
-        case .confirm(let count) where isConnected:
+        case .confirm where isConnected:
             let confirmations = cluster.confirmations(to: target.number)
-            guard confirmations.count >= cluster.quorum, confirmations.allSatisfy({ $0 >= count }) else { return false }
+            guard confirmations.count >= cluster.quorum, confirmations.allSatisfy({ $0 >= keysEnd }) else {
+                return false
+            }
             return go(to: .grant, cluster)
         case .grant where isConnected: return go(to: grant(in: cluster), cluster)
         // The grant has left the source, so it arrives even if the source has died since.
@@ -105,7 +109,8 @@ struct SimulatedMigration {
         (isPaused, isImporting) = (true, true)
         cluster[source.number].setPause(true, for: name)
         cluster[target.number].beginImport(of: key, cluster[source.number].list(key))
-        return .confirm(count: cluster[target.number].log.count)
+        keysEnd = cluster[target.number].log.count
+        return .confirm
     }
 
     private mutating func grant(in cluster: DataCluster) -> Step {
@@ -125,6 +130,9 @@ struct SimulatedMigration {
 
     private mutating func deliver(_ offer: SlotTransfer?, in cluster: DataCluster) -> Step {
         let (slots, source) = (slots, source.id)
+        let offer = offer.map {
+            SlotTransfer(name: name, slots: slots, sourceEpoch: $0.sourceEpoch, keysEnd: UInt64(keysEnd))
+        }
         let isAccepted: Void? = cluster.simulation.administer(target.number) { state, now in
             if let offer {
                 try? state.accept(offer, readsUntil: nil, at: now)

@@ -32,6 +32,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// The changes of the primary that the first worker has not carried out yet. Until then, the status of replication
     /// belongs to the former primary.
     private var roleChangeCount = 0
+    /// Counts the pauses for failovers.
+    private var pauseCount = 0
     private var watchdog: Watchdog
     /// The difference between the wall clock and the time since boot, both at the start. `now` is the time since boot
     /// plus this offset. So no peer seems dead when someone sets the wall clock. The time since boot includes
@@ -200,12 +202,22 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             let port = configuration.tls.encryptsReplication ? source.tlsPort : source.port
             follow(SocketAddress(host: source.ip, port: Int(port)))
         case .startPromotion: follow(nil)
-        case .pauseWrites(let until): node.pauseWrites(milliseconds: (until - now) / .milliseconds(1), port)
+        case .pauseWrites(let until): pauseWrites(until: until)
         case .resumeWrites: node.resumeWrites()
         case .offerDidEnd(let name, let isTaken): node.slotMigrations.offerDidEnd(name, isTaken: isTaken)
         case .importDidEnd(let transfer, let isTaken): node.slotMigrations.importDidEnd(transfer, isTaken: isTaken)
         case .renewLease(let end): node.core.conditions.leaseEnd = end.map { $0.milliseconds - clockOffset } ?? .max
         case .log(let level, let text): node.log.write(Log.Level(level)) { text }
+        }
+    }
+
+    private func pauseWrites(until end: Instant) {
+        pauseCount += 1
+        node.pauseWrites(milliseconds: (end - now) / .milliseconds(1)) { [self, number = pauseCount] offset in
+            port.tell { [self] _ in
+                // Clients may have written between an earlier pause and the newest one.
+                if number == pauseCount { state.handle(.writesPaused(at: offset), at: now) }
+            }
         }
     }
 

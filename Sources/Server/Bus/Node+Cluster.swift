@@ -61,7 +61,7 @@ extension Node {
 
     /// Pauses all writes for a failover that an administrator asked for. A worker does this, because the cluster's
     /// thread must not wait for locks.
-    func pauseWrites(milliseconds: Double, _ port: ClusterPort) {
+    func pauseWrites(milliseconds: Double, then report: @escaping @Sendable (_ offset: UInt64) -> Void) {
         let milliseconds = Int64(exactly: milliseconds.rounded()) ?? 0
         core.post(
             .perform { executor in
@@ -69,7 +69,7 @@ extension Node {
                 executor.withPartitions(executor.core.partitions.all) {
                     executor.pause(.write, until: executor.now &+ milliseconds, for: .failover)
                 }
-                node.reportPausedOffset(executor, port)
+                node.reportPausedOffset(executor, report)
             },
             to: 0
         )
@@ -77,14 +77,14 @@ extension Node {
 
     /// Reports the offset after the last change before the pause. Long commands that began before the pause may still
     /// change data, so the report waits for them.
-    private func reportPausedOffset(_ executor: Executor, _ port: ClusterPort) {
+    private func reportPausedOffset(_ executor: Executor, _ report: @escaping @Sendable (UInt64) -> Void) {
         guard core.conditions.current.pauses[.failover] != nil else { return }
         var offset: Int64?
         _ = executor.withAllValues { offset = storage.changeLog.endOffset }
         guard let offset else {
-            return executor.afterNextTick { $0.worker.node.reportPausedOffset($0, port) }
+            return executor.afterNextTick { $0.worker.node.reportPausedOffset($0, report) }
         }
-        port.tell { $0.state.handle(.writesPaused(at: UInt64(clamping: offset)), at: $0.now) }
+        report(UInt64(clamping: offset))
     }
 
     /// Ends the pause that `pauseWrites` has begun, or is about to begin.
@@ -115,7 +115,7 @@ extension Node {
                 let saved = try NodesConfiguration(parsing: bytes, busUsesTLS: clusterConfiguration.usesTLS)
                 state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
                 log.notice("Node configuration loaded, I'm \(state.myself.id)")
-                if !configuration.savesEachChange || !storage.hasManifest { state.yieldAfterRestart() }
+                state.yieldAfterRestart(trustsFiles: configuration.savesEachChange && storage.hasManifest)
                 replication.writeQuorum.isYielding = state.isYielding
             } else {
                 state = ClusterState(configuration: clusterConfiguration, random: random, at: now)

@@ -16,19 +16,20 @@ final class SlotImport {
     /// When this node asked the source for the slots, in milliseconds since boot. If the source grants them, it pauses
     /// writes for at least two seconds from then.
     var ownershipRequestTime: Int64 = 0
+    /// The offset of the change log after the source's last change.
+    var keysEnd: Int64 = 0
 
     init(_ migration: SlotMigration) { (self.migration, map) = (migration, SlotMap(importing: migration.slots)) }
 }
 
 extension SlotMigrations {
-    /// Asks the cluster's thread to win the slots that the source has offered in `epoch`.
+    /// Asks the cluster's thread to win the slots that the source has offered.
     ///
     /// - Parameter readsEnd: until when reads of the slots may be answered, in milliseconds since boot.
-    func acceptOffer(of migration: SlotMigration, in epoch: UInt64, readsEnd: Int64?) {
+    func accept(_ transfer: SlotTransfer, of migration: SlotMigration, readsEnd: Int64?) {
         cluster?.tell { [self] context in
             // FLUSHALL may have deleted the keys.
             guard migration.current == .isGranted else { return }
-            let transfer = SlotTransfer(name: migration.name, slots: migration.slots, sourceEpoch: epoch)
             let readsUntil = readsEnd.map { context.now + .milliseconds($0 - Clock.bootMilliseconds()) }
             do throws(ClusterError) {
                 try context.state.accept(transfer, readsUntil: readsUntil, at: context.now)

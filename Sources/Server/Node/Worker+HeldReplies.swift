@@ -15,11 +15,7 @@ extension Worker {
     func mustHoldReplies(usesData: Bool) -> Bool {
         guard mayHoldReplies else { return false }
         let waitsForDisk = !isDiskFailing && node.storage.appendOnlyFile.holdsReplies
-        let quorum = node.replication.writeQuorum
-        // This node may have become a replica since the commands ran.
-        let waitsForReplicas = quorum.isOn || configuration.replicaWriteQuorum > 0 && !executor.isOnReplica
-        return waitsForDisk
-            || usesData && waitsForReplicas && !quorum.hasConfirmed(node.storage.changeLog.lastChangeOffset)
+        return waitsForDisk || usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
     }
 
     /// Keeps the pending replies of a client until the changes before them are safe.

@@ -73,7 +73,14 @@ extension Worker {
             guard let epoch = arguments.first.flatMap({ UInt64($0) }) else {
                 return node.slotMigrations.takeSlots(of: migration, before: end)
             }
-            node.slotMigrations.acceptOffer(of: migration, in: epoch, readsEnd: arguments.last == "READS" ? end : nil)
+            let keysEnd = UInt64(clamping: current.keysEnd)
+            let transfer = SlotTransfer(
+                name: migration.name,
+                slots: migration.slots,
+                sourceEpoch: epoch,
+                keysEnd: keysEnd
+            )
+            node.slotMigrations.accept(transfer, of: migration, readsEnd: arguments.last == "READS" ? end : nil)
         case .pauseRequest, .ownershipRequest: break
         }
     }
@@ -103,6 +110,7 @@ extension Worker {
 
     private func requestOwnership(_ id: Int64) {
         guard let client = clients[id] else { return }
+        client.slotImport?.keysEnd = node.storage.changeLog.endOffset
         afterConfirmation(of: client, within: 500) { worker, client in
             client.slotImport?.ownershipRequestTime = Clock.bootMilliseconds()
             worker.tell(client, .ownershipRequest)

@@ -59,6 +59,8 @@ extension PrimaryLink {
     {
         logLoading()
         withdrawFromElections()
+        // Other nodes of the shard wait for the position of a node that is loading.
+        defer { replication.cluster?.tell { $0.state.handle(.loaded(history: 0, offset: 0), at: $0.now) } }
         try replaceData { [self] in removeData($0) }
         defer { storage.endLoading() }
         do throws(PrimaryLinkError) {

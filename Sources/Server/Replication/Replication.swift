@@ -300,6 +300,7 @@ final class Replication: Sendable {
     /// All partitions must be locked. Only the first worker may call this, because it has the connection to the present
     /// primary.
     private func switchRole(to primary: SocketAddress?, _ executor: Executor, asksForPromotion: Bool) {
+        if primary != nil { writeQuorum.beginDemotion(core) }
         let link = primary.map { PrimaryLink(to: $0, self, asksForPromotion: asksForPromotion) }
         let old = state.withLock { state in
             defer { (state.primary, state.link, state.status) = (primary, link, PrimaryLinkStatus()) }

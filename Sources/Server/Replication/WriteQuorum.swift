@@ -17,6 +17,9 @@ final class WriteQuorum: Sendable {
     /// The offset up to which the replicas were last asked to confirm the changes.
     private let asked = Atomic<Int64>(0)
 
+    /// The workers that may still have replies from the time when this node was a primary.
+    private let demotedWorkerCount = Atomic<Int>(0)
+
     private let yielding = Atomic<Bool>(false)
 
     /// Whether this node waits until a replica has replaced it. Replicas must not copy this node's data then, because
@@ -30,7 +33,17 @@ final class WriteQuorum: Sendable {
 
     /// Whether replies must wait, because too few replicas are known to have the last change.
     func isMissing(_ log: ChangeLog) -> Bool {
-        isOn && !hasConfirmed(log.lastChangeOffset)
+        let waits = size.load(ordering: .acquiring) > 0 || demotedWorkerCount.load(ordering: .acquiring) > 0
+        return waits && !hasConfirmed(log.lastChangeOffset)
+    }
+
+    /// Keeps holding replies until each worker has ended its present run. Call this before the role changes.
+    func beginDemotion(_ core: Core) {
+        guard isOn else { return }
+        demotedWorkerCount.add(core.workerCount, ordering: .releasing)
+        for worker in 0..<core.workerCount {
+            core.post(.perform { [self] _ in demotedWorkerCount.subtract(1, ordering: .releasing) }, to: worker)
+        }
     }
 
     func hasConfirmed(_ offset: Int64) -> Bool { offset <= confirmed.load(ordering: .acquiring) }
@@ -38,7 +51,7 @@ final class WriteQuorum: Sendable {
     /// Adopts the configured size, and the role of this node.
     func update(size configured: Int, isPrimary: Bool) {
         let new = isPrimary ? configured : 0
-        let old = size.exchange(new, ordering: .relaxed)
+        let old = size.exchange(new, ordering: .releasing)
         if configured == 0 {
             confirmed.store(.max, ordering: .releasing)
         } else if old == 0, new > 0 {
