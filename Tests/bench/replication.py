@@ -57,6 +57,7 @@ def migrate_atomically(source, target, slots, first=0):
 class Replication(Benchmark):
     def replication(self):
         self.failover()
+        self.planned_failover()
         self.stream()
         self.full_synchronization()
         self.moving_slots()
@@ -95,6 +96,39 @@ class Replication(Benchmark):
             with replica.wire() as wire:
                 wait_for(lambda: wire.call("SET", "a", 1) == "OK", 60, 0.001, "the replica accepts a write")
             return (time.perf_counter() - killed) * 1000
+        finally:
+            end(nodes)
+
+    def planned_failover(self):
+        """Measures the time from CLUSTER FAILOVER to the first write that the replica accepts."""
+        found = {}
+        for server in self.single_worker():
+            # Redis gives no second vote for a shard within two node timeouts.
+            times = self.time_planned_failovers(server, pause=4.2 if server.kind == "redis" else 0.3)
+            for title, choose in (("median", statistics.median), ("worst", max)):
+                found.setdefault(title, {})[server.name] = choose(times)
+        self.report.compared("Planned failover, ms until the next write", "failover", found, ",.1f")
+
+    def time_planned_failovers(self, server, pause):
+        nodes = self.start_cluster_nodes(server, 4)
+        *primaries, replica = nodes
+        primary, times = primaries[2], []
+        try:
+            join(primaries)
+            primaries[0].meet(replica)
+            wait_for_cluster(nodes)
+            replica.call("CLUSTER", "REPLICATE", primary.id)
+            for _ in range(9 if self.quick else 21):
+                replica.wait_for_link()
+                wait_for(lambda: all("slave" in node.flags(replica.id) for node in nodes), 30, what="all know the replica")
+                time.sleep(pause)
+                with replica.wire() as wire:
+                    started = time.perf_counter()
+                    wire.call("CLUSTER", "FAILOVER")
+                    wait_for(lambda: wire.call("SET", "a", 1) == "OK", 60, 0.0002, "the replica accepts a write")
+                    times.append((time.perf_counter() - started) * 1000)
+                primary, replica = replica, primary
+            return times
         finally:
             end(nodes)
 
