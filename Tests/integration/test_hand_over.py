@@ -230,6 +230,16 @@ class TestRestartsWithAWriteQuorum:
         assert owner([replica], "b", b"acknowledged") is replica
 
 
+def test_a_former_primary_answers_although_it_waits_for_its_disk(form):
+    primary, *_, replica = form([*QUORUM, "--appendonly", "yes", "--appendfsync", "always"], replicas_of=[0])
+    assert replica.call("CLUSTER", "FAILOVER") == "OK"
+    write(replica, "b", "new")
+
+    with primary.wire() as wire:
+        assert wire.call("READONLY") == "OK"
+        assert wire.call("GET", "b") == b"new"
+
+
 def test_a_member_without_the_rules_is_shown(start):
     nodes = [start("apus", cluster=True), start("apus", cluster=True)]
     join(nodes)

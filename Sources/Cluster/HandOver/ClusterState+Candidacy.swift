@@ -62,8 +62,8 @@ extension ClusterState {
             conflict(with: terms, of: .myself, claiming: myself.slots) == nil,
             !hasPromisedLease(against: .myself, terms)
         else { return }
-        // This is also the node's vote for itself.
-        (currentEpoch, lastVoteEpoch, deferred.durableSave) = (terms.epoch, terms.epoch, true)
+        // This is also the node's vote for itself. It counts only when the node wins, which is synced.
+        (currentEpoch, lastVoteEpoch, deferred.save) = (terms.epoch, terms.epoch, true)
         renewal.begin(terms, shownEpoch: myself.configEpoch, at: now, configuration)
         if let transfer = imports.next { imports.noteRequest(for: transfer.name) }
         log(.notice, "This node asks for votes for the new epoch \(terms.epoch)")

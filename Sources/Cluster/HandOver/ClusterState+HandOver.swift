@@ -85,7 +85,8 @@ extension ClusterState {
             openVotes: openVotes.all,
             offersRole: offers.roleEpoch != nil,
             lacksChanges: isYielding && !trustsFiles,
-            offers: offers.slots.map { SlotTransfer(name: $0.name, slots: $0.slots, sourceEpoch: $0.epoch) },
+            offers: offers.prepared
+                + offers.slots.map { SlotTransfer(name: $0.name, slots: $0.slots, sourceEpoch: $0.epoch) },
             imports: imports.transfers,
             unclaimed: slots.unclaimed
         )

@@ -9,7 +9,7 @@ extension ClusterState {
         self.now = now
         guard myself.isPrimary else { throw .migrationOnReplica }
         imports.add(.init(transfer: transfer, isWanted: true, isOffered: true, readsUntil: readsUntil))
-        (deferred.durableSave, deferred.slotMap, deferred.handOver) = (true, true, true)
+        (deferred.save, deferred.slotMap, deferred.handOver) = (true, true, true)
     }
 
     /// Stops asking for the slots of an accepted offer, because their keys were deleted.

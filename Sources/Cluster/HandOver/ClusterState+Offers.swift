@@ -9,6 +9,20 @@ extension ClusterState {
         decidesByMajority && nodes.index(of: target).map { nodes[$0].hasMajorityRules } ?? false
     }
 
+    /// Saves an offer in advance, so that clients need not wait for the disk when it is made.
+    public mutating func prepareOffer(of offered: SlotSet, name: NodeID) {
+        offers.prepared.append(SlotTransfer(name: name, slots: offered, sourceEpoch: myself.configEpoch))
+        deferred.durableSave = true
+    }
+
+    /// Forgets a prepared offer if it was not made. Returns whether there was one.
+    @discardableResult public mutating func discardPreparedOffer(_ name: NodeID) -> Bool {
+        guard let index = offers.prepared.firstIndex(where: { $0.name == name }) else { return false }
+        offers.prepared.remove(at: index)
+        deferred.save = true
+        return true
+    }
+
     /// Offers slots to the target of the migration `name`, which has all their keys. The offer must be sent only after
     /// the effects were carried out. `offerDidEnd` tells the result.
     public mutating func offer(_ offered: SlotSet, name: NodeID, at now: Instant) throws(ClusterError) -> SlotTransfer {
@@ -18,7 +32,8 @@ extension ClusterState {
         offers.add(
             SlotOffer(name: name, slots: offered, shard: myself.shard, epoch: myself.configEpoch, deadline: deadline)
         )
-        (deferred.durableSave, deferred.slotMap) = (true, true)
+        if !discardPreparedOffer(name) { deferred.durableSave = true }
+        deferred.slotMap = true
         return SlotTransfer(name: name, slots: offered, sourceEpoch: myself.configEpoch)
     }
 
@@ -114,15 +129,13 @@ extension ClusterState {
 
     private mutating func endOffers(where hasEnded: (SlotOffer) -> Bool) {
         for offer in offers.remove(where: hasEnded) {
-            let isTaken = !offer.slots.overlaps(myself.slots) && isOwnedByOtherShard(offer)
+            let isTaken = !nodes.indices.contains {
+                nodes[$0].shard == offer.shard && nodes[$0].slots.overlaps(offer.slots)
+            }
             if !isTaken { log(.notice, "The offer of the slots \(offer.slots) has ended. Their owner stays the same") }
             add(.offerDidEnd(name: offer.name, isTaken: isTaken))
             noteEndOfOffer()
         }
-    }
-
-    private func isOwnedByOtherShard(_ offer: SlotOffer) -> Bool {
-        nodes.indices.contains { nodes[$0].slots.overlaps(offer.slots) && nodes[$0].shard != offer.shard }
     }
 
     private mutating func noteEndOfOffer() {

@@ -166,7 +166,7 @@ extension ClusterState {
     /// for a node timeout.
     mutating func backs(_ index: NodeIndex) -> Bool {
         guard !configuration.usesClassicHandOvers else { return true }
-        guard !hasRival(index), !hasSuccessor(index), !myself.isVotingPrimary || !hasRival(.myself) else {
+        guard !hasRival(index), successor(of: index) == nil, !myself.isVotingPrimary || !hasRival(.myself) else {
             return false
         }
         nodes[index].backedAt = now
@@ -182,12 +182,4 @@ extension ClusterState {
 
     /// Whether another node may have replaced this primary. It would then vote, and give contacts, in its place.
     func hasRival(_ index: NodeIndex) -> Bool { !openVotes.isEmpty && !openVotes.rivals(of: nodes[index]).isEmpty }
-
-    private func hasSuccessor(_ index: NodeIndex) -> Bool {
-        nodes[index].slots.isEmpty
-            && nodes.indices.contains {
-                nodes[$0].shard == nodes[index].shard && nodes[$0].isVotingPrimary
-                    && nodes[$0].configEpoch > nodes[index].configEpoch
-            }
-    }
 }

@@ -22,6 +22,8 @@ struct Offers: Sendable {
     /// Whether the replicas may not know that this node has outranked a rival.
     var followsRival = false
     private(set) var slots: [SlotOffer] = []
+    /// The offers that are in nodes.conf, but were not made yet. After a restart, they count as made.
+    var prepared: [SlotTransfer] = []
 
     var isEmpty: Bool { roleEpoch == nil && slots.isEmpty }
 

@@ -11,7 +11,12 @@ extension ClusterState {
         // The header of a replica contains the epoch of its primary.
         if header.replicaOf == nil, header.configEpoch > nodes[index].configEpoch {
             nodes[index].configEpoch = header.configEpoch
-            deferred.durableSave = true
+            // An open vote for a renewal stays in nodes.conf until this epoch replaces it there.
+            if nodes[index].hasMajorityRules, nodes[index].isPrimary {
+                deferred.save = true
+            } else {
+                deferred.durableSave = true
+            }
             abandonElection(overtakenBy: header.configEpoch)
         }
     }

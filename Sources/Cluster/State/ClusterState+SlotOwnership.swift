@@ -120,22 +120,45 @@ extension ClusterState {
             setOwner(of: slot, to: claimant)
             deferred.save = true
         }
-        if let predecessor, inheritance(of: predecessor).isEmpty {
-            for slot in nodes[predecessor].slots { setOwner(of: slot, to: nil) }
-        }
+        if let predecessor { releaseHandedOverSlots(of: predecessor) }
         if !lost.isEmpty { log(.notice, "Node \(nodes[claimant].id) owns the slots \(lost) now, with epoch \(epoch)") }
-        let mayFollow = configuration.allowsReplicaMigration || nodes[claimant].shard == myself.shard
-        if isMyShardsLoss, nodes[primary].slots.isEmpty, mayFollow {
-            // The new primary's data replaces all keys here, so none have to be deleted.
-            return follow(claimant)
-        }
-        if isMyShardsLoss, myself.isReplica {
-            replication.noteLoss(of: formerSlots.subtracting(nodes[primary].slots))
+        guard isMyShardsLoss else { return }
+        let next = nextPrimary(after: primary, losingSlotsTo: claimant)
+        if next != nil || myself.isReplica {
+            replication.noteLoss(of: formerSlots.subtracting(nodes[next ?? primary].slots))
             deferred.election = true
         }
+        // The new primary's data replaces all keys here, so none have to be deleted.
+        if let next { return follow(next) }
         guard !lost.isEmpty else { return }
         add(.dropKeys(of: lost))
         if myself.slots.isEmpty { log(.notice, "This node owns no slot any more") }
+    }
+
+    /// The node that this one must follow, because `primary` has lost its last slot; nil if there is none.
+    private func nextPrimary(after primary: NodeIndex, losingSlotsTo claimant: NodeIndex) -> NodeIndex? {
+        guard nodes[primary].slots.isEmpty else { return nil }
+        guard nodes[claimant].shard != myself.shard else { return claimant }
+        // The claim of the successor may have come before that of a node to which the primary had given slots.
+        return successor(of: primary) ?? (configuration.allowsReplicaMigration ? claimant : nil)
+    }
+
+    /// Unassigns the rest of a replaced primary's slots, if it has offered or given all of them to other shards. Its
+    /// successor has not claimed them, so they were taken.
+    private mutating func releaseHandedOverSlots(of predecessor: NodeIndex) {
+        var rest = inheritance(of: predecessor)
+        if predecessor == .myself { for offer in offers.slots { rest.subtract(offer.slots) } }
+        guard rest.isEmpty else { return }
+        for slot in nodes[predecessor].slots { setOwner(of: slot, to: nil) }
+    }
+
+    /// The node that has replaced a primary without slots in its shard; nil if there is none.
+    func successor(of primary: NodeIndex) -> NodeIndex? {
+        guard nodes[primary].slots.isEmpty else { return nil }
+        return nodes.indices.first {
+            nodes[$0].shard == nodes[primary].shard && nodes[$0].isVotingPrimary
+                && nodes[$0].configEpoch > nodes[primary].configEpoch
+        }
     }
 
     /// Makes this node a replica of `sender` if both are primaries of the same shard without slots, and `sender` has

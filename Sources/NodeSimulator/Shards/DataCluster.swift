@@ -88,7 +88,7 @@ final class DataCluster {
     // MARK: Processes
 
     func crash(_ number: Int) {
-        simulation.crash(number, silently: Bool.random(using: &random))
+        if Bool.random(using: &random) { simulation.crash(number) } else { simulation.losePower(number) }
         processes[number] = Process(data: self[number], incarnation: processes[number].incarnation + 1)
         for replica in replicas(of: number) { processes[replica].source = nil }
     }

@@ -107,6 +107,9 @@ struct SimulatedMigration {
             (try? cluster.simulation[target.number].importRequest(beginning, moving: SlotSet())) != nil
         else { return .ended }
         (isPaused, isImporting) = (true, true)
+        cluster.simulation.administer(source.number) { [slots, name, target] state, _ in
+            if state.canOffer(to: target.id) { state.prepareOffer(of: slots, name: name) }
+        }
         cluster[source.number].setPause(true, for: name)
         cluster[target.number].beginImport(of: key, cluster[source.number].list(key))
         keysEnd = cluster[target.number].log.count
@@ -154,7 +157,9 @@ struct SimulatedMigration {
         if cluster.processes[target.number].incarnation != target.incarnation { isImporting = false }
         if isPaused, isAwake(source, cluster) {
             let (slots, target) = (slots, target.id)
-            cluster.simulation.administer(source.number) { state, now in state.endGrant(of: slots, to: target, at: now)
+            cluster.simulation.administer(source.number) { [name] state, now in
+                state.discardPreparedOffer(name)
+                state.endGrant(of: slots, to: target, at: now)
             }
             cluster.carryOutEffects(of: source.number)
             resume(in: cluster)

@@ -74,6 +74,7 @@ final class SlotExportConversation {
         let resume: @Sendable () -> Void = { migrations.core.endPause(for: .migration(export.migration.name)) }
         if migration.current == .succeeded { resume() }
         migrations.cluster?.tell { context in
+            context.state.discardPreparedOffer(export.migration.name)
             if let target = export.migration.target {
                 context.state.endGrant(of: export.migration.slots, to: target, at: context.now)
             }
@@ -155,7 +156,15 @@ final class SlotExportConversation {
 
     private func pauseWrites() {
         hasAskedForPause = true
-        migrations.core.post(.perform { [export] in Self.pauseWrites(for: export, $0) }, to: 0)
+        let (export, migration, migrations) = (export, migration, migrations)
+        migrations.cluster?.tell { context in
+            if migration.target.map(context.state.canOffer) == true {
+                context.state.prepareOffer(of: migration.slots, name: migration.name)
+            }
+            // The next request runs after nodes.conf was saved.
+            migrations.cluster?.tell { _ in migrations.core.post(.perform { Self.pauseWrites(for: export, $0) }, to: 0)
+            }
+        }
     }
 
     /// Pauses the writes of all clients, until this thread ends the pause. All changes before the pause arrive as events

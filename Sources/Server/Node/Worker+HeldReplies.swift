@@ -24,7 +24,9 @@ extension Worker {
     ///   - usesData: as for `mustHoldReplies`. If it is false, the replies wait only for the disk.
     ///   - followsOthers: whether older replies were pending before.
     func hold(_ client: Client, usesData: Bool, followsOthers: Bool) {
-        let log = usesData ? node.storage.changeLog.lastChangeOffset : client.held?.logOffset ?? 0
+        // A replica holds replies only for its disk.
+        let waitsForReplicas = usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
+        let log = waitsForReplicas ? node.storage.changeLog.lastChangeOffset : client.held?.logOffset ?? 0
         let file =
             node.storage.appendOnlyFile.holdsReplies
             ? node.storage.appendOnlyFile.endOffset : client.held?.fileOffset ?? 0

@@ -136,6 +136,23 @@ import Testing
         #expect(!hasVoted)
     }
 
+    @Test mutating func `that was replaced during its own offer follows its successor with all keys`() throws {
+        var successor = Peer("f", ip: "10.0.1.3")
+        (successor.header.flags, successor.header.handOver) = ([.myself, .replica], .isCapable)
+        successor.header.replicaOf = cluster.subject.state.myself.id
+        let link = try cluster.subject.join(successor)
+        _ = try cluster.subject.state.offer(SlotSet([7]), name: Peer("9").id, at: cluster.subject.now)
+
+        (successor.header.flags, successor.header.replicaOf) = ([.myself, .primary], nil)
+        successor.header.slots = cluster.subject.state.myself.slots.subtracting(SlotSet([7]))
+        (successor.header.configEpoch, successor.header.currentEpoch) = (50, 50)
+        cluster.subject.receive(.pong(Heartbeat()), from: successor, on: link)
+
+        #expect(cluster.subject.state.primaryID == successor.id)
+        #expect(!cluster.subject.effects.contains { if case .dropKeys = $0 { true } else { false } })
+        #expect(cluster.subject.effects.contains(.offerDidEnd(name: Peer("9").id, isTaken: true)))
+    }
+
     @Test mutating func `refuses a transfer from a source that may have been replaced`() throws {
         try askAsReplica(.offer)
 
