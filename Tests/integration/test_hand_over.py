@@ -240,6 +240,17 @@ def test_a_former_primary_answers_although_it_waits_for_its_disk(form):
         assert wire.call("GET", "b") == b"new"
 
 
+def test_a_replica_that_has_missed_an_epoch_cannot_synchronize(form):
+    primary, *_ = form(QUORUM)
+    assert primary.call("CLUSTER", "BUMPEPOCH").startswith(("BUMPED", "STILL"))
+    epoch = int(primary.info()["cluster_my_epoch"])
+
+    for known, reply in ((epoch - 1, "NOMASTERLINK"), (epoch, "FULLRESYNC")):
+        with primary.wire() as wire:
+            assert wire.call("REPLCONF", "primary-epoch", known) == "OK"
+            assert wire.call("PSYNC", "?", -1).startswith(reply)
+
+
 def test_a_member_without_the_rules_is_shown(start):
     nodes = [start("apus", cluster=True), start("apus", cluster=True)]
     join(nodes)

@@ -62,10 +62,11 @@
 #define POSITIONS_AFTER_VOTES 5         /* A candidate asks for positions when it has the votes. */
 #define POSITIONS_WITH_RIVAL 6          /* A primary with a rival asks whom the others follow. */
 #define DISCOUNTED_VOTE 7               /* The vote of a primary with a rival does not count. */
-#define NEW_HISTORY 8                   /* A renewal with a rival starts a new replication ID. */
+#define RENEWAL_AFTER_RIVAL 8           /* A primary that has outranked a rival renews again before it serves. */
 #define RESTARTED_REPLICA_WAITS 9       /* A restarted replica is no candidate before it has synchronized. */
 #define WINNER_KEEPS_VOTES 10           /* A winner that has stepped down does not close its open votes. */
 #define EARLIER_VOTE_STAYS 11           /* A new vote does not replace an open one for the same node. */
+#define REPLICA_KNOWS_EPOCH 12          /* A replica connects only if it knows the epoch of its primary. */
 #ifndef WITHOUT
 #define WITHOUT 0
 #endif
@@ -112,12 +113,15 @@ typedef Member {
     byte asking;    /* the epoch of its election, or 0 */
     byte data;      /* the writes that it has */
     byte confirmed; /* the writes that a replica has confirmed to it */
-    byte history = 1; /* its replication ID, which is also the epoch of its position */
+    byte history = 1; /* its replication ID */
+    byte stamp = 1;   /* the epoch of its position */
+    byte linkEpoch = 1; /* its epoch when it last disconnected its replicas */
     byte offer;     /* the epoch in which it has offered its role, or 0 */
     unsigned reason : 3;
     unsigned offered : 2; /* the reason that its primary's offer gives it */
     unsigned rivals : 3;  /* the open votes that came with its votes */
     bit checked;          /* The positions allow it to win. */
+    bit followsRival;     /* Its replicas may not know that it has outranked a rival. */
     bit restarted;
     bit unsynchronized
 }
@@ -144,7 +148,9 @@ hidden byte i, j, first, claimed, swapped;
 #define noWriteAfterGoal (!(acknowledged & goalWrites))
 
 #define offset(n) (has(node[n].data, 0) + has(node[n].data, 1))
-#define position(n) (OLD -> (node[n].unsynchronized -> 0 : offset(n)) : 4 * node[n].history + offset(n))
+#define position(n, other) (OLD \
+    -> (node[n].unsynchronized -> 0 : offset(n)) \
+    : (node[n].history == node[other].history -> 0 : 4 * node[n].stamp) + offset(n))
 
 inline reach(goal, n, condition) {
     goalNodes = goalNodes | (GOAL == goal && (condition) -> only(n) : 0)
@@ -182,7 +188,7 @@ inline learn(n, owner) {
             :: else
             fi;
             node[n].unsynchronized = node[n].unsynchronized || (primary[n] != owner && (OLD || GOAL));
-            node[n].offer = 0; node[n].offered = 0; node[n].confirmed = 0
+            node[n].offer = 0; node[n].followsRival = 0; node[n].offered = 0; node[n].confirmed = 0
         :: else
         fi;
         primary[n] = owner; epoch[n] = claimed;
@@ -194,15 +200,15 @@ inline learn(n, owner) {
 
 /* Replication */
 
-#define canCopy(n) (!isPrimary(n) && isPrimary(primary[n]) && !node[primary[n]].restarted)
+#define canCopy(n) (!isPrimary(n) && isPrimary(primary[n]) && !node[primary[n]].restarted \
+    && (OLD || epoch[n] >= node[primary[n]].linkEpoch || !uses(REPLICA_KNOWS_EPOCH)))
 #define lags(n) (node[n].data != node[primary[n]].data || node[n].history != node[primary[n]].history \
     || node[n].restarted || node[n].unsynchronized || (node[n].data & ~(node[primary[n]].confirmed | acknowledged)))
 
 inline copy(n) {
     j = primary[n];
-    /* The epoch of a history arrives with its replication ID. */
-    claimed = (OLD -> 0 : node[j].history); learn(n, j);
-    node[n].data = node[j].data; node[n].history = node[j].history;
+    /* The epoch is the one that the replica knows from the bus, which can be older than that of its primary. */
+    node[n].data = node[j].data; node[n].history = node[j].history; node[n].stamp = epoch[n];
     node[n].restarted = 0; node[n].unsynchronized = 0;
     node[j].confirmed = node[j].data
 }
@@ -219,11 +225,12 @@ inline copy(n) {
 #define staleEpoch(n) (max(epoch[n], lastVote[n]) + 1)
 
 #define outranks(other, n) (isPrimary(other) && epoch[other] > epoch[n])
-#define isNotAhead(other, n) (!node[other].restarted && !outranks(other, n) && position(other) <= position(n))
+#define isNotAhead(other, n) (!node[other].restarted && !outranks(other, n) && position(other, n) <= position(n, other))
+#define follows(other, n) (primary[other] == n && epoch[other] == epoch[n])
 #define positionsAllow(n) (isPrimary(n) \
     -> (node[n].restarted \
         -> isNotAhead(next(n), n) && isNotAhead(previous(n), n) \
-        : primary[next(n)] == n || primary[previous(n)] == n) \
+        : follows(next(n), n) || follows(previous(n), n)) \
     : isNotAhead(third(n, primary[n]), n))
 
 #define isRival(voter, other, n) (other != n && other != primary[n] && openVote(voter, other) > epoch[n])
@@ -236,7 +243,7 @@ inline copy(n) {
     -> otherVotes(n) >= (hasRival(n) && uses(MORE_VOTES_WITH_RIVAL) -> 2 : 1) \
     : otherVotes(n) + primaryVotes(n) >= 2)
 #define needsPositions(n) (isPrimary(n) \
-    -> node[n].restarted || (hasRival(n) && uses(POSITIONS_WITH_RIVAL)) \
+    -> node[n].restarted || ((node[n].followsRival || hasRival(n)) && uses(POSITIONS_WITH_RIVAL)) \
     : node[n].reason != OFFER)
 #define awaitsPositions(n) (node[n].asking && !node[n].checked && needsPositions(n) \
     && (hasVotes(n) || !uses(POSITIONS_AFTER_VOTES)))
@@ -271,20 +278,22 @@ inline win(n) {
     reach(FAILOVER_AFTER_RESTART, n, node[n].reason == LOST_DATA);
     reach(UNSYNCHRONIZED_WINNER, n, node[n].unsynchronized && node[primary[n]].restarted);
     reach(OUTRANKED_RIVAL, n, isPrimary(n) && hasRival(n));
+    node[n].followsRival = isPrimary(n) && hasRival(n) && uses(RENEWAL_AFTER_RIVAL);
     if
-    :: node[n].offer && (epoch[n] > node[n].offer || !uses(SECOND_RENEWAL)) ->
+    :: node[n].followsRival -> node[n].offer = epoch[n]; node[n].confirmed = 0; node[n].linkEpoch = node[n].asking
+    :: !node[n].followsRival && node[n].offer && (epoch[n] > node[n].offer || !uses(SECOND_RENEWAL)) ->
         reach(CANCELLATION, n, true);
         node[n].offer = 0
     :: else
     fi;
     if
-    :: !isPrimary(n) || (hasRival(n) && uses(NEW_HISTORY)) || (node[n].restarted && !node[n].offer) ->
-        node[n].history = node[n].asking; node[n].confirmed = 0
+    :: !isPrimary(n) || (node[n].restarted && !node[n].offer) ->
+        node[n].history = node[n].asking; node[n].confirmed = 0; node[n].linkEpoch = node[n].asking
     :: else
     fi;
     node[n].restarted = node[n].restarted && node[n].offer;
     node[n].offered = 0; node[n].unsynchronized = 0;
-    primary[n] = n; epoch[n] = node[n].asking; node[n].claim = node[n].asking;
+    primary[n] = n; epoch[n] = node[n].asking; node[n].claim = node[n].asking; node[n].stamp = node[n].asking;
     for (i : 0 .. 2) { openVote(n, i) = 0 }
     for (i : 3 .. 4) { promised[i] = promised[i] | pledged[i] & only(n) }
     endElection(n)
@@ -393,7 +402,7 @@ end:
         :: restarts < RESTARTS && noneRestarted ->
             if
             :: printf("%d restarts with its data\n", me)
-            :: printf("%d restarts without data\n", me); self.data = 0; self.history = 1
+            :: printf("%d restarts without data\n", me); self.data = 0; self.history = 1; self.stamp = 1
             fi;
             d_step {
                 restarts++; giveUp(me);

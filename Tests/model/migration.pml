@@ -12,7 +12,9 @@
  *   end of its promises as part of a vote. Every other timeout can fire at any moment.
  * - The open votes of an election close everywhere as soon as the candidate gives up. A later close only adds refusals.
  * - A candidate gives up only when a rule says so. Any other lost election acts like one that never began.
- * - A node forgets its lease contacts when it steps down, and those of each peer that is no voter or has a rival.
+ * - A node forgets its lease contacts when it steps down, and those of each peer that is no voter or has a rival. The
+ *   server keeps a contact from before it knew of the rival, which has expired when the rival may first vote.
+ * - A renewal with a rival starts a new history. This stands for the second renewal that failover.pml has.
  * - A write reaches the replica and is acknowledged in one step. The import, its quorum and the offer are another.
  * - A primary that restarts keeps nodes.conf, loses all data, and offers its role. A restart with all data only ends
  *   the node's election.

@@ -134,7 +134,10 @@ extension ClusterState {
         // A replica that does not know the new epoch would follow the rival, and discard what it has confirmed. So this
         // node serves no client until the next renewal has asked them.
         offers.followsRival = hasRival(.myself) && configuration.replicaWriteQuorum > 0
-        if offers.followsRival { offerRole() }
+        if offers.followsRival {
+            offerRole()
+            add(.forgetConfirmations)
+        }
         nodes[.myself].configEpoch = attempt.terms.epoch
         for index in nodes.indices { nodes[index].knowsRivalSince = nil }
         for voter in voters { noteContact(with: voter, at: attempt.requestedAt) }

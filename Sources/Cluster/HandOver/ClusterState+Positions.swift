@@ -15,6 +15,9 @@ extension ClusterState {
         )
     }
 
+    /// The config epoch of this node, or of its primary.
+    public var shardEpoch: UInt64 { nodes[myself.replicaOf ?? .myself].configEpoch }
+
     /// The other nodes of this shard, except this node's primary. A former primary is among them even if it is not known
     /// as a replica yet, because it may have confirmed changes since.
     var shardMembers: [NodeIndex] {

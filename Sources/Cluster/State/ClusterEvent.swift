@@ -63,6 +63,8 @@ public enum ClusterEffect: Equatable, Sendable {
     /// Pause all clients that write, then report `writesPaused`. The pause ends at `until` if nothing else ends it.
     case pauseWrites(until: Instant)
     case resumeWrites
+    /// Disconnect the replicas, and count none of their confirmations so far. They may have copied a rival since.
+    case forgetConfirmations
     /// The slots of an `offer` were taken, or stay in this shard.
     case offerDidEnd(name: NodeID, isTaken: Bool)
     /// This shard owns the slots of an offer that this node has accepted, or their keys must be deleted.

@@ -16,6 +16,7 @@ extension ClusterState {
         repeatRemovals()
         meetSeeds()
         advanceManualFailover()
+        followSuccessor()
         tickHandOvers()
         if myself.isReplica {
             leaveReplicaChain()

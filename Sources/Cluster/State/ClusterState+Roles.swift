@@ -73,6 +73,8 @@ extension ClusterState {
         nodes[index].replicaOf = nil
         nodes[index].flags.remove(.replica)
         nodes[index].flags.insert(.primary)
+        // Its former primary may have voted for a successor of this node, which needs three voters or more.
+        if nodes[index].hasMajorityRules, nodes.voterCount > 2 { nodes[index].contactedAt = nil }
         if let former {
             replicaLeft(former, except: index)
             nodes[index].flags.insert(.attractsReplicas)
@@ -121,6 +123,15 @@ extension ClusterState {
         guard let primary = myself.replicaOf, let successor = nodes[primary].replicaOf, successor != .myself,
             nodes[successor].isPrimary
         else { return }
+        follow(successor)
+    }
+
+    /// Follows a node that has replaced this node, or its primary, while that had no slots. The winner has taken the
+    /// slots of a transfer, so no loss of slots reveals the failover. Called at every tick.
+    mutating func followSuccessor() {
+        guard let successor = successor(of: myself.replicaOf ?? .myself), nodes[successor].hasMajorityRules else {
+            return
+        }
         follow(successor)
     }
 

@@ -128,6 +128,7 @@ final class DataCluster {
                         effectCount: processes[number].effectCount
                     )
                 case .pauseWrites: simulation.handle(.writesPaused(at: UInt64(data.log.count)), on: number)
+                case .forgetConfirmations: for replica in replicas(of: number) { processes[replica].source = nil }
                 case .log: logLineCount += 1
                 default: break
                 }
@@ -154,7 +155,10 @@ final class DataCluster {
         let continues = self[source].continues(self[number].log)
         if processes[number].source != source || !continues {
             processes[number].source = nil
-            guard hasConnected(number, needsSnapshot: !continues) else { return }
+            let knowsEpoch = simulation[number].shardEpoch >= simulation[source].shardEpoch
+            guard knowsEpoch || quorum == 0 || !simulation[number].decidesByMajority,
+                hasConnected(number, needsSnapshot: !continues)
+            else { return }
             connect(number, to: source, needsSnapshot: !continues)
         }
         let data = self[number]

@@ -97,7 +97,9 @@ public struct DataRun {
     }
 
     private var isWell: Bool {
-        migration?.hasEnded != false && data.simulation.running.allSatisfy(isSettled) && data.simulation.isServing
+        shards.prefix(2).allSatisfy { $0.count { data.simulation[$0].myself.isPrimary } == 1 }
+            && migration?.hasEnded != false && data.simulation.running.allSatisfy(isSettled)
+            && data.simulation.isServing
             && data.simulation.allKnow(data.simulation.nodeCount) && data.simulation.allNodesAgree
     }
 

@@ -176,6 +176,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     func settle() {
         state.settle(at: now, into: &effects)
         while !effects.isEmpty {
+            node.replication.writeQuorum.shardEpoch = state.shardEpoch
             let batch = effects
             effects.removeAll(keepingCapacity: true)
             for effect in batch { carryOut(effect) }
@@ -204,6 +205,11 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .startPromotion: follow(nil)
         case .pauseWrites(let until): pauseWrites(until: until)
         case .resumeWrites: node.resumeWrites()
+        case .forgetConfirmations:
+            node.onAllWorkers { worker in
+                worker.disconnectReplicas()
+                worker.node.replication.writeQuorum.forgetConfirmations()
+            }
         case .offerDidEnd(let name, let isTaken): node.slotMigrations.offerDidEnd(name, isTaken: isTaken)
         case .importDidEnd(let transfer, let isTaken): node.slotMigrations.importDidEnd(transfer, isTaken: isTaken)
         case .renewLease(let end): node.core.conditions.leaseEnd = end.map { $0.milliseconds - clockOffset } ?? .max

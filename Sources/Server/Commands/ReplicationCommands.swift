@@ -159,7 +159,7 @@ enum ReplicationCommands {
             return confirm(history + catchUp(call), from: next - 1, to: id, call.leaveGap(), call.node)
         }
         // A replica may have less than a member that takes it for a primary.
-        guard call.client.replica?.tracksCatchUp != true || call.node.replication.primary == nil else {
+        guard call.client.replica?.knownEpoch == nil || call.node.replication.primary == nil else {
             throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }
         if name != "?" { call.node.replication.count(\.refusedPartial) }
@@ -168,7 +168,7 @@ enum ReplicationCommands {
 
     /// The last word of +CONTINUE for a member of the cluster: the offset at which it has caught up with this primary.
     private static func catchUp(_ call: Call) -> String {
-        guard let replica = call.client.replica, replica.tracksCatchUp else { return "" }
+        guard let replica = call.client.replica, replica.knownEpoch != nil else { return "" }
         let isPrimary = call.node.replication.primary == nil
         replica.catchUpOffset = isPrimary ? call.node.storage.changeLog.endOffset : ChangeLog.validOffsets.upperBound
         return " \(replica.catchUpOffset)"
@@ -229,7 +229,7 @@ enum ReplicationCommands {
         let (client, replication) = (call.client, call.node.replication)
         guard !client.isSynchronized else { return false }
         if replication.primary != nil && replication.status.phase != .connected
-            || call.node.replication.writeQuorum.isYielding
+            || !replication.writeQuorum.admits(replicaKnowing: client.replica?.knownEpoch)
         {
             throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }
@@ -312,7 +312,6 @@ enum ReplicationCommands {
             replica().announcedHost = value.text
         } else if option.isWord("capa") {
             if value.isWord("eof") { replica().understandsEndMark = true }
-            if value.isWord("catch-up"), call.isClusterEnabled { replica().tracksCatchUp = true }
         } else if option.isWord("rdb-only") {
             let error = CommandError.text("ERR value is out of range, value must between 0 and 1")
             replica().wantsOnlySnapshot = try call.integer(index + 1, in: 0...1, orThrow: error) == 1
@@ -328,6 +327,9 @@ enum ReplicationCommands {
                 throw .text("ERR Unrecognized version format")
             }
             replica().readsFieldExpiry = major >= 9
+        } else if option.isWord("primary-epoch"), call.isClusterEnabled {
+            guard let epoch = UInt64(value.text) else { throw .notAnInteger }
+            replica().knownEpoch = epoch
         } else if option.isWord("set-cluster-node-id") {
             try call.requireCluster()
             replica().nodeID = NodeID(value.text)

@@ -202,13 +202,13 @@ final class PrimaryLink: Sendable {
         if !configuration.replicaAnnouncedHost.isEmpty {
             _ = try connection.ask("REPLCONF", "ip-address", configuration.replicaAnnouncedHost)
         }
-        let catchUp = core.isClusterEnabled ? ["capa", "catch-up"] : []
-        _ = try connection.ask(["REPLCONF", "capa", "eof", "capa", "psync2"] + catchUp)
+        _ = try connection.ask("REPLCONF", "capa", "eof", "capa", "psync2")
         // Valkey then sends the newest RDB version that this server reads. Older servers refuse the option.
         _ = try connection.ask("REPLCONF", "version", Product.snapshotReaderVersion)
         // With this node's id, the primary can ask this replica to take over its slots.
         if let id = core.conditions.current.slotMap?.ownID {
             _ = try connection.ask("REPLCONF", "set-cluster-node-id", id.description)
+            _ = try connection.ask("REPLCONF", "primary-epoch", "\(replication.writeQuorum.shardEpoch)")
         }
     }
 

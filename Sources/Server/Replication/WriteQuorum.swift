@@ -29,6 +29,18 @@ final class WriteQuorum: Sendable {
         set { yielding.store(newValue, ordering: .relaxed) }
     }
 
+    private let epoch = Atomic<UInt64>(0)
+
+    /// The config epoch of this node or its primary, as the cluster's thread knows it.
+    var shardEpoch: UInt64 {
+        get { epoch.load(ordering: .acquiring) }
+        set { epoch.store(newValue, ordering: .releasing) }
+    }
+
+    /// Whether a replica may synchronize that knows this primary in `epoch`; nil if it has named none. A replica that has
+    /// missed a failover could later follow the outdated claim of its winner, and discard what it has confirmed here.
+    func admits(replicaKnowing epoch: UInt64?) -> Bool { !isYielding && (!isOn || epoch ?? .max >= shardEpoch) }
+
     var isOn: Bool { size.load(ordering: .relaxed) > 0 }
 
     /// Whether replies must wait, because too few replicas are known to have the last change.
@@ -59,6 +71,8 @@ final class WriteQuorum: Sendable {
             confirmed.store(0, ordering: .releasing)
         }
     }
+
+    func forgetConfirmations() { if isOn { confirmed.store(0, ordering: .releasing) } }
 
     /// After a replica's ACK, advances `confirmed` if possible, and wakes the workers to send held replies.
     func replicaDidConfirm(_ replication: Replication) {
