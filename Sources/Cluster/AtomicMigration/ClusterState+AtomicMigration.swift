@@ -1,9 +1,9 @@
 // Decides which slots may move atomically, and changes their owner at the end. `Server/Migration` moves the keys.
 //
 // Among nodes of Apus, a majority decides (`ClusterState+Offers`, `ClusterState+Imports`). This file has the rules of
-// Valkey, for other clusters. The target takes the slots with the greatest epoch that it knows or a new one, without a vote. The source has allowed
-// this before (`grant`), and therefore accepts the target's claim even if the source's epoch has become greater in the
-// meantime. Otherwise both nodes would claim the slots.
+// Valkey, for other clusters. The target takes the slots with the greatest epoch that it knows or a new one, without a
+// vote. The source has allowed this before (`grant`), and therefore accepts the target's claim even if the source's
+// epoch has become greater in the meantime. Otherwise both nodes would claim the slots.
 
 /// Slots that one command moves to one target.
 public struct SlotExportRequest: Sendable {

@@ -5,8 +5,8 @@
 // asks for votes at once, and voters do not check whether the primary is dead. Both nodes give up after
 // `cluster-manual-failover-timeout`, and the writers continue. As a safeguard, the pause expires after twice that time.
 //
-// Among nodes of Apus, the pause is an offer (`ClusterState+Offers`). The writers then continue only when a majority has
-// cancelled it.
+// Among nodes of Apus, the pause is an offer (`ClusterState+Offers`). The writers then continue only when a majority
+// has cancelled it.
 
 /// The forms of CLUSTER FAILOVER.
 public enum FailoverMode: Sendable {

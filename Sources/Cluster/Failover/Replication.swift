@@ -36,7 +36,8 @@ struct Replication: Sendable {
     /// Whether this replica has synchronized with its present primary.
     var isSynchronized: Bool { last.standing == .intact && !hasForeignOffset }
 
-    /// The position of a replica. Until it has synchronized with a new primary, its offset continues the former history.
+    /// The position of a replica. Until it has synchronized with a new primary, its offset continues the former
+    /// history.
     func position(at offset: UInt64) -> DataPosition {
         var position = last
         if position.standing == .intact { position.offset = offset }

@@ -1,7 +1,7 @@
 // Chooses the node with all acknowledged writes, when a primary is dead or has restarted.
 //
-// With a quorum of N, a write is acknowledged when N replicas have it. So a replica has every acknowledged write if fewer
-// than N other nodes of the shard may be ahead of it.
+// With a quorum of N, a write is acknowledged when N replicas have it. So a replica has every acknowledged write if
+// fewer than N other nodes of the shard may be ahead of it.
 
 extension ClusterState {
     /// This node's position in the data of its shard.
@@ -18,8 +18,8 @@ extension ClusterState {
     /// The config epoch of this node, or of its primary.
     public var shardEpoch: UInt64 { nodes[myself.replicaOf ?? .myself].configEpoch }
 
-    /// The other nodes of this shard, except this node's primary. A former primary is among them even if it is not known
-    /// as a replica yet, because it may have confirmed changes since.
+    /// The other nodes of this shard, except this node's primary. A former primary is among them even if it is not
+    /// known as a replica yet, because it may have confirmed changes since.
     var shardMembers: [NodeIndex] {
         let primary = myself.replicaOf ?? .myself
         return nodes.indices.filter { index in

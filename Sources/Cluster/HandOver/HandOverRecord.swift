@@ -1,4 +1,5 @@
-// The undecided hand-overs in nodes.conf, as pairs of the line `vars`. Redis and Valkey skip pairs that they do not know.
+// The undecided hand-overs in nodes.conf, as pairs of the line `vars`. Redis and Valkey skip pairs that they do not
+// know.
 
 struct HandOverRecord: Equatable, Sendable {
     var openVotes: [OpenVote] = []

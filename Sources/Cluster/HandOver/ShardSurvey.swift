@@ -1,4 +1,5 @@
-// Collects the positions of the other nodes of this shard, and decides whether this node may become or stay its primary.
+// Collects the positions of the other nodes of this shard, and decides whether this node may become or stay its
+// primary.
 
 struct ShardSurvey: Sendable {
     struct Answer: Sendable {

@@ -15,8 +15,8 @@ extension ClusterState {
         deferred.healthCheck = true
     }
 
-    /// The slots that a successor of this primary takes. By the rules of Redis, these include the slots that the primary
-    /// has handed over to a node that was not heard yet.
+    /// The slots that a successor of this primary takes. By the rules of Redis, these include the slots that the
+    /// primary has handed over to a node that was not heard yet.
     func inheritance(of primary: NodeIndex) -> SlotSet {
         slots.unclaimed.isEmpty || !decidesByMajority
             ? nodes[primary].slots : nodes[primary].slots.subtracting(slots.unclaimed)

@@ -1,7 +1,7 @@
 // Applies `replica-write-quorum` to elections and restarts, so that no acknowledged write is lost when a primary dies.
 //
-// `ClusterState+Positions` has the rules for clusters in which a majority decides all hand-overs. The rest of this comment
-// is about other clusters.
+// The rules for elections here apply if some members cannot decide by a majority. `ClusterState+Positions` has the
+// others.
 //
 // With a quorum of N, a write is acknowledged when N replicas have it, and a replica has all writes up to its offset.
 // So a candidate has every acknowledged write if fewer than N other replicas have a greater offset.

@@ -233,8 +233,8 @@ public struct DataRun {
         return (["the cluster did not recover"] + cluster.disagreements + obstacles).joined(separator: "\n")
     }
 
-    /// Finds keys that are not served, lost writes, and nodes with other data than they should have. `start` is the time
-    /// when the last episode began.
+    /// Finds keys that are not served, lost writes, and nodes with other data than they should have. `start` is the
+    /// time when the last episode began.
     private func checkData(since start: Moment) -> [String] {
         for number in data.awake { data.carryOutEffects(of: number) }
         data.catchUpReplicas()

@@ -167,8 +167,8 @@ final class SlotExportConversation {
         }
     }
 
-    /// Pauses the writes of all clients, until this thread ends the pause. All changes before the pause arrive as events
-    /// before `writesArePaused`.
+    /// Pauses the writes of all clients, until this thread ends the pause. All changes before the pause arrive as
+    /// events before `writesArePaused`.
     private static func pauseWrites(for export: SlotExport, _ executor: Executor) {
         guard !export.migration.current.isFinal else { return }
         let reason = PauseReason.migration(export.migration.name)

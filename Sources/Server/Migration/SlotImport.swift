@@ -39,8 +39,8 @@ extension SlotMigrations {
         }
     }
 
-    /// Makes the keys of an accepted offer visible, or deletes them. Thread: the cluster's, after it has saved nodes.conf
-    /// and published the slot map.
+    /// Makes the keys of an accepted offer visible, or deletes them. Thread: the cluster's, after it has saved
+    /// nodes.conf and published the slot map.
     func importDidEnd(_ transfer: SlotTransfer, isTaken: Bool) {
         guard let migration = all.first(where: { $0.name == transfer.name && !$0.isExport }) else {
             // This node has restarted. Its replicas may still hide the slots.

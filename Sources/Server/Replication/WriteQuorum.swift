@@ -37,8 +37,9 @@ final class WriteQuorum: Sendable {
         set { epoch.store(newValue, ordering: .releasing) }
     }
 
-    /// Whether a replica may synchronize that knows this primary in `epoch`; nil if it has named none. A replica that has
-    /// missed a failover could later follow the outdated claim of its winner, and discard what it has confirmed here.
+    /// Whether a replica may synchronize that knows this primary in `epoch`; nil if it has named none. A replica that
+    /// has missed a failover could later follow the outdated claim of its winner, and discard what it has confirmed
+    /// here.
     func admits(replicaKnowing epoch: UInt64?) -> Bool { !isYielding && (!isOn || epoch ?? .max >= shardEpoch) }
 
     var isOn: Bool { size.load(ordering: .relaxed) > 0 }
