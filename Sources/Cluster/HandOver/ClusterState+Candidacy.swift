@@ -59,7 +59,7 @@ extension ClusterState {
         guard renewal.attempt == nil else { return }
         guard needsRenewal else { return renewal = Renewal() }
         guard renewal.mayBegin(at: now), let terms = terms(for: .renewal, taking: imports.next),
-            conflict(with: terms, of: .myself, claiming: myself.slots) == nil,
+            isFreeOfConflicts(terms),
             !hasPromisedLease(against: .myself, terms)
         else { return }
         // This is also the node's vote for itself. It counts only when the node wins, which is synced.
@@ -69,6 +69,10 @@ extension ClusterState {
         log(.notice, "This node asks for votes for the new epoch \(terms.epoch)")
         requestVotes(on: terms)
         deferred.handOver = true  // The only voter has won already.
+    }
+
+    private func isFreeOfConflicts(_ terms: ElectionTerms) -> Bool {
+        conflict(with: terms, of: .myself, claiming: myself.slots, in: myself.configEpoch) == nil
     }
 
     private var needsRenewal: Bool {
@@ -88,7 +92,7 @@ extension ClusterState {
         guard attempt.shownEpoch == myself.configEpoch,
             attempt.terms.transfers.allSatisfy({ transfer in known.contains { $0.name == transfer.name } })
         else { return giveUpRenewal() }
-        guard now <= attempt.end, conflict(with: attempt.terms, of: .myself, claiming: myself.slots) == nil else {
+        guard now <= attempt.end, isFreeOfConflicts(attempt.terms) else {
             log(.notice, "This node has got no majority for the epoch \(attempt.terms.epoch)")
             renewal.fail(among: nodes.voterCount, at: now, using: &random)
             reportOpenOffers()

@@ -47,17 +47,24 @@ extension ClusterState {
         let (header, terms) = (request.header, request.terms)
         if let reason = refusal(inEpochOf: header) { return reason }
         if terms.reason != .renewal, let reason = refusal(ofReplica: candidate, header) { return reason }
+        // This node's lease does not depend on its own vote, so it would go on serving clients.
+        if terms.reason == .failure, nodes[candidate].replicaOf == .myself, offers.roleEpoch == nil {
+            return "this node is its primary, and is alive"
+        }
         if let owner = newerOwner(ofSlotsIn: header) {
             sendUpdate(about: owner, to: candidate)
             return "it does not know that node \(nodes[owner].id) has owned its slots since epoch "
                 + "\(nodes[owner].configEpoch)"
         }
-        return conflict(with: terms, of: candidate, claiming: header.slots)
+        return conflict(with: terms, of: candidate, claiming: header.slots, in: header.configEpoch)
     }
 
     /// The reason why the open votes or the owners of slots rule an election out. It also applies to this node's own.
-    func conflict(with terms: ElectionTerms, of candidate: NodeIndex, claiming claim: SlotSet) -> String? {
-        for vote in openVotes.all {
+    func conflict(with terms: ElectionTerms, of candidate: NodeIndex, claiming claim: SlotSet, in epoch: UInt64)
+        -> String?
+    {
+        // The claim of the candidate's shard can include the result of a vote that is still open here.
+        for vote in openVotes.all where vote.shard != terms.shard || vote.epoch > epoch {
             for transfer in vote.transfers {
                 let conflicts =
                     vote.shard == terms.shard

@@ -125,6 +125,29 @@ import Testing
         #expect(!hasVoted, "its replica must not inherit the slot")
     }
 
+    @Test mutating func `votes for a successor that knows the result of an open transfer`() throws {
+        let slots = SlotSet(cluster.peers[1].header.slots.prefix(1))
+        let offer = SlotTransfer(name: Peer("9").id, slots: slots, sourceEpoch: cluster.peers[1].header.configEpoch)
+        try askAsPrimary(0, taking: [offer])
+
+        replica.header.configEpoch = primary.header.currentEpoch
+        replica.header.slots.formUnion(slots)
+        try askAsReplica(.offer)
+
+        #expect(hasVoted)
+    }
+
+    @Test mutating func `does not vote for its own replica that takes it for dead`() throws {
+        let myself = cluster.subject.state.myself
+        (replica.header.replicaOf, replica.header.slots) = (myself.id, myself.slots)
+        replica.header.configEpoch = myself.configEpoch
+        cluster.subject.receive(.pong(Heartbeat()), from: replica, on: replicaLink)
+
+        try askAsReplica(.failure)
+
+        #expect(!hasVoted)
+    }
+
     @Test mutating func `refuses a transfer that rests on an older epoch of the source`() throws {
         let offer = transfer(offeredIn: primary.header.configEpoch)
         cluster.peers[0].header.configEpoch = 50
