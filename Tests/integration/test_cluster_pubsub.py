@@ -22,7 +22,9 @@ def mixed(lasting, workers):
     """Returns (primaries, replicas), each with Apus, Redis and Valkey. All replicas follow the Apus primary."""
     primaries = [lasting(kind, cluster=True, workers=workers if kind == "apus" else None) for kind in KINDS]
     join(primaries)
-    replicas = [lasting(kind, cluster=True, workers=workers if kind == "apus" else None) for kind in KINDS]
+    # A replica that learns of the other primaries after CLUSTER REPLICATE would move to one of them five seconds later.
+    stay = ("--cluster-allow-replica-migration", "no")
+    replicas = [lasting(kind, *stay, cluster=True, workers=workers if kind == "apus" else None) for kind in KINDS]
     for replica in replicas:
         replica.meet(primaries[0])
         wait_for(lambda: primaries[0].id in replica.nodes(), what="the replica knows its primary")
