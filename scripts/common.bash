@@ -54,13 +54,18 @@ need_python() {
     cp "$wanted" "$installed"
 }
 
-# Installs the Valkey server from conda-forge. Without micromamba, tests and measurements leave Valkey out.
-need_valkey() {
-    [ ! -x "$cache/valkey/bin/valkey-server" ] || return 0
+# need_peer FOLDER PROGRAM VERSION installs a server from conda-forge. Without micromamba, tests and measurements leave
+# that server out.
+need_peer() {
+    [ ! -x "$cache/$1/bin/$2" ] || return 0
     if command -v micromamba >/dev/null; then
-        say "installing Valkey"
-        micromamba create --quiet --yes --prefix "$cache/valkey" --override-channels --channel conda-forge valkey-server=9.1
+        say "installing $2 $3"
+        micromamba create --quiet --yes --prefix "$cache/$1" --override-channels --channel conda-forge "$2=$3"
     else
-        say "Valkey is left out, because micromamba is missing (docs/dependencies.md)"
+        say "$2 $3 is left out, because micromamba is missing (docs/dependencies.md)"
     fi
 }
+
+need_valkey() { need_peer valkey valkey-server 9.1; }
+
+need_redis8() { need_peer redis8 redis-server 8.8; }

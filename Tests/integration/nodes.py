@@ -20,6 +20,8 @@ APUS = shlex.split(os.environ.get("APUS_SERVER", str(ROOT / ".build/release/apus
 #: Whether the server under test is Apus. The tests can also run with redis-server.
 IS_APUS = "apus" in os.path.basename(APUS[0])
 
+REDIS_8 = ROOT / ".cache/redis8/bin/redis-server"
+
 #: The directive that sets the number of workers.
 WORKERS_DIRECTIVE = "io-threads"
 
@@ -42,6 +44,8 @@ def commands_of(kind):
             return shutil.which("redis-server") and ["redis-server"]
         case "valkey":
             return valkey_server() and [valkey_server()]
+        case "redis8":
+            return REDIS_8.exists() and [str(REDIS_8)]
     raise ValueError(kind)
 
 

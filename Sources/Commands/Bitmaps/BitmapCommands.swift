@@ -111,7 +111,8 @@ public enum BitmapCommands {
         complexity: "O(N) where N is the length of the longest string",
         syntax: "operation(AND | OR | XOR | NOT) <destkey:key> <key:key>..."
     ) { call throws(CommandError) in
-        guard let operation = BitOperation(named: call.arguments[1]) else { throw .syntax }
+        guard let operation = BitOperation(named: call.arguments[1]), !operation.isFromRedis8 || call.host.isReplaying
+        else { throw .syntax }
         guard operation != .not || call.arguments.count == 4 else {
             throw .text("ERR BITOP NOT must be called with a single source key.")
         }

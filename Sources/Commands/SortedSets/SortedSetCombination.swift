@@ -45,6 +45,8 @@ struct SortedSetCombination {
         /// Speeds up searches for members in a set.
         private var probe: SetProbe?
         var weight = 1.0
+        /// Whether each member scores 1, for AGGREGATE COUNT.
+        var ignoresScores = false
 
         init(_ call: Call, at index: Int) throws(CommandError) {
             let key = call.key(index)
@@ -76,7 +78,7 @@ struct SortedSetCombination {
         func score(of member: Bytes) -> Double? {
             switch members {
             case .none: nil
-            case .scored(let value): value.find(member).map { $0.score * weight }
+            case .scored(let value): value.find(member).map { ignoresScores ? weight : $0.score * weight }
             case .unscored(let value): probe?.contains(.bytes(member)) ?? value.contains(member) ? weight : nil
             }
         }
@@ -94,7 +96,7 @@ struct SortedSetCombination {
             case .none: break
             case .scored(let value):
                 value.visit(in: 0..<value.count) { member, score in
-                    member.withBytes { body($0, (score * weight).zeroIfNaN) }
+                    member.withBytes { body($0, ignoresScores ? weight : (score * weight).zeroIfNaN) }
                 }
             case .unscored(let value):
                 value.forEach { member in member.withBytes { body($0, weight) } }
@@ -150,8 +152,11 @@ struct SortedSetCombination {
                 }
                 index += sources.count
             } else if weighs, left >= 1, word.isWord("AGGREGATE") {
-                guard let chosen = Aggregate(call.arguments[index + 1]) else { throw .syntax }
+                // COUNT of Redis 8.8 is the sum of the weights.
+                let counts = call.arguments[index + 1].isWord("COUNT") && call.host.isReplaying
+                guard let chosen = counts ? .sum : Aggregate(call.arguments[index + 1]) else { throw .syntax }
                 aggregate = chosen
+                for source in sources.indices { sources[source].ignoresScores = counts }
                 index += 1
             } else if purpose == .reply, word.isWord("WITHSCORES") {
                 wantsScores = true

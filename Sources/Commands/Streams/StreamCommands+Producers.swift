@@ -60,7 +60,8 @@ extension StreamCommands {
 
         let message = StreamMessage(name, from: producer)
         if let known = value.entryID(of: message, now: now) {
-            guard known == id else {
+            // The primary may have forgotten a message that is still known here.
+            guard known == id || call.host.isReplaying else {
                 throw .text("ERR IID already exists for this producer with a different stream ID")
             }
         } else {

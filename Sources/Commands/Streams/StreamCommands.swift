@@ -40,18 +40,21 @@ public enum StreamCommands {
         guard present != nil || request.makesStream else { return call.reply.null() }
         let (fields, now) = (call.arguments.from(request.firstField), call.now)
         let message = request.producer.message(call, of: fields)
-        if let message, let present, let id = present.entryID(of: message, now: now) {
-            present.noteRepetition()
+        let knownID = message.flatMap { present?.entryID(of: $0, now: now) }
+        // Redis replicates a new message with its id, and a repeated one with `*`. Its decision counts, because the
+        // two servers may have forgotten different messages.
+        if message != nil, call.host.isReplaying ? !request.hasID : knownID != nil {
+            present?.noteRepetition()
             call.noteChange(ofKeyAt: 1)
             call.propagateNothingElse()
-            return call.reply.bulk(id)
+            return knownID.map { call.reply.bulk($0) } ?? call.reply.null()
         }
         let id = try request.id(after: present?.state.lastID ?? .zero, now: now)
         guard !StreamValue.isTooLarge(fields) else { throw .text("ERR Elements are too large to be stored") }
 
         let value = present ?? call.make(key, as: StreamValue.self)
         value.append(id, fields: fields)
-        if let message { value.note(message, as: id, now: now) }
+        if let message, knownID == nil { value.note(message, as: id, now: now) }
         let trimmed = request.trimming.trim(value, call.keyspace.limits)
         call.didChange(key, .stream("xadd"))
         if trimmed > 0 { call.notify(.stream("xtrim"), key) }
@@ -269,6 +272,8 @@ private struct AppendRequest {
     private var idForm = IDForm.automatic
     let firstField: Int
 
+    var hasID: Bool { if case .automatic = idForm { false } else { true } }
+
     init(_ call: Call) throws(CommandError) {
         var index = 2
         while index < call.arguments.count {
@@ -285,7 +290,7 @@ private struct AppendRequest {
         }
         firstField = index + 1
         if index < call.arguments.count { idForm = try AppendRequest.idForm(call, at: index) }
-        if producer.isGiven, index < call.arguments.count, !call.arguments[index].isOnly("*") {
+        if producer.isGiven, index < call.arguments.count, !call.arguments[index].isOnly("*"), !call.host.isReplaying {
             throw .text("ERR IDMP/IDMPAUTO can be used only with auto-generated IDs")
         }
         try trimming.check(isRequired: false)

@@ -34,7 +34,8 @@ struct TrimOptions {
         guard word.isWord("LIMIT") else { return nil }
         let count = try call.integer(index + 1)
         guard count >= 0 else { throw .text("ERR The LIMIT argument must be >= 0.") }
-        limit = Int(count)
+        // Redis and Valkey replace the threshold by the exact result, and leave the limit in the command.
+        if !call.host.isReplaying { limit = Int(count) }
         return index + 2
     }
 

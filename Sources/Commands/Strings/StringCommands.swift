@@ -66,7 +66,11 @@ public enum StringCommands {
 
     @inline(never)
     private static func setWithOptions(_ call: Call) throws(CommandError) {
-        let options = try StringOptions(call.arguments, from: 3, accepting: .set)
+        let options = try StringOptions(
+            call.arguments,
+            from: 3,
+            accepting: call.host.isReplaying ? [.set, .metConditions] : .set
+        )
         let expiry = try options.lifetime.expiryRule(call)
         let key = call.key(1)
 

@@ -19,6 +19,8 @@ struct StringOptions {
         static let get = AcceptedOptions(rawValue: 4)
         static let keepTTL = AcceptedOptions(rawValue: 8)
         static let persist = AcceptedOptions(rawValue: 16)
+        /// IFNE, IFDEQ and IFDNE of Redis 8.4. It replicates a write only if the condition was met, so they are skipped.
+        static let metConditions = AcceptedOptions(rawValue: 32)
 
         static let set: Self = [.presence, .equality, .get, .keepTTL]
         static let msetex: Self = [.presence, .keepTTL]
@@ -43,6 +45,10 @@ struct StringOptions {
                 try choose(.isPresent)
             } else if accepted.contains(.equality), word.isWord("IFEQ"), index + 1 < arguments.count {
                 try choose(.isEqual(toArgument: index + 1))
+                index += 1
+            } else if accepted.contains(.metConditions), index + 1 < arguments.count,
+                word.isWord("IFNE") || word.isWord("IFDEQ") || word.isWord("IFDNE")
+            {
                 index += 1
             } else if accepted.contains(.get), word.isWord("GET") {
                 returnsPrevious = true

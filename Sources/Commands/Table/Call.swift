@@ -32,6 +32,9 @@ public protocol CallHost: AnyObject {
     var mayLeaveWorker: Bool { get }
     /// Whether a script has called the command.
     var isInScript: Bool { get }
+    /// Whether the command comes from a primary or a file. Its origin has checked and run it, and may have rewritten it
+    /// into a form that clients cannot send.
+    var isReplaying: Bool { get }
     /// The rules by which RESTORE accepts payloads.
     var payloadRules: RDBReadingRules { get }
     /// Writes a line to the log.
@@ -40,6 +43,7 @@ public protocol CallHost: AnyObject {
 
 extension CallHost {
     public var isInScript: Bool { false }
+    public var isReplaying: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public func report(_ text: String) {}
     public var mayReadAllKeys: Bool { true }

@@ -7,7 +7,7 @@ internal import Protocol
 
 extension Executor: CallHost {
     public var isClusterEnabled: Bool { core.isClusterEnabled }
-    public var longestString: Int { settings.bulkByteCount }
+    public var longestString: Int { isReplaying ? max(settings.bulkByteCount, 512 << 20) : settings.bulkByteCount }
     public var followsRedis70: Bool { settings.followsRedis70 }
     public func report(_ text: String) { host.log(text, isWarning: true) }
 
