@@ -3,6 +3,7 @@
 #pragma once
 
 #include <openssl/err.h>
+#include <openssl/evp.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -23,4 +24,15 @@ static const uint64_t APUS_COMMON_TLS_OPTIONS =
 static inline const ASN1_STRING *apus_uri_at(const GENERAL_NAMES *names, int index) {
     const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, index);
     return name->type == GEN_URI ? name->d.uniformResourceIdentifier : NULL;
+}
+
+/// Returns a context for HMAC-SHA-256 with this key, or NULL.
+static inline EVP_MAC_CTX *apus_new_hmac(const unsigned char *key, size_t length) {
+    EVP_MAC *algorithm = EVP_MAC_fetch(NULL, "HMAC", NULL);
+    EVP_MAC_CTX *context = algorithm ? EVP_MAC_CTX_new(algorithm) : NULL;
+    EVP_MAC_free(algorithm);
+    OSSL_PARAM parameters[] = {OSSL_PARAM_construct_utf8_string("digest", (char *)"SHA256", 0), OSSL_PARAM_END};
+    if (context && EVP_MAC_init(context, key, length, parameters) == 1) return context;
+    EVP_MAC_CTX_free(context);
+    return NULL;
 }

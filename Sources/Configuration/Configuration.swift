@@ -159,6 +159,14 @@ public struct Configuration: Sendable {
     public var clusterLinkSendBufferLimit = 0
     public var clusterBlacklistSeconds = 60
     public var clusterSeeds: [SeedNode] = []
+    public var clusterSecret: [UInt8] = []
+    public var clusterSecretFile = ""
+    /// The lines of `clusterSecretFile`, which the server reads.
+    public var clusterSecretLines: [[UInt8]] = []
+    /// A secret that members may use until they have the present one.
+    public var previousClusterSecret: [UInt8] = []
+    /// Whether members are cut off that have no secret yet.
+    public var requiresClusterSecret = true
     public var clusterAnnounceNodename = ""
     public var clusterAnnounceTLSPort = 0
     public var clusterAnnounceClientIPv4 = ""

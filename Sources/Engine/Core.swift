@@ -34,6 +34,7 @@ public final class Core: @unchecked Sendable {
     let observers: [KeyObservers]
     public let conditions: ConditionBoard
     public let memory = MemoryBudget()
+    public let occupancy = Occupancy()
     public let denials = Mutex(DenialLog())
     public let hotKeys = HotKeys()
     public let channels: ChannelRegistry

@@ -5,8 +5,8 @@ public import Cluster
 
 /// Sends random packets to one node, the victim, and checks it after each.
 ///
-/// Unknown nodes cannot change slots or epochs. A packet in the name of a member can, because the bus has no
-/// authentication. But the victim's tables stay consistent, and its memory and its output stay limited.
+/// Unknown nodes cannot change slots or epochs. A packet in the name of a member can, because the victim has no
+/// `cluster-secret`. But the victim's tables stay consistent, it can read its nodes.conf, and its memory and its output stay limited.
 public struct HostileTraffic {
     /// The failure. The caller prints it with the seed.
     public struct Finding: Error, CustomStringConvertible {
@@ -48,6 +48,7 @@ public struct HostileTraffic {
             if number % 2000 == 1999 { try restart(number) }
             let isUnknownNode = Int.random(in: 0..<4, using: &random) > 0
             var packet = mutated()
+            if Int.random(in: 0..<8, using: &random) == 0 { packet = withRandomTexts(packet) }
             sign(&packet, asUnknownNode: isUnknownNode)
             let before = claims
             let link = link(fresh: isUnknownNode)
@@ -67,18 +68,42 @@ public struct HostileTraffic {
 
     /// Restarts the victim from its own nodes.conf.
     private mutating func restart(_ number: Int) throws(Finding) {
-        let text = victim.nodesConfiguration
-        guard let saved = try? NodesConfiguration(parsing: Array(text.utf8), busUsesTLS: false) else {
-            throw Finding(description: "packet \(number): the node cannot read what it has written:\n\(text)")
-        }
         victim = ClusterState(
-            restoring: saved,
+            restoring: try readSavedState(number),
             configuration: victim.configuration,
             random: SeededGenerator(seed: random.next()),
             at: now
         )
         (links, outbound) = ([], [])
         try settle(number)
+    }
+
+    /// Reads the victim's nodes.conf, which must lose nothing on the way.
+    private func readSavedState(_ number: Int) throws(Finding) -> NodesConfiguration {
+        let text = victim.nodesConfiguration
+        guard let saved = try? NodesConfiguration(parsing: Array(text.utf8), busUsesTLS: false),
+            saved.text(busUsesTLS: false) == text
+        else { throw Finding(description: "packet \(number): the node cannot read what it has written:\n\(text)") }
+        return saved
+    }
+
+    /// Gives a heartbeat names, a zone and addresses of any length and with any characters.
+    private mutating func withRandomTexts(_ packet: [UInt8]) -> [UInt8] {
+        guard packet.count >= 2256,
+            case .full(var header, .ping(var heartbeat))? = try? BusMessage(decoding: packet[...])
+        else { return packet }
+        func text(ofLengths lengths: Int...) -> String {
+            let characters = Array(Bool.random(using: &random) ? "az09.-" : "a.:-%,=@\"' \\[\n")
+            let length = lengths.randomElement(using: &random) ?? 0
+            return String((0..<length).map { _ in characters.randomElement(using: &random) ?? "a" })
+        }
+        header.ip = text(ofLengths: 0, 1, 2, 45, 46)
+        header.traits.insert(.extensions)
+        let kinds: [(String) -> PingExtension] = [
+            PingExtension.hostname, PingExtension.nodename, PingExtension.availabilityZone, PingExtension.clientIPv4,
+        ]
+        heartbeat.extensions = kinds.map { $0(text(ofLengths: 0, 1, 2, 255, 256, 300, 5000)) }
+        return BusMessage.full(header, .ping(heartbeat)).encoded()
     }
 
     /// The part of the state that packets of unknown nodes must not change.
@@ -172,6 +197,7 @@ public struct HostileTraffic {
                 } else {
                     victim.handle(.linkClosed(link), at: now)
                 }
+            case .saveNodesConfiguration where victim.nodes.count < 100: _ = try readSavedState(number)
             case .pauseWrites: victim.handle(.writesPaused(at: random.next()), at: now)
             case .send(let bytes, _): sentByteCount += bytes.count
             default: break

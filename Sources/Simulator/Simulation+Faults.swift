@@ -62,6 +62,13 @@ extension Simulation {
 
     // MARK: Network
 
+    /// Gives a machine that is down another address, which no other machine has.
+    public mutating func move(_ number: Int, to address: String) {
+        precondition(nodes[number].state == nil && numbersByIP[address] == nil, "the node runs, or the address is used")
+        (numbersByIP[addresses[number]], numbersByIP[address], addresses[number]) = (nil, number, address)
+        note("node \(number) gets the address \(address)")
+    }
+
     /// Divides the network: nodes reach only those of their own group. All nodes that are not given form one group.
     public mutating func partition(_ groups: [Int]...) { partition(groups) }
 

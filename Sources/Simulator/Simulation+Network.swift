@@ -153,7 +153,7 @@ extension Simulation {
         case .accepted(let connection, let number, let incarnation): accept(connection, by: number, incarnation)
         case .connected(let connection):
             if let (number, link) = openEnd(network.connections[connection].client) {
-                handle(.linkConnected(link, localIP: Simulation.ip(of: number)), on: number)
+                handle(.linkConnected(link, localIP: addresses[number]), on: number)
             }
         case .refused(let connection):
             if let (number, link) = openEnd(network.connections[connection].client) {
@@ -190,12 +190,8 @@ extension Simulation {
     private mutating func accept(_ connection: Int, by number: Int, _ incarnation: Int) {
         guard nodes[number].incarnation == incarnation, nodes[number].state != nil else { return }
         let client = network.connections[connection].client.node
-        let time = time(of: number)
-        let link = nodes[number].state?.acceptLink(
-            peerIP: Simulation.ip(of: client),
-            localIP: Simulation.ip(of: number),
-            at: time
-        )
+        let (peerIP, localIP, time) = (addresses[client], addresses[number], time(of: number))
+        let link = nodes[number].state?.acceptLink(peerIP: peerIP, localIP: localIP, at: time)
         guard let link else { return }
         nodes[number].connections[link] = connection
         network.connections[connection].references += 1

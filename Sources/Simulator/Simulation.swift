@@ -54,7 +54,8 @@ public struct Simulation {
     var nodes: [Node] = []
     var configurations: [ClusterConfiguration]
     /// The number of the node with each address. Do not iterate over it: its random order would make runs unrepeatable.
-    let numbersByIP: [String: Int]
+    var numbersByIP: [String: Int]
+    var addresses: [String]
     var network = Network()
     var queue = EventQueue<Event>()
     var random: SeededGenerator
@@ -94,6 +95,7 @@ public struct Simulation {
             return configuration
         }
         numbersByIP = Dictionary(uniqueKeysWithValues: (0..<nodeCount).map { (Simulation.ip(of: $0), $0) })
+        addresses = (0..<nodeCount).map(Simulation.ip)
         nodes = Array(repeating: Node(), count: nodeCount)
         let former = FormedCluster(nodeCount: formed, replicaCount: replicas, using: &random)
         for number in 0..<formed { nodes[number].disk.written = former.nodesConfiguration(of: number) }
@@ -104,6 +106,10 @@ public struct Simulation {
     /// The numbers of the nodes that run, including those that are paused.
     public var running: [Int] { nodes.indices.filter { nodes[$0].state != nil } }
 
+    func address(of number: Int) -> String { addresses[number] }
+    func number(at address: String) -> Int? { numbersByIP[address] }
+
+    /// The address with which a node begins.
     public static func ip(of number: Int) -> String { "10.0.\(number / 250).\(number % 250 + 1)" }
 
     /// The state of a node, which must be running. It is read in place, because a copy is slow.
@@ -142,9 +148,16 @@ public struct Simulation {
 
     /// Runs CLUSTER MEET on node `number` with the address of node `other`.
     public mutating func meet(_ number: Int, _ other: Int) throws(ClusterError) {
+        let ip = addresses.indices.contains(other) ? addresses[other] : Simulation.ip(of: other)
         try administer(number) { (state, now) throws(ClusterError) in
-            try state.meet(ip: Simulation.ip(of: other), port: "7000", busPort: nil, at: now)
+            try state.meet(ip: ip, port: "7000", busPort: nil, at: now)
         }
+    }
+
+    /// Changes settings of a node, also for its later starts.
+    public mutating func configure(_ number: Int, _ change: (inout ClusterConfiguration) -> Void) {
+        change(&configurations[number])
+        handle(.configured(configurations[number]), on: number)
     }
 
     /// Gives the first `count` nodes equal shares of the slots.
@@ -241,7 +254,10 @@ public struct Simulation {
         // Two nodes need time to resolve conflicting slot claims: half a node timeout can pass before the next PING,
         // and as long again before a broken link is replaced. The limit adds a margin.
         let tickLimit = Int((configurations[number].nodeTimeout * 2 + .seconds(5)) / .milliseconds(100))
-        watch.checkContests(of: number, tickLimit: tickLimit, at: now) { canReachEachOther($0, $1) }
+        watch.checkContests(of: number, tickLimit: tickLimit, at: now) { one, other in
+            // Nodes of different clusters have no contest.
+            canReachEachOther(one, other) && self[one].clusterID == self[other].clusterID
+        }
         self.watch = watch
     }
 

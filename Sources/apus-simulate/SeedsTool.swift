@@ -16,9 +16,9 @@ struct SeedsTool: AsyncParsableCommand {
     @Option(help: "The number of nodes in a cluster, by default 3 to 24, depending on the seed.") var nodes: Int?
     @Option(help: "The number of virtual minutes per seed.") var minutes: Int = 10
     @Option(help: "The number of seeds that run at the same time.") var jobs: Int = 2
-    @Flag(help: "Runs only a cluster with data and one episode of faults, for very many seeds.") var small = false
-    @Flag(help: "Gives the clusters with data the hand-overs of Redis, to show that these lose writes.") var classic =
+    @Flag(help: "Runs only the clusters with data, and one episode of faults in each, for very many seeds.") var small =
         false
+    @Flag(help: "Gives the clusters with data the rules of Redis, to show that these lose data.") var classic = false
 
     struct Outcome: Sendable {
         let seed: UInt64
@@ -63,15 +63,16 @@ struct SeedsTool: AsyncParsableCommand {
     private func add(_ seed: UInt64, to group: inout TaskGroup<Outcome>) {
         let (nodes, minutes, isSmall, isClassic) = (nodes, minutes, small, classic)
         group.addTask {
+            var members = MembershipRun(seed: seed, usesClassicMembership: isClassic)
             if isSmall {
                 var data = DataRun(seed: seed, size: .small, usesClassicHandOvers: isClassic)
-                return Outcome(seed, data.run(), of: [data.cluster])
+                return Outcome(seed, members.run() ?? data.run(), of: [members.cluster, data.cluster])
             }
             var faults = FaultRun(seed: seed, nodeCount: nodes, duration: .seconds(60 * minutes))
             var failovers = FailoverRun(seed: seed)
             var data = DataRun(seed: seed, usesClassicHandOvers: isClassic)
-            let failure = faults.run() ?? failovers.run() ?? data.run()
-            return Outcome(seed, failure, of: [faults.cluster, failovers.cluster, data.cluster])
+            let failure = faults.run() ?? failovers.run() ?? data.run() ?? members.run()
+            return Outcome(seed, failure, of: [faults.cluster, failovers.cluster, data.cluster, members.cluster])
         }
     }
 

@@ -16,6 +16,7 @@ from cpu import CPU
 from delays import Delays
 from durability import Durability
 from encryption import Encryption
+from idle_cluster import secret
 from maintenance import Maintenance
 from messages import Messages
 from nodes import commands_of
@@ -41,6 +42,7 @@ PARTS = {
     "expiry": lambda *setting: Space(*setting).expiry(),
     "persistence": lambda *setting: Durability(*setting).persistence(),
     "tls": lambda *setting: Encryption(*setting).tls(),
+    "secret": secret,
     "replication": lambda *setting: Replication(*setting).replication(),
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),

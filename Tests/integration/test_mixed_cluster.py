@@ -123,7 +123,12 @@ class TestFaults:
 
 
 #: Warnings that any node may log when nodes fail or return.
-EXPECTED_WARNINGS = {"Cluster state changed: ok", "Cluster state changed: fail"}
+EXPECTED_WARNINGS = {
+    "Cluster state changed: ok", "Cluster state changed: fail",
+    # Apus logs this at each start.
+    "WARNING: Other machines can reach the cluster bus on port N, and anyone who does controls the cluster. Set "
+    "cluster-secret or tls-cluster, or protect the port with a firewall.",
+}
 
 
 def fail_and_return(nodes, fault):

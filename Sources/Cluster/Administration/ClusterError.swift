@@ -54,6 +54,7 @@ public enum ClusterError: Error, Equatable, Sendable {
     case unknownNodeName(String)
     case targetIsThisNode
     case unknownSource
+    case otherTarget
     case otherOwner
     case noMigrations
     case unknownMigration
@@ -117,6 +118,7 @@ public enum ClusterError: Error, Equatable, Sendable {
         case .unknownNodeName(let name): "Unknown node name: \(name)"
         case .targetIsThisNode: "Target node can not be this node."
         case .unknownSource: "Target node does not know the source node"
+        case .otherTarget: "This node is not the target node"
         case .otherOwner: "Target node does not agree about current slot ownership"
         case .noMigrations: "No migrations ongoing"
         case .unknownMigration: "No such slot migration job"

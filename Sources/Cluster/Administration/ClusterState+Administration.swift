@@ -10,11 +10,14 @@ extension ClusterState {
 
     /// CLUSTER MEET: begins a handshake with the node at this address, even if the node is a member already.
     ///
-    /// - Parameter busPort: the bus port; nil means the client port + 10000.
+    /// - Parameters:
+    ///   - busPort: the bus port; nil means the client port + 10000.
+    ///   - isForced: whether to join two clusters even if that deletes keys.
     public mutating func meet(
         ip address: String,
         port portText: String,
         busPort busPortText: String?,
+        isForced: Bool = false,
         at now: Instant
     ) throws(ClusterError) {
         self.now = now
@@ -30,7 +33,7 @@ extension ClusterState {
                 ? ClusterConfiguration.defaultBusPort(for: port) : UInt16(exactly: givenBusPort),
             busPort != 0
         else { throw .invalidNodeAddress("\(address):\(portText)") }
-        _ = startHandshake(ip: ip, port: port, busPort: busPort, flags: .meet)
+        start(Handshake(purpose: .meeting(isForced: isForced)), ip: ip, port: port, busPort: busPort)
     }
 
     /// CLUSTER FORGET: removes a node. Gossip cannot add it again for `cluster-blacklist-ttl`.
@@ -54,8 +57,8 @@ extension ClusterState {
         if everywhere { removeEverywhere(id) }
     }
 
-    /// CLUSTER RESET: removes all other nodes, unassigns all slots, and makes this node a primary. `hard` also resets
-    /// the epochs and chooses a new random id.
+    /// CLUSTER RESET: leaves the cluster and the shard, unassigns all slots, and makes this node a primary. `hard` also
+    /// resets the epochs and chooses a new random id.
     ///
     /// - Parameter hasKeys: whether this node has data. A primary must be empty, a replica deletes its copy.
     public mutating func reset(hard: Bool, hasKeys: Bool, at now: Instant) throws(ClusterError) {
@@ -65,8 +68,8 @@ extension ClusterState {
         } else {
             becomeEmptyPrimary()
         }
-        slots.migrating = [:]
-        slots.importing = [:]
+        leaveCluster()
+        slots.closeAll()
         for slot in 0..<slotCount where slots.owner(of: slot) != nil { setOwner(of: slot, to: nil) }
         for index in nodes.indices where index != .myself { removeNode(index) }
         nodes[.myself].flags.remove(.attractsReplicas)
@@ -87,6 +90,15 @@ extension ClusterState {
         deferred.slotMap = true
     }
 
+    private mutating func leaveCluster() {
+        guard !configuration.usesClassicMembership else { return }
+        let members = nodes.indices.filter { $0 != .myself && !nodes[$0].isInHandshake }
+        identity.leave(members: members.map { nodes[$0].id })
+        (admissions, seedAnswers) = (Admissions(), SeedAnswers())
+        if !shardMembers.isEmpty { nodes[.myself].shard = .random(using: &random) }
+        add(.forgetConfirmations)
+    }
+
     /// CLUSTER REPLICATE: becomes the replica of a primary, whose data replaces that of this node.
     ///
     /// - Parameter hasKeys: whether this node has data. A primary must be empty.
@@ -98,7 +110,7 @@ extension ClusterState {
         guard myself.isReplica || (myself.slots.isEmpty && !hasKeys) else { throw .notEmptyEnoughToReplicate }
         let isEmpty = myself.isPrimary
         follow(primary)
-        // A node that was reset keeps the id of its former shard.
+        // A primary that has lost its slots keeps the id of its former shard.
         if isEmpty { replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil) }
     }
 
@@ -151,7 +163,7 @@ extension ClusterState {
     public func replicas(of text: String) throws(ClusterError) -> [NodeIndex] {
         let index = try node(named: text)
         guard nodes[index].isPrimary else { throw .notPrimary }
-        return nodes.replicas(of: index)
+        return nodes.sorted(nodes.replicas(of: index))
     }
 
     func node(named text: String) throws(ClusterError) -> NodeIndex {

@@ -61,8 +61,7 @@ extension ClusterState {
             guard slots.owner(of: slot) != .myself else { throw .alreadySlotOwner(slot) }
             slots.importing[slot] = try openSlotPeer(named: source)
         case .stable:
-            slots.migrating[slot] = nil
-            slots.importing[slot] = nil
+            slots.close(slot)
         case .node(let text, let holdsKeys):
             let owner = try node(named: text)
             guard nodes[owner].isPrimary else { throw .targetNotPrimary }

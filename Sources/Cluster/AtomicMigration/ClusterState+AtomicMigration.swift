@@ -9,7 +9,9 @@
 public struct SlotExportRequest: Sendable {
     public let ranges: SlotRanges
     public let target: NodeID
-    /// The IP address of the target. The two ports are those for clients.
+    /// Whether the target is known to check `TARGET id` in the request.
+    public let checksOwnID: Bool
+    /// The address or name of the target. The two ports are those for clients.
     public let host: String
     public let port: Int
     public let tlsPort: Int
@@ -19,6 +21,8 @@ public struct SlotExportRequest: Sendable {
 public struct SlotImportRequest: Sendable {
     public let name: NodeID
     public let source: NodeID
+    /// The node that the source expects at this address; nil if it has not told.
+    public private(set) var target: NodeID?
     public let ranges: SlotRanges
 }
 
@@ -47,6 +51,7 @@ extension ClusterState {
                 SlotExportRequest(
                     ranges: ranges,
                     target: target,
+                    checksOwnID: nodes[index].hasIdentity,
                     host: endpoint.ip,
                     port: Int(endpoint.port),
                     tlsPort: Int(endpoint.tlsPort)
@@ -62,6 +67,7 @@ extension ClusterState {
     public func importRequest(_ words: [String], moving: SlotSet) throws(ClusterError) -> SlotImportRequest {
         try checkMayMigrate()
         let request = try SlotImportRequest(words)
+        guard request.target ?? myself.id == myself.id else { throw .otherTarget }
         guard let source = nodes.index(of: request.source) else { throw .unknownSource }
         guard try owner(of: request.ranges) == source else { throw .otherOwner }
         guard !moving.overlaps(request.ranges.slots), !imports.slots.overlaps(request.ranges.slots) else {
@@ -132,12 +138,13 @@ extension ClusterState {
 }
 
 extension SlotImportRequest {
-    /// Reads `SOURCE id`, `NAME name` and `SLOTSRANGE start end …` in any order.
+    /// Reads `SOURCE id`, `NAME name`, `SLOTSRANGE start end …` and perhaps `TARGET id`, in any order.
     public init(_ words: [String]) throws(ClusterError) {
         var (rest, name, source, ranges) = (words[...], NodeID?.none, NodeID?.none, SlotRanges?.none)
         while let word = rest.popFirst() {
             switch word.uppercased() {
             case "SOURCE": source = try Self.id(&rest)
+            case "TARGET": target = try Self.id(&rest)
             case "NAME": name = try Self.id(&rest)
             case "SLOTSRANGE": ranges = try SlotRanges(taking: &rest)
             default: throw .syntax

@@ -37,7 +37,7 @@ public struct ClusterConfiguration: Equatable, Sendable {
     /// Whether the bus uses TLS (`tls-cluster`).
     public var usesTLS = false
 
-    /// The address that other nodes should connect to (`cluster-announce-ip`). It must satisfy
+    /// The address or name that other nodes should connect to (`cluster-announce-ip`). It must satisfy
     /// `AnnouncedText.isAddress`. If it is empty, other nodes use the peer address of the socket.
     public var announcedIP = ""
     /// The ports to announce instead of the listening ports; 0 means the listening port (`cluster-announce-port`,
@@ -91,6 +91,9 @@ public struct ClusterConfiguration: Equatable, Sendable {
     /// Whether this node hands slots over as Redis does, and announces no other rules. The simulator uses this for
     /// mixed clusters, and to show the faults of these rules.
     public var usesClassicHandOvers = false
+    /// Whether this node meets others and restarts as Valkey does, without an identity. Only the simulator uses this, to
+    /// show the faults of these rules.
+    public var usesClassicMembership = false
 
     public init(port: UInt16) { self.port = port }
 
@@ -112,7 +115,7 @@ public struct ClusterConfiguration: Equatable, Sendable {
         return configuration
     }
 
-    /// How long a handshake may take. A known node that opens no link to this node for this long gets another MEET.
+    /// How long a handshake may take. A new member that opens no link to this node for this long gets another MEET.
     var handshakeTimeout: Duration { max(nodeTimeout, .seconds(1)) }
 
     /// The ports that this node announces to other nodes and clients.

@@ -1,5 +1,4 @@
-// Parses and normalizes literal IP addresses. Nodes are not addressed by host names, because a DNS lookup can take
-// seconds and its result can change.
+// Parses and normalizes literal IP addresses.
 
 public enum IPAddress {
     /// The canonical text of a literal IPv4 or IPv6 address, nil for anything else.

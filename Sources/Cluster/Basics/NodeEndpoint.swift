@@ -4,6 +4,8 @@
 public struct ClientView: Hashable, Sendable {
     public var usesTLS: Bool
     public var isIPv6: Bool
+    /// The address to show for this node in place of its own; empty for none. See `ClusterState.view`.
+    public internal(set) var localIP = ""
 
     public init(usesTLS: Bool = false, isIPv6: Bool = false) {
         self.usesTLS = usesTLS
@@ -18,11 +20,13 @@ public struct NodeEndpoint: Equatable, Sendable {
     public let port: UInt16
     public let tlsPort: UInt16
     public let announcement: NodeAnnouncement
+    var isMyself = false
 
     /// The address to give this client: the announced client address of the same IP version if there is one, else `ip`.
     public func ip(for client: ClientView) -> String {
         let announced = client.isIPv6 ? announcement.clientIPv6 : announcement.clientIPv4
-        return announced.isEmpty ? ip : announced
+        guard announced.isEmpty else { return announced }
+        return isMyself && !client.localIP.isEmpty ? client.localIP : ip
     }
 
     public func port(for client: ClientView) -> UInt16 {

@@ -64,6 +64,9 @@ public struct NodeID: Hashable, Comparable, Sendable {
         return nibbles &+ 0x3030_3030_3030_3030 &+ isLetter &* 0x27
     }
 
+    /// The first 64 bits. They name a node where a packet has no room for more.
+    var prefix: UInt64 { high }
+
     public init?(_ text: some StringProtocol) { self.init(digits: Array(text.utf8)) }
 
     /// Appends the 40 digits to `bytes`.

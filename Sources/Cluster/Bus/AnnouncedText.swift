@@ -2,6 +2,16 @@
 // strings to nodes.conf and parse them again.
 
 public enum AnnouncedText {
+    /// The length above which the name or zone of another node is ignored. Valkey does not limit them.
+    static let longestForeignName = 4096
+
+    /// The canonical text of a literal address, or a host name as it is. Empty for anything else.
+    static func host(_ text: String) -> String {
+        if let address = IPAddress.canonical(text) { return address }
+        // A resolver would read a text like “010.0.0.9” as some address.
+        return isAddress(text) && text.contains(where: \.isLetter) ? text : ""
+    }
+
     /// Whether `text` is allowed as `cluster-announce-ip`: it must fit into the address field of a packet.
     public static func isAddress(_ text: String) -> Bool {
         text.utf8.count < BusLayout.ipLength && text.utf8.allSatisfy(isAllowedInAddress)

@@ -9,7 +9,8 @@ public enum BusFramingError: Error, Equatable {
 
     public var text: String {
         switch self {
-        case .wrongSignature: "the packet does not begin with the signature of the cluster bus"
+        case .wrongSignature:
+            "the packet does not begin with the signature of the cluster bus. Its sender may have a cluster-secret"
         case .impossibleLength(let length): "a packet of \(length) bytes is impossible"
         case .tooLong(let length, let limit):
             "it announces a packet of \(length) bytes; a node that is not a member may send \(limit)"

@@ -18,6 +18,8 @@ enum BusLayout {
     static let updateLength = 8 + NodeID.textLength + SlotSet.byteCount
     static let publicationHeadLength = 8
     static let moduleHeadLength = 13
+    /// The byte that shows that a header has a `MembershipMark`.
+    static let membershipSign: UInt8 = 0xa5
 
     /// Offsets in the full header. `length`, `version` and `type` have the same offsets in the light header.
     enum Header {
@@ -34,7 +36,11 @@ enum BusLayout {
         static let replicaOf = 2128
         static let ip = 2168
         static let extensionCount = 2214
-        static let reserved = 2216
+        /// `MembershipMark` lies in the bytes 2216 to 2245, which Redis and Valkey reserve.
+        static let cluster = 2218
+        static let addressee = 2234
+        static let membershipFlags = 2242
+        static let membershipSign = 2243
         static let otherPort = 2246
         static let busPort = 2248
         static let flags = 2250

@@ -60,6 +60,12 @@ extension BusHeader {
         seesClusterFailing = packet[Header.state] != 0
         traits = MessageTraits(rawValue: packet[Header.traits])
         handOver = HandOverFlags(rawValue: packet[Header.handOver])
+        guard packet[Header.membershipSign] == BusLayout.membershipSign else { return }
+        membership = MembershipMark(
+            cluster: ClusterID(high: packet.uint64(at: Header.cluster), low: packet.uint64(at: Header.cluster + 8)),
+            addressee: packet.uint64(at: Header.addressee),
+            flags: MembershipMark.Flags(rawValue: packet[Header.membershipFlags])
+        )
     }
 }
 
@@ -243,20 +249,19 @@ private struct Packet {
         return name
     }
 
-    /// The canonical text of a literal address, empty if the field contains anything else.
-    ///
-    /// Redis and Valkey may send a host name here (`cluster-announce-ip`). Host names are ignored, because a DNS lookup
-    /// can take seconds, and anyone could cause lookups by sending packets.
+    /// The canonical text of a literal address, or a host name; empty if the field contains anything else.
     func address(at offset: Int) -> String {
         let text = bytes(at: offset, count: BusLayout.ipLength).prefix { $0 != 0 }
-        return IPAddress.canonical(String(decoding: text, as: UTF8.self)) ?? ""
+        return AnnouncedText.host(String(decoding: text, as: UTF8.self))
     }
 
-    /// The text up to the first NUL; nil if there is no NUL or the text contains forbidden bytes.
+    /// The text up to the first NUL; nil if there is no NUL, or the text is too long or contains forbidden bytes.
     var announcedText: String? {
         guard let end = slice.firstIndex(of: 0) else { return nil }
         let text = slice[..<end]
-        guard text.allSatisfy(AnnouncedText.isAllowedInLine) else { return nil }
+        guard text.count <= AnnouncedText.longestForeignName, text.allSatisfy(AnnouncedText.isAllowedInLine) else {
+            return nil
+        }
         return String(decoding: text, as: UTF8.self)
     }
 }

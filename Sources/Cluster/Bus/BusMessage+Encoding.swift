@@ -46,7 +46,14 @@ extension BusHeader {
         }
         packet.append(text: ip, paddedTo: BusLayout.ipLength)
         packet.append(bigEndian: UInt16(body.heartbeat?.extensions.count ?? 0))
-        packet.appendZeros(BusLayout.Header.otherPort - BusLayout.Header.reserved)
+        if let membership {
+            packet.appendZeros(BusLayout.Header.cluster - packet.count)
+            packet.append(bigEndian: membership.cluster?.high ?? 0)
+            packet.append(bigEndian: membership.cluster?.low ?? 0)
+            packet.append(bigEndian: membership.addressee)
+            packet += [membership.flags.rawValue, BusLayout.membershipSign]
+        }
+        packet.appendZeros(BusLayout.Header.otherPort - packet.count)
         packet.append(bigEndian: otherPort)
         packet.append(bigEndian: busPort)
         packet.append(bigEndian: flags.rawValue)

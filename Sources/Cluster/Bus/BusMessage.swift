@@ -46,7 +46,7 @@ public struct BusHeader: Equatable, Sendable {
     /// The other port for clients (plain if the bus uses TLS, else TLS), 0 if there is none.
     public var otherPort: UInt16
     public var busPort: UInt16
-    /// The announced address. Decoding keeps only a literal one. Empty: the receiver uses the address of the socket.
+    /// The announced address or host name. Empty: the receiver uses the address of the socket.
     public var ip: String
     public var currentEpoch: UInt64
     /// The config epoch of the sender, or of its primary if the sender is a replica.
@@ -60,6 +60,8 @@ public struct BusHeader: Equatable, Sendable {
     public var seesClusterFailing: Bool
     public var traits: MessageTraits
     var handOver: HandOverFlags = []
+    /// Nil in the packets of Redis and Valkey.
+    var membership: MembershipMark?
 }
 
 /// The first byte of the flags that describe a message, not its sender.
@@ -124,7 +126,7 @@ public struct GossipEntry: Equatable, Sendable {
     /// When the sender sent an unanswered PING to the node, in Unix seconds; 0 if no PING is unanswered.
     public var pingSentSeconds: UInt32
     public var pongReceivedSeconds: UInt32
-    /// A literal address, empty if there is none.
+    /// An address or a host name, empty if there is none.
     public var ip: String
     public var port: UInt16
     public var otherPort: UInt16

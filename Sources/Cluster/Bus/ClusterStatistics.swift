@@ -14,6 +14,8 @@ public struct ClusterStatistics: Equatable, Sendable {
     public private(set) var sentBytes = [UInt64](repeating: 0, count: BusMessageType.allCases.count)
     public private(set) var receivedBytes = [UInt64](repeating: 0, count: BusMessageType.allCases.count)
     public internal(set) var overflowedLinks: UInt64 = 0
+    /// The links that were closed because of `cluster-secret`.
+    public internal(set) var refusedLinks: UInt64 = 0
 
     public init() {}
 

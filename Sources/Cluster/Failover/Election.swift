@@ -106,7 +106,8 @@ extension Election {
         var text: String {
             switch self {
             case .noFailover: "The primary is dead. This node does not replace it (cluster-replica-no-failover)"
-            case .noData: "The primary is dead. This node does not replace it, because it has no copy of the data"
+            case .noData:
+                "The primary is dead. This node does not replace it, because it has no complete copy of the data"
             case .staleData:
                 "The primary is dead. This node does not replace it, because its copy of the data is too old "
                     + "(cluster-replica-validity-factor)"

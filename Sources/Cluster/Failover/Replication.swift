@@ -79,6 +79,9 @@ struct Replication: Sendable {
         if last.standing != .empty { last = DataPosition(standing: .loading) }
     }
 
+    /// Records that the loaded files have data of this shard, which were complete at `time`.
+    mutating func noteFiles(savedAt time: Instant?) { if last.standing == .loading { upToDateAt = time } }
+
     mutating func noteLoaded(history: UInt64, offset: UInt64) {
         if last.standing == .loading { last = DataPosition(standing: .restarted, history: history, offset: offset) }
     }

@@ -28,6 +28,9 @@ struct RemovedNodes: Sendable {
     /// The removals that are repeated until all members have confirmed them.
     private(set) var removals: [Removal] = []
 
+    /// The nodes that have joined again while they were on the blacklist. Other members may still list them.
+    private var readmissions: [(id: NodeID, time: Instant)] = []
+
     // MARK: The blacklist
 
     var blockedCount: Int { blocked.count }
@@ -43,6 +46,20 @@ struct RemovedNodes: Sendable {
     mutating func readmit(_ id: NodeID) {
         blocked.removeAll { $0.id == id }
         removals.removeAll { $0.id == id }
+    }
+
+    /// Like `readmit`, and remembers the time. Returns whether the node was on the blacklist.
+    mutating func readmit(_ id: NodeID, at now: Instant) -> Bool {
+        guard isBlocked(id, at: now) else { return false }
+        readmit(id)
+        readmissions = readmissions.filter { $0.id != id }.suffix(Self.announcementLimit) + [(id, now)]
+        return true
+    }
+
+    /// Whether a node has joined again since a removal that a heartbeat lists. Heartbeats round the time down to
+    /// seconds, and those of the first second may have been on their way.
+    func wasReadmitted(_ id: NodeID, since removal: Instant, at now: Instant) -> Bool {
+        readmissions.contains { $0.id == id && (removal + .seconds(1) < $0.time || now - $0.time < .seconds(1)) }
     }
 
     /// The removed nodes that a heartbeat must list, each with the time for which gossip cannot add it.

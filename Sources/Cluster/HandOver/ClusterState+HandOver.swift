@@ -84,7 +84,7 @@ extension ClusterState {
         HandOverRecord(
             openVotes: openVotes.all,
             offersRole: offers.roleEpoch != nil,
-            lacksChanges: isYielding && !trustsFiles,
+            lacksChanges: restartWait?.rule == .prefersReplica,
             offers: offers.prepared
                 + offers.slots.map { SlotTransfer(name: $0.name, slots: $0.slots, sourceEpoch: $0.epoch) },
             imports: imports.transfers,

@@ -41,10 +41,12 @@ extension ClusterState {
     /// Whether this replica has all writes that its dead or yielding primary has acknowledged. Asks the other nodes.
     mutating func hasAllAcknowledgedWrites(of primary: NodeIndex) -> Bool {
         let (own, members, yields) = (position, shardMembers, nodes[primary].yields)
-        guard configuration.replicaWriteQuorum > 0 || yields else { return true }
+        guard configuration.replicaWriteQuorum > 0 else {
+            return !yields || hasBestCopy(replacing: primary)
+        }
         let names = members.map { nodes[$0].id }
         if own.standing == .intact,
-            survey.doubts(among: names, about: own).count < max(1, configuration.replicaWriteQuorum)
+            survey.doubts(among: names, about: own).count < configuration.replicaWriteQuorum
         {
             return true
         }
@@ -59,8 +61,9 @@ extension ClusterState {
     // MARK: On a primary that has restarted
 
     /// Offers the role of this yielding primary if a replica should take over, and goes on if no other node has more
-    /// data. A replica that has kept running has until `deadline` to take over, unless the files here are trusted.
-    mutating func resumeIfBest(deadline: Instant) {
+    /// data. A replica that has kept running has until the deadline to take over, unless the files here are trusted.
+    mutating func resumeIfBest(_ wait: RestartWait) {
+        let (deadline, trustsFiles) = (wait.deadline(configuration), wait.rule == .comparesFiles)
         let (own, members) = (position, shardMembers)
         ask(members)
         guard own.hasData || !trustsFiles else { return }

@@ -1,4 +1,7 @@
 // Parses nodes.conf in the formats of Redis 7.0 (`ip:port@busport,hostname`) and Valkey 9.1 (with attributes).
+//
+// Like these servers, it accepts any white space between fields, ignores the rest of a line after a zero byte, and does
+// not check the fields that mean nothing after a restart.
 
 import Protocol
 
@@ -9,19 +12,23 @@ extension NodesConfiguration {
         var names: Set<NodeID> = []
         var assigned = SlotSet()
         var hasMyself = false
-        let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
+        let text = bytes.starts(with: "\u{feff}".utf8) ? bytes.dropFirst(3) : bytes[...]
+        let lines = text.split(
+            separator: UInt8(ascii: "\n"),
+            omittingEmptySubsequences: false
+        )
         for (position, line) in lines.enumerated() {
-            let fields = line.split(separator: " ")
+            let fields = Self.fields(of: line)
             guard let first = fields.first else { continue }
             do throws(Failure) {
                 if first == "vars" {
                     try readVariables(fields)
                     continue
                 }
-                let entry = try Entry(parsing: fields, busUsesTLS: busUsesTLS)
+                var entry = try Entry(parsing: fields, busUsesTLS: busUsesTLS)
                 guard names.insert(entry.id).inserted else { throw Failure(.duplicateID(entry.id)) }
-                let taken = assigned.intersection(entry.slots)
-                if let slot = taken.first(where: { _ in true }) { throw Failure(.slotOwnedTwice(slot)) }
+                // The first owner of a slot keeps it, and heartbeats correct that.
+                entry.slots = entry.flags.contains(.replica) ? SlotSet() : entry.slots.subtracting(assigned)
                 assigned.formUnion(entry.slots)
                 if entry.flags.contains(.myself) {
                     guard !hasMyself else { throw Failure(.severalEntriesForMyself) }
@@ -35,6 +42,14 @@ extension NodesConfiguration {
         guard hasMyself else { throw NodesConfigurationError(line: lines.count, reason: .noMyself) }
     }
 
+    private static func fields(of line: ArraySlice<UInt8>) -> [Substring] {
+        let fields = line.prefix { $0 != 0 }.split { $0 == UInt8(ascii: " ") || (9...13).contains($0) }
+        return fields.map { field in
+            let isQuoted = field.count > 1 && field.first == field.last && "\"'".utf8.contains(field[field.startIndex])
+            return String(decoding: isQuoted ? field.dropFirst().dropLast() : field, as: UTF8.self)[...]
+        }
+    }
+
     /// Parses the `vars` line. Ignores unknown names, because a newer server may have written them.
     private mutating func readVariables(_ fields: [Substring]) throws(Failure) {
         var position = 1
@@ -42,7 +57,7 @@ extension NodesConfiguration {
             let (name, value) = (fields[position], fields[position + 1])
             if name == "currentEpoch" { currentEpoch = try number(value, "currentEpoch") }
             if name == "lastVoteEpoch" { lastVoteEpoch = try number(value, "lastVoteEpoch") }
-            guard handOvers.read(name, value) else {
+            guard identity.read(name, value), handOvers.read(name, value) else {
                 throw Failure(.invalidVariable(String(name), value: String(value)))
             }
             position += 2
@@ -83,31 +98,26 @@ extension NodesConfiguration.Entry {
             guard let primary = NodeID(fields[3]) else { throw Failure(.invalidPrimary(String(fields[3]))) }
             self.primary = primary
         }
-        pingSent = try number(fields[4], "ping-sent")
-        pongReceived = try number(fields[5], "pong-received")
+        (pingSent, pongReceived) = (Int64(fields[4]) ?? 0, Int64(fields[5]) ?? 0)
         configEpoch = try number(fields[6], "config-epoch")
-        switch fields[7] {
-        case "connected": isConnected = true
-        case "disconnected": isConnected = false
-        default: throw Failure(.invalidLinkState(String(fields[7])))
-        }
+        isConnected = fields[7] == "connected"
         try readAddress(fields[1], busUsesTLS: busUsesTLS)
         for field in fields[8...] { try readSlots(field) }
-        guard slots.isEmpty || !flags.contains(.replica) else { throw Failure(.replicaWithSlots) }
     }
 
-    /// Parses `ip:port@busport`, a host name that may be empty, and `key=value` pairs, separated by commas.
+    /// Parses `ip:port[@busport]`, a host name that may be empty, and `key=value` pairs, separated by commas.
     private mutating func readAddress(_ text: Substring, busUsesTLS: Bool) throws(Failure) {
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
-        guard let place = parts.first, let at = place.lastIndex(of: "@"), let colon = place[..<at].lastIndex(of: ":"),
-            let shown = UInt16(place[place.index(after: colon)..<at]),
-            let busPort = UInt16(place[place.index(after: at)...]),
+        let halves = parts[0].split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
+        let place = halves[0]
+        guard let colon = place.lastIndex(of: ":"), let shown = UInt16(place[colon...].dropFirst()),
+            let busPort = halves.count == 2 ? UInt16(halves[1]) : ClusterConfiguration.defaultBusPort(for: shown),
             AnnouncedText.isAddress(String(place[..<colon]))
         else { throw Failure(.invalidAddress(String(text))) }
         ip = String(place[..<colon])
         self.busPort = busPort
         if busUsesTLS { tlsPort = shown } else { port = shown }
-        if parts.count > 1 { announcement.hostname = try name(parts[1], in: text) }
+        if parts.count > 1 { announcement.hostname = name(parts[1]) }
         for attribute in parts.dropFirst(2) { try readAttribute(attribute, shownPort: shown) }
     }
 
@@ -115,15 +125,15 @@ extension NodesConfiguration.Entry {
         guard let equals = text.firstIndex(of: "=") else { throw Failure(.invalidAttribute(String(text))) }
         let value = text[text.index(after: equals)...]
         switch text[..<equals] {
-        case "availability-zone": announcement.availabilityZone = try name(value, in: text)
+        case "availability-zone": announcement.availabilityZone = name(value)
         case "client-tls-port": announcement.clientTLSPort = try number(value, "client-tls-port")
         case "client-tcp-port": announcement.clientPort = try number(value, "client-tcp-port")
-        case "client-ipv6": announcement.clientIPv6 = try name(value, in: text)
-        case "client-ipv4": announcement.clientIPv4 = try name(value, in: text)
+        case "client-ipv6": announcement.clientIPv6 = name(value)
+        case "client-ipv4": announcement.clientIPv4 = name(value)
         // This attribute has one of the two ports for clients, so the port before the @ is the other one.
         case "tls-port": (port, tlsPort) = (shownPort, try number(value, "tls-port"))
         case "tcp-port": (port, tlsPort) = (try number(value, "tcp-port"), shownPort)
-        case "nodename": announcement.nodename = try name(value, in: text)
+        case "nodename": announcement.nodename = name(value)
         case "shard-id":
             guard let name = NodeID(value) else { throw Failure(.invalidAttribute(String(text))) }
             shard = ShardID(name)
@@ -131,9 +141,9 @@ extension NodesConfiguration.Entry {
         }
     }
 
-    private func name(_ value: Substring, in text: Substring) throws(Failure) -> String {
-        guard AnnouncedText.isName(String(value)) else { throw Failure(.invalidAttribute(String(text))) }
-        return String(value)
+    /// Drops a name that could not be written again. Its node announces it anew.
+    private func name(_ value: Substring) -> String {
+        value.utf8.allSatisfy(AnnouncedText.isAllowedInLine) ? String(value) : ""
     }
 
     /// Parses `slot`, `first-last`, `[slot->-target]` or `[slot-<-source]`.

@@ -34,6 +34,7 @@ public struct NodesConfiguration: Equatable, Sendable {
     public var entries: [Entry]
     public var currentEpoch: UInt64
     public var lastVoteEpoch: UInt64
+    var identity = Identity()
     var handOvers = HandOverRecord()
 }
 
@@ -71,7 +72,7 @@ extension NodesConfigurationError.Reason {
         switch self {
         case .tooFewFields(let count): "a node has at least 8 fields, here are \(count)"
         case .invalidID(let text): "“\(text)” is not a node id of 40 hexadecimal digits"
-        case .invalidAddress(let text): "“\(text)” is not an address ip:port@busport[,hostname[,key=value…]]"
+        case .invalidAddress(let text): "“\(text)” is not an address ip:port[@busport][,hostname[,key=value…]]"
         case .unknownAttribute(let text): "unknown attribute “\(text)”"
         case .invalidAttribute(let text): "“\(text)” is not an attribute key=value"
         case .unknownFlag(let text): "unknown flag “\(text)”"

@@ -58,8 +58,7 @@ extension SlotMap {
             if readable.contains(slot), !traits.contains(.write) { return .here }
         }
 
-        // A replica has open slots only if its nodes.conf was written by Valkey. As in Valkey, they only concern
-        // clients that have sent READONLY.
+        // As in Valkey, the open slots of a replica only concern clients that have sent READONLY.
         let checksOpenSlots = isPrimary || traits.contains(.readOnlyClient)
         let target = checksOpenSlots ? migrationTarget(of: slot) : nil
         let isImporting = checksOpenSlots && importSource(of: slot) != nil

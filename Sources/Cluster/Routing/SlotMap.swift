@@ -37,6 +37,8 @@ public final class SlotMap: Sendable {
     public let preferredEndpoint: EndpointType
     /// A hash that is equal on all nodes that agree about slot owners, their replicas and their addresses.
     public let topologyHash: UInt64
+    /// The nodes that must not copy this one, because they may have the only data of their shard.
+    private let barredReplicas: [NodeID]
 
     init(_ state: ClusterState) {
         let places = Int(state.nodes.indices.max()?.rawValue ?? 0) + 1
@@ -50,6 +52,7 @@ public final class SlotMap: Sendable {
         allowsShardPubSubWhenDown = state.configuration.allowsShardPubSubWhenDown
         preferredEndpoint = state.configuration.preferredEndpoint
         topologyHash = state.topologyHash
+        barredReplicas = state.identity.formerMembers + state.lateCopies
         owners = state.slots.owners
         migrating = state.slots.migrating.mapValues(\.rawValue)
         importing = state.slots.importing.mapValues(\.rawValue)
@@ -78,6 +81,7 @@ public final class SlotMap: Sendable {
         allowsShardPubSubWhenDown = map.allowsShardPubSubWhenDown
         preferredEndpoint = map.preferredEndpoint
         topologyHash = map.topologyHash
+        barredReplicas = map.barredReplicas
         owners = map.owners
         migrating = map.migrating
         importing = map.importing
@@ -90,7 +94,7 @@ public final class SlotMap: Sendable {
         (endpoints, owners, migrating, importing) = ([], Array(repeating: .max, count: slotCount), [:], [:])
         (isPrimary, primary, health) = (true, nil, .ok)
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
-        (preferredEndpoint, topologyHash) = (.ip, 0)
+        (preferredEndpoint, topologyHash, barredReplicas) = (.ip, 0, [])
         (undecided, readable) = ((SlotSet(), SlotSet()), SlotSet())
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
@@ -132,6 +136,16 @@ public final class SlotMap: Sendable {
 
     /// The id of this node. Nil in a map that only allows an import.
     public var ownID: NodeID? { endpoint(of: .myself)?.id }
+
+    /// Whether the node `id` may synchronize from this one.
+    public func admitsReplica(_ id: NodeID) -> Bool { !barredReplicas.contains(id) }
+
+    public var openSlots: OpenSlots {
+        var slots = OpenSlots()
+        slots.migrating = migrating.compactMapValues { endpoints[Int($0)]?.id }
+        slots.importing = importing.compactMapValues { endpoints[Int($0)]?.id }
+        return slots
+    }
 
     /// Whether this node owns any slots.
     public var hasSlots: Bool { owners.contains(NodeIndex.myself.rawValue) }

@@ -22,7 +22,7 @@ extension ClusterState {
         return text.withBytes { CRC64.checksum(of: $0) }
     }
 
-    var topologyText: String { SlotMap.text(ofTopology: topologyHash) }
+    var topologyText: String { topologyHash.hexadecimalDigits }
 
     private func appendTopology(of index: NodeIndex, to text: inout [UInt8]) {
         let node = nodes[index]
@@ -32,12 +32,7 @@ extension ClusterState {
 
 extension SlotMap {
     /// The topology hash as in replies: 16 hexadecimal digits.
-    public var topologyText: String { SlotMap.text(ofTopology: topologyHash) }
-
-    static func text(ofTopology hash: UInt64) -> String {
-        let digits = String(hash, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+    public var topologyText: String { topologyHash.hexadecimalDigits }
 
     /// The ranges of slots that have a new owner or a new address since `previous`, with the new owner.
     public func changes(since previous: SlotMap) -> [(slots: Range<Int>, owner: NodeEndpoint?)] {

@@ -10,7 +10,15 @@ public enum ClusterEvent: Sendable {
     case linkClosed(LinkID)
     /// More bytes wait to be sent on a link than `cluster-link-sendbuf-limit` allows.
     case linkOverflowed(LinkID)
+    /// The caller has closed a link, because its other end has not shown the `cluster-secret`.
+    case linkRefused(LinkID)
+    /// The other end has shown only a former secret, or none. This comes before `linkConnected` and `received`.
+    case linkHasFormerSecret(LinkID)
+    /// This node has another secret now, which the other ends of these links have not shown.
+    case secretChanged(outdatedLinks: [LinkID])
     case received([UInt8], on: LinkID)
+    /// Whether this node has any key.
+    case holdsKeys(Bool)
     case configured(ClusterConfiguration)
     /// Whether the threads that serve clients respond. While they do not, this node sends no packets, so that a replica
     /// can replace it.
@@ -45,6 +53,7 @@ public enum ClusterEffect: Equatable, Sendable {
     case syncNodesConfiguration
     /// Give the new `slotMap` to the threads that serve clients.
     case publishSlotMap
+    /// Connect to an address or a host name.
     case openLink(LinkID, ip: String, port: UInt16)
     case closeLink(LinkID)
     /// Look up the addresses of the seed's name on another thread.
@@ -63,7 +72,8 @@ public enum ClusterEffect: Equatable, Sendable {
     /// Pause all clients that write, then report `writesPaused`. The pause ends at `until` if nothing else ends it.
     case pauseWrites(until: Instant)
     case resumeWrites
-    /// Disconnect the replicas, and count none of their confirmations so far. They may have copied a rival since.
+    /// Disconnect the replicas, and count none of their confirmations so far. They may have copied a rival since, or
+    /// this node has left their shard.
     case forgetConfirmations
     /// The slots of an `offer` were taken, or stay in this shard.
     case offerDidEnd(name: NodeID, isTaken: Bool)

@@ -33,6 +33,26 @@ extension ClusterState {
         deferred.slotMap = true
     }
 
+    /// Tells the members the new address of this node. They take it only from a PING.
+    mutating func announceAddress() {
+        for index in nodes.indices where index != .myself && !nodes[index].isInHandshake {
+            if let link = nodes[index].outbound { sendHeartbeat(.ping, on: link, withGossip: false) }
+        }
+    }
+
+    /// `client` with the address to which it has connected, if this node has slots, and no other node has told it its
+    /// address.
+    public func view(_ client: ClientView, connectedTo localIP: String) -> ClientView {
+        guard configuration.announcedIP.isEmpty, myself.isVotingPrimary,
+            myself.ip.isEmpty || isOwnAddressOld && !hasOtherMembers
+        else {
+            return client
+        }
+        var client = client
+        client.localIP = localIP
+        return client
+    }
+
     /// Learns the current address of a member from a PING on a link that the member opened.
     mutating func learnAddress(of index: NodeIndex, from header: BusHeader, on id: LinkID) {
         guard links[id].direction == .inbound else { return }

@@ -15,6 +15,7 @@ extension ClusterState {
         renewLease()
         repeatRemovals()
         meetSeeds()
+        announceKeys()
         advanceManualFailover()
         followSuccessor()
         tickHandOvers()
@@ -30,17 +31,18 @@ extension ClusterState {
         let timeout = configuration.nodeTimeout
         let halfTimeoutMilliseconds = max(1, Int(timeout.wholeMilliseconds) / 2)
         var reconnections = 10 * (nodes.count * 100 / halfTimeoutMilliseconds)
-        let (oldest, recent) = (now - configuration.handshakeTimeout, now - timeout / 20)
+        let recent = now - timeout / 20
         gossip.suspectedCount = 0
         for index in nodes.indices where index != .myself && !nodes[index].flags.contains(.withoutAddress) {
             if nodes[index].isSuspected { gossip.suspectedCount += 1 }
-            if nodes[index].isInHandshake, nodes[index].createdAt < oldest {
-                log(.verbose, "No handshake with \(nodes[index].ip):\(nodes[index].busPort) in time")
-                removeNode(index)
-                continue
-            }
-            guard nodes[index].outbound == nil else {
-                if nodes[index].inbound == nil { meetAgainIfOneSided(index) }
+            guard !nodes[index].isInHandshake || watchHandshake(of: index) else { continue }
+            if let link = nodes[index].outbound {
+                guard !nodes[index].isInHandshake else { continue }
+                meetAgainIfOneSided(index, on: link)
+                if nodes[index].pingSent != nil, nodes[index].inbound != nil, links[link].awaitsRecognition {
+                    links[link].awaitsRecognition = false
+                    sendHeartbeat(.ping, on: link)
+                }
                 continue
             }
             // A node without a link in either direction is probably dead, so quick reconnections are limited per tick.
@@ -50,18 +52,6 @@ extension ClusterState {
             }
             openLink(to: index)
         }
-    }
-
-    /// Sends a MEET to a member that answers but opens no link. Such a member has probably forgotten this node.
-    private mutating func meetAgainIfOneSided(_ index: NodeIndex) {
-        let node = nodes[index]
-        guard let link = node.outbound, links[link].isConnected, !node.isInHandshake,
-            node.flags.contains(.understandsLightModule),
-            node.handshakeRetry.isDue(after: configuration.handshakeTimeout, at: now)
-        else { return }
-        log(.verbose, "Node \(node.id) answers but opens no link: meeting it again")
-        nodes[index].flags.insert(.meet)
-        sendHeartbeat(.meet, on: link)
     }
 
     /// Picks five random nodes, and sends a PING to the one that has been silent longest among those that have a link

@@ -67,7 +67,9 @@ extension ClusterState {
 
     /// Removes a node that an administrator has removed on another member.
     private mutating func forget(_ id: NodeID, for time: Duration) {
-        guard let index = nodes.index(of: id), index != .myself, index != myself.replicaOf else { return }
+        guard let index = nodes.index(of: id), index != .myself, index != myself.replicaOf,
+            !removedNodes.wasReadmitted(id, since: now + time - configuration.blacklistTime, at: now)
+        else { return }
         log(.notice, "Removing node \(id), because an administrator has removed it on another node")
         removedNodes.block(id, until: now + time)
         removeNode(index)

@@ -108,6 +108,15 @@ extension ClusterState {
         broadcast(.fail(nodes[index].id))
     }
 
+    /// Repeats FAIL for a replica that does not know that its primary is dead, because it was down itself.
+    mutating func repeatFailure(for replica: NodeIndex, on link: LinkID) {
+        guard myself.isVotingPrimary, let primary = nodes[replica].replicaOf, nodes[primary].isFailed,
+            !nodes[replica].flags.contains(.primaryFailed),
+            silentSince(primary).map({ now - $0 > configuration.nodeTimeout }) ?? nodes[primary].ip.isEmpty
+        else { return }
+        send(.fail(nodes[primary].id), on: link)
+    }
+
     /// Applies FAIL: another member has declared a node dead.
     mutating func receiveFailure(of id: NodeID, from sender: NodeID) {
         guard let index = nodes.index(of: id), index != .myself, !nodes[index].isInHandshake, !nodes[index].isFailed

@@ -8,17 +8,15 @@ extension ClusterState {
         _ type: BusMessageType,
         on id: LinkID,
         withGossip: Bool = true,
-        _ flags: HandOverFlags = []
+        _ flags: HandOverFlags = [],
+        mark: MembershipMark.Flags = []
     ) {
         guard takesPart else { return }
         let receiver = links[id].node
-        if let receiver {
-            // The time is recorded even if the link is still connecting, so that connecting counts towards the timeout.
-            if type == .ping, nodes[receiver].pingSent == nil { nodes[receiver].pingSent = now }
-            if type == .meet { nodes[receiver].handshakeRetry.noteMeetSent(at: now) }
-        }
+        // The time is recorded even if the link is still connecting, so that connecting counts towards the timeout.
+        if let receiver, type == .ping, nodes[receiver].pingSent == nil { nodes[receiver].pingSent = now }
         guard links[id].isConnected else { return }
-        send(type, with: withGossip ? nextGossip(for: receiver) : [], on: id, to: receiver, flags)
+        send(type, with: withGossip ? nextGossip(for: receiver) : [], on: id, to: receiver, flags, mark: mark)
     }
 
     mutating func send(
@@ -26,19 +24,29 @@ extension ClusterState {
         with entries: [GossipEntry],
         on id: LinkID,
         to receiver: NodeIndex?,
-        _ flags: HandOverFlags = []
+        _ flags: HandOverFlags = [],
+        mark: MembershipMark.Flags = []
     ) {
         if type != .pong { links[id].unansweredSince.append(now) }
         var heartbeat = Heartbeat(gossip: entries)
         let isCapable = receiver.map { nodes[$0].flags.contains(.understandsExtensions) } ?? false
         if isCapable || links[id].carriesExtensions { heartbeat.extensions = extensions() }
+        var header = header(.extensions, flags)
+        header.membership?.flags.formUnion(mark)
+        if let receiver, !nodes[receiver].isInHandshake {
+            header.membership?.addressee = nodes[receiver].id.prefix
+            if nodes[receiver].inbound == nil { header.membership?.flags.insert(.lacksLink) }
+        }
+        if type == .meet || mark == .refusesMeet, header.membership != nil, slots.assignedCount > 0 {
+            heartbeat.extensions.append(slotUse.pingExtension)
+        }
         let body: BusBody =
             switch type {
             case .ping: .ping(heartbeat)
             case .meet: .meet(heartbeat)
             default: .pong(heartbeat)
             }
-        let packet = BusMessage.full(header(.extensions, flags), body).encoded()
+        let packet = BusMessage.full(header, body).encoded()
         heartbeatLimiter.take(packet.count)
         send(packet, of: type, on: id)
     }
@@ -91,11 +99,11 @@ extension ClusterState {
     }
 
     /// Applies what a member says about other nodes.
-    mutating func receive(_ gossip: [GossipEntry], from sender: NodeIndex) {
+    mutating func receive(_ gossip: [GossipEntry], from sender: NodeIndex, addsNodes: Bool) {
         for entry in gossip {
             guard let index = nodes.index(of: entry.id) else {
                 removedNodes.noteMention(of: entry.id, by: sender, at: now)
-                addNode(gossiped: entry)
+                if addsNodes { addNode(gossiped: entry) }
                 continue
             }
             guard index != .myself, !nodes[index].isInHandshake else { continue }
@@ -109,7 +117,7 @@ extension ClusterState {
     }
 
     /// Adds a node that a member knows. It needs no handshake, because the gossip contains its id.
-    private mutating func addNode(gossiped entry: GossipEntry) {
+    mutating func addNode(gossiped entry: GossipEntry) {
         guard !entry.flags.contains(.withoutAddress), !entry.ip.isEmpty, entry.busPort != 0,
             !removedNodes.isBlocked(entry.id, at: now)
         else { return }
@@ -117,15 +125,17 @@ extension ClusterState {
             id: entry.id,
             shard: .random(using: &random),
             // `suspected` is dropped, because it is only the sender's view. This node has not tried to reach the new
-            // node.
-            flags: entry.flags.subtracting([.myself, .handshake, .suspected]),
+            // node. A MEET would join whichever node has the address.
+            flags: entry.flags.subtracting([.myself, .handshake, .suspected, .meet]),
             ip: entry.ip,
             busPort: entry.busPort,
             createdAt: now
         )
         node.setPorts(first: entry.port, second: entry.otherPort, onTLSBus: configuration.usesTLS)
         guard let index = nodes.insert(node) else { return }
+        readmitFormerMember(entry.id)
         announceNewNode(index)
+        if !slots.unresolved.isEmpty { deferred.slotMap = true }
         log(.verbose, "Gossip has added node \(entry.id) at \(entry.ip):\(entry.port)@\(entry.busPort)")
         deferred.save = true
     }

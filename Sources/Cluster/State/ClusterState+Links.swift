@@ -18,8 +18,10 @@ extension ClusterState {
 
     mutating func linkConnected(_ id: LinkID, localIP: String) {
         guard links.contains(id), let index = links[id].node else { return }
+        guard checkSecret(of: id, for: index) else { return }
         links[id].isConnected = true
         links[id].localIP = localIP
+        guard !nodes[index].isInHandshake else { return greet(index, on: id) }
         sendHeartbeat(nodes[index].flags.contains(.meet) ? .meet : .ping, on: id)
     }
 
@@ -93,7 +95,7 @@ extension ClusterState {
         if nodes[index].outbound == id { nodes[index].outbound = nil }
         if nodes[index].inbound == id {
             nodes[index].inbound = nil
-            nodes[index].handshakeRetry.noteInboundClosed(at: now)
+            nodes[index].handshakeRetry?.waitAgain(from: now)
         }
     }
 
@@ -137,8 +139,15 @@ extension ClusterState {
             flags: nodes[.myself].flags.union(primaryFailed),
             seesClusterFailing: health == .fail,
             traits: traits.union(paused),
-            handOver: handOverFlags.union(flags)
+            handOver: handOverFlags.union(flags),
+            membership: membershipMark
         )
+    }
+
+    /// Logs why a link is closed. Anyone can open links, so the number of these lines is limited.
+    mutating func warn(about id: LinkID, _ reason: String) {
+        let link = describe(id)
+        if let line = linkWarnings.admit("Closing the link \(link): \(reason)", at: now) { log(.warning, line) }
     }
 
     func describe(_ id: LinkID) -> String {

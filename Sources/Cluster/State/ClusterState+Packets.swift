@@ -20,7 +20,7 @@ extension ClusterState {
                 guard let packet = try links[id].inbox.next(upTo: longestPacket(on: id)) else { return }
                 receive(packet: packet, on: id)
             } catch {
-                log(.warning, "Closing the link \(describe(id)): \(error.text)")
+                warn(about: id, error.text)
                 return closeLink(id)
             }
         }
@@ -41,7 +41,11 @@ extension ClusterState {
         do throws(BusDecodingError) {
             let message = try BusMessage(decoding: packet)
             statistics.noteReceived(message.body.type, byteCount: packet.count)
-            guard droppedPackets?.matches(message.body.type) != true else { return }
+            guard droppedPackets?.matches(message.body.type) != true else {
+                if closesLinkOnDrop { closeLink(id) }
+                return
+            }
+            defer { if links.contains(id) { links[id].hasBroughtPacket = true } }
             switch message {
             case .full(let header, let body): receive(body, from: header, on: id)
             case .light(let body): receiveLight(body, on: id)
@@ -55,9 +59,10 @@ extension ClusterState {
     /// is known to belong to a member.
     private mutating func receiveLight(_ body: BusBody, on id: LinkID) {
         guard let index = links[id].node, !nodes[index].isInHandshake else {
-            log(.warning, "Closing the link \(describe(id)): a light \(body.type.name) came before a full message")
+            warn(about: id, "a light \(body.type.name) came before a full message")
             return closeLink(id)
         }
+        guard checkSecret(of: id, for: index) else { return }
         nodes[index].bytesReceived = now
         switch body {
         case .publish(let publication): receive(publication, sharded: false)
@@ -68,9 +73,11 @@ extension ClusterState {
     }
 
     private mutating func receive(_ body: BusBody, from header: BusHeader, on id: LinkID) {
-        let sender = member(named: header.sender)
+        let sender = recognize(header, on: id)
+        guard checkSecret(of: id, for: sender) else { return }
         if header.traits.contains(.extensions) { links[id].carriesExtensions = true }
         if let sender {
+            if !links[id].hasFormerSecret { noteSecret(of: sender) }
             if links[id].direction == .inbound { bind(id, to: sender) }
             adopt(header, from: sender)
             // Voters rely on having an epoch together with its slots. A heartbeat applies the claim after its checks.
@@ -90,21 +97,17 @@ extension ClusterState {
         case .authAck: if let sender { receiveVote(from: sender, header) }
         case .manualFailoverStart: if let sender { receiveManualFailoverStart(from: sender) }
         case .module(let message):
-            guard let sender, let message = HandOverMessage(message) else { return }  // This server has no modules.
-            receive(message, from: sender, header, on: id)
+            guard let sender else { return }
+            if let message = HandOverMessage(message) { return receive(message, from: sender, header, on: id) }
+            // Other messages are ignored, because this server has no modules.
+            if let readmission = Readmission(message) { _ = removedNodes.readmit(readmission.node, at: now) }
         }
-    }
-
-    /// The member with this id. Nil for an unknown id, for this node itself, and for nodes in handshake, whose ids are
-    /// temporary.
-    private func member(named id: NodeID) -> NodeIndex? {
-        guard let index = nodes.index(of: id), index != .myself, !nodes[index].isInHandshake else { return nil }
-        return index
     }
 
     /// Applies what a member's header says, for every message with a full header.
     mutating func adopt(_ header: BusHeader, from index: NodeIndex) {
         nodes[index].bytesReceived = now
+        nodes[index].holdsKeys = header.membership?.flags.contains(.holdsKeys)
         noteOffset(header.replicationOffset, of: index)
         nodes[index].leastOffsetAsPrimary =
             header.replicaOf == nil ? min(header.replicationOffset, nodes[index].leastOffsetAsPrimary ?? .max) : nil
@@ -140,37 +143,84 @@ extension ClusterState {
         member: NodeIndex?,
         on id: LinkID
     ) {
-        if type != .pong {
-            learnOwnAddress(from: id, type: type)
-            if type == .meet { receiveMeet(from: header, member: member, on: id) }
-            guard links.contains(id) else { return }  // `receiveMeet` may have closed the link.
-            // Unknown nodes get an answer too, because they need this node's id.
-            sendHeartbeat(.pong, on: id, leaseFlags(for: header, from: member))
-        }
+        if type != .pong { answer(heartbeat, as: type, from: header, member: member, on: id) }
+        guard links.contains(id) else { return }
         var sender = member
         if links[id].direction == .outbound, let index = links[id].node {
             // During a handshake, the peer does not know yet which node has opened the link.
             let isKnown = !nodes[index].isInHandshake
             if nodes[index].isInHandshake {
-                guard completeHandshake(of: index, with: header, on: id) else { return }
+                guard advanceHandshake(of: index, with: heartbeat, from: header, on: id) else { return }
                 sender = index
             } else if nodes[index].id != header.sender {
                 return loseAddress(of: index, answeredBy: header.sender)
             }
-            if type == .pong {
-                if isKnown { links[id].hasAnswered = true }
-                if let ping = nodes[index].pingSent { removedNodes.confirm(by: index, pingSent: ping) }
-                receivePong(from: index, header, on: id)
-            }
+            if type == .pong { receiveAnswer(header, from: index, isMember: sender != nil, wasKnown: isKnown, on: id) }
         }
         guard let sender else { return }
         nodes[sender].flags.remove(.meet)
         if type == .ping { learnAddress(of: sender, from: header, on: id) }
         guard adoptRole(of: sender, from: header) else { return }
+        // A link that only this node takes for open would stay, because the member's own PINGs show that it is alive.
+        if header.membership?.flags.contains(.lacksLink) == true, let link = nodes[sender].outbound, link != id,
+            now - links[link].createdAt > configuration.handshakeTimeout
+        {
+            closeLink(link)
+        }
+        if nodes[sender].hasIdentity { repeatFailure(for: sender, on: id) }
         adoptSlots(of: sender, from: header)
         resolveEpochCollision(with: sender, claiming: header.slots)
-        receive(heartbeat.gossip, from: sender)
+        // Without a cluster id, only a link from the sender shows that it has not left for another cluster.
+        let isInCluster =
+            header.membership != nil || nodes[sender].inbound != nil || nodes[sender].handshakeRetry != nil
+            || configuration.usesClassicMembership
+        receive(heartbeat.gossip, from: sender, addsNodes: isInCluster)
         receive(heartbeat.extensions, from: sender)
         if nodes.contains(sender) { followIfReplacedWithoutSlots(by: sender, from: header) }
+    }
+
+    /// Answers a PING or MEET. Unknown nodes get an answer too, because they need this node's id.
+    private mutating func answer(
+        _ heartbeat: Heartbeat,
+        as type: BusMessageType,
+        from header: BusHeader,
+        member: NodeIndex?,
+        on id: LinkID
+    ) {
+        let verdict = type == .meet ? receiveMeet(heartbeat, from: header, member: member, on: id) : []
+        guard links.contains(id) else { return }
+        if member == nil {
+            guard !admissions.isSilenced(header.sender, at: now) else { return closeLink(id) }
+            guard !isFormerMember(header) || type == .meet && header.membership != nil else {
+                return sendAnonymous(.pong, on: id)
+            }
+        }
+        if verdict != .refusesMeet { learnOwnAddress(from: id, type: type) }
+        sendHeartbeat(.pong, on: id, leaseFlags(for: header, from: member), mark: verdict)
+    }
+
+    /// Applies a PONG of the node `index` on the link to it.
+    ///
+    /// - Parameter isMember: false if the node has answered as one of another cluster.
+    private mutating func receiveAnswer(
+        _ header: BusHeader,
+        from index: NodeIndex,
+        isMember: Bool,
+        wasKnown: Bool,
+        on id: LinkID
+    ) {
+        if let sent = links[id].unansweredSince.first,
+            header.port == nodes[index].ports(onTLSBus: configuration.usesTLS).first
+        {
+            links[id].answeredPing = sent
+        }
+        if header.membership?.flags.contains(.refusesMeet) == true { nodes[index].handshakeRetry = nil }
+        guard isMember else {
+            links[id].unansweredSince = Array(links[id].unansweredSince.dropFirst())
+            return links[id].awaitsRecognition = true
+        }
+        if wasKnown, header.membership?.addressee != 0 { links[id].hasAnswered = true }
+        if let ping = nodes[index].pingSent { removedNodes.confirm(by: index, pingSent: ping) }
+        receivePong(from: index, header, on: id)
     }
 }

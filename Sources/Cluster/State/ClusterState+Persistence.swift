@@ -7,6 +7,7 @@ extension ClusterState {
             entries: nodes.indices.filter { !nodes[$0].isInHandshake }.map(entry(for:)),
             currentEpoch: currentEpoch,
             lastVoteEpoch: lastVoteEpoch,
+            identity: identity,
             handOvers: handOverRecord
         ).text(busUsesTLS: configuration.usesTLS)
     }
@@ -63,13 +64,6 @@ extension ClusterState {
         self.init(myself: myself, configuration: configuration, random: random, at: now)
         for entry in saved.entries where entry.id != own.id && !entry.flags.contains(.handshake) {
             let node = ClusterNode(restoring: entry, using: &self.random, at: now)
-            if node.ip.isEmpty, !entry.ip.isEmpty {
-                log(
-                    .warning,
-                    "nodes.conf has a host name for node \(entry.id) instead of an address: \(entry.ip). "
-                        + "That node must connect to this one first; CLUSTER MEET or cluster-seeds also connect them."
-                )
-            }
             if nodes.insert(node) == nil { log(.warning, "nodes.conf has more nodes than a cluster may") }
         }
         for entry in saved.entries {
@@ -87,6 +81,7 @@ extension ClusterState {
             nodes[primary].flags.insert(.attractsReplicas)
         }
         isOwnAddressOld = true
+        identity = saved.identity
         lastVoteEpoch = saved.lastVoteEpoch
         currentEpoch = nodes.indices.reduce(saved.currentEpoch) { max($0, nodes[$1].configEpoch) }
         replication.noteStart()
@@ -104,9 +99,7 @@ extension ClusterNode {
             id: entry.id,
             shard: entry.shard ?? .random(using: &random),
             flags: entry.flags,
-            // Redis also writes announced host names, and looks them up to connect. This server does not, because a
-            // lookup can take seconds.
-            ip: IPAddress.canonical(entry.ip) ?? "",
+            ip: AnnouncedText.host(entry.ip),
             port: entry.port,
             tlsPort: entry.tlsPort,
             busPort: entry.busPort,

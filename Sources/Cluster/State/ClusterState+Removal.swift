@@ -26,6 +26,15 @@ extension ClusterState {
         deferred.slotMap = true
     }
 
+    /// Ends the removal of a node that an administrator has met again, here and on the members that understand it.
+    mutating func readmit(_ id: NodeID) {
+        readmitFormerMember(id)
+        guard removedNodes.readmit(id, at: now) else { return }
+        for index in nodes.indices where nodes[index].hasIdentity {
+            if let link = nodes[index].outbound { send(.module(Readmission(node: id).message), on: link) }
+        }
+    }
+
     mutating func removeEverywhere(_ id: NodeID) {
         let members = nodes.indices.filter { $0 != .myself && !nodes[$0].isInHandshake }
         removedNodes.removeEverywhere(id, members: members, at: now)

@@ -62,7 +62,6 @@ extension ClusterState {
         for slot in nodes[sender].slots {
             setOwner(of: slot, to: !isCapable || header.slots.contains(slot) ? claimed : nil)
         }
-        repointOpenSlots(from: sender, to: claimed)
         deferred.durableSave = true
         return true
     }
@@ -93,6 +92,10 @@ extension ClusterState {
         endManualFailover()
         election = Election()
         let former = myself.replicaOf
+        // Redis does not know the open slots of the primary that it has replaced.
+        let keepsOpenSlots =
+            nodes[primary].shard == myself.shard && nodes[primary].flags.contains(.understandsLightPublish)
+        if !keepsOpenSlots { slots.closeAll() }
         if nodes[primary].shard == myself.shard {
             let hasAllData = myself.isPrimary && !isYielding && configuration.replicaWriteQuorum > 0
             replication.noteNewPrimary(at: position, upToDateAt: hasAllData ? now : replication.upToDateAt)
@@ -108,8 +111,6 @@ extension ClusterState {
         nodes[.myself].replicaOf = primary
         nodes[primary].flags.insert(.attractsReplicas)
         if let former { replicaLeft(former, except: .myself) }
-        slots.migrating = [:]
-        slots.importing = [:]
         log(.notice, "This node is a replica of node \(nodes[primary].id) now")
         deferred.durableSave = true
         deferred.healthCheck = true
@@ -160,6 +161,7 @@ extension ClusterState {
         becomePrimary(.myself)
         for slot in nodes[primary].slots { setOwner(of: slot, to: inherited.contains(slot) ? .myself : nil) }
         take(transfers)
+        inheritOpenSlots()
         votesSince = now
         survey.end()
         for index in nodes.indices { nodes[index].knowsRivalSince = nil }
@@ -177,6 +179,7 @@ extension ClusterState {
         election = Election()
         becomePrimary(.myself)
         nodes[.myself].shard = .random(using: &random)
+        slots.closeAll()
         add(.dropAllKeys)
     }
 

@@ -24,12 +24,21 @@ extension ClusterState {
 
     /// Handles the slots that have keys after the server has loaded its files. This node takes those without an owner,
     /// and deletes the keys of those that were moved to other nodes after the files were written.
-    public mutating func keysWereLoaded(of loaded: SlotSet, at now: Instant) {
-        guard myself.isPrimary else { return }
+    ///
+    /// - Parameter savedAt: when the files last had all data of this node. A replica with keys of its shard can be
+    ///   elected, unless that is too long ago.
+    public mutating func keysWereLoaded(of loaded: SlotSet, savedAt: Instant? = nil, at now: Instant) {
         self.now = now
+        if let primary = myself.replicaOf, loaded.overlaps(nodes[primary].slots), configuration.replicaWriteQuorum == 0
+        {
+            replication.noteFiles(savedAt: savedAt.map { min($0, now) })
+        }
+        guard myself.isPrimary, !loaded.isEmpty else { return }
+        restartWait?.hasLoadedKeys = true
         let loaded = loaded.subtracting(imports.slots)
         // Files that may be old prove no claim: a node that was not heard yet may have won the slots.
-        let unowned = isYielding ? SlotSet() : SlotSet(loaded.filter { slots.owner(of: $0) == nil })
+        let isDoubtful = restartWait.map { $0.rule != .protectsCopies } ?? false
+        let unowned = isDoubtful ? SlotSet() : SlotSet(loaded.filter { slots.owner(of: $0) == nil })
         let foreign = SlotSet(
             loaded.filter { (slots.owner(of: $0) ?? .myself) != .myself && slots.importing[$0] == nil }
         )
@@ -180,11 +189,5 @@ extension ClusterState {
         if slots.migrating[slot] != nil, nodes[claimant].shard != myself.shard { slots.migrating[slot] = nil }
         guard let source = slots.importing[slot], source != claimant else { return }
         slots.importing[slot] = nodes[claimant].shard == nodes[source].shard ? claimant : nil
-    }
-
-    /// After a failover, replaces `loser` by `winner` as the target or source of slots that are being moved.
-    mutating func repointOpenSlots(from loser: NodeIndex, to winner: NodeIndex) {
-        slots.migrating = slots.migrating.mapValues { $0 == loser ? winner : $0 }
-        slots.importing = slots.importing.mapValues { $0 == loser ? winner : $0 }
     }
 }

@@ -1,4 +1,4 @@
-// Applies `replica-write-quorum` to elections and restarts, so that no acknowledged write is lost when a primary dies.
+// Applies `replica-write-quorum` to elections, so that no acknowledged write is lost when a primary dies.
 //
 // The rules for elections here apply if some members cannot decide by a majority. `ClusterState+Positions` has the
 // others.
@@ -35,54 +35,5 @@ extension ClusterState {
             if let link = nodes[index].outbound { sendHeartbeat(.ping, on: link) }
         }
         return false
-    }
-}
-
-// MARK: After the restart of a primary
-
-extension ClusterState {
-    /// Whether this node waits to be replaced by a replica. Meanwhile, replicas must not synchronize from this node.
-    public var isYielding: Bool { yieldsUntil != nil }
-
-    /// With a write quorum, lets a replica replace this primary after a restart that may have lost changes that clients
-    /// know of.
-    ///
-    /// - Parameter trustsFiles: whether the files should have all changes. They are still compared with the replicas,
-    ///   because they may be those of a backup.
-    public mutating func yieldAfterRestart(trustsFiles: Bool = false) {
-        guard !isYielding, configuration.replicaWriteQuorum > 0, myself.isVotingPrimary, !shardMembers.isEmpty else {
-            return
-        }
-        self.trustsFiles = trustsFiles
-        yieldsUntil = now + (trustsFiles ? configuration.nodeTimeout : configuration.nodeTimeout * 4 + .seconds(2))
-        (deferred.healthCheck, deferred.durableSave) = (true, true)
-        guard !trustsFiles else { return }
-        log(
-            .notice,
-            "The last changes before the restart may be missing here, so a replica should replace this node "
-                + "(replica-write-quorum)"
-        )
-    }
-
-    /// Ends the wait for a replacement if this node has the best data. If some members lack the rules for that, this
-    /// node sends no packets, so that they declare it dead, and the wait ends with a timeout. Called at every tick.
-    mutating func endYielding() {
-        guard let end = yieldsUntil else { return }
-        guard myself.isVotingPrimary else { return stopYielding() }
-        guard !decidesByMajority else { return resumeIfBest(deadline: end) }
-        guard !trustsFiles else { return stopYielding() }
-        guard now >= end else { return }
-        stopYielding()
-        log(.warning, "No replica has replaced this node. It goes on with the data that it has loaded")
-    }
-
-    mutating func stopYielding() {
-        guard isYielding else { return }
-        let wasSilent = !takesPart
-        yieldsUntil = nil
-        survey.end()
-        report(obstacle: nil)
-        (deferred.healthCheck, deferred.save) = (true, true)
-        if wasSilent, takesPart { closeInboundLinks() }
     }
 }

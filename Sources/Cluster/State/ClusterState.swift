@@ -26,6 +26,11 @@ public struct ClusterState: Sendable {
     var heartbeatLimiter = HeartbeatRateLimiter()
     var removedNodes = RemovedNodes()
     var seedRetries = SeedRetries()
+    var seedAnswers = SeedAnswers()
+    var identity = Identity()
+    var admissions = Admissions()
+    var keyReport = KeyReport()
+    var linkWarnings = LogLimiter()
     var healthCheck = HealthCheck()
     /// Whether this node's address is from nodes.conf and may be outdated. The first PING or MEET from another node
     /// shows the current one.
@@ -53,12 +58,14 @@ public struct ClusterState: Sendable {
 
     var lease = Lease()
     var workersRespond = true
-    /// Until when this node waits for a replica to replace it, because its own data may be old; nil: it does not wait.
-    var yieldsUntil: Instant?
-    /// Whether the files of this yielding node should have all changes, so that it only waits for a comparison.
-    var trustsFiles = false
+    /// Nil unless this primary has restarted, and may have less data than a replica.
+    var restartWait: RestartWait?
+    /// The replicas that may have the only data of this shard, and have not answered since this primary restarted.
+    var lateCopies: [NodeID] = []
     /// The received packets that this node ignores, for tests; nil for none.
     public var droppedPackets: PacketFilter?
+    /// Whether such a packet closes its link.
+    public var closesLinkOnDrop = false
     var tickCount: UInt64 = 0
 
     var now: Instant
@@ -117,7 +124,7 @@ public struct ClusterState: Sendable {
     public var myself: ClusterNode { _read { yield nodes[.myself] } }
 
     /// Whether this node sends packets. If it sends none, the other nodes declare it dead.
-    var takesPart: Bool { workersRespond && (yieldsUntil == nil || trustsFiles || decidesByMajority) }
+    var takesPart: Bool { workersRespond && !playsDead }
 
     /// Applies an event. `settle` returns its effects.
     public mutating func handle(_ event: ClusterEvent, at now: Instant) {
@@ -127,10 +134,15 @@ public struct ClusterState: Sendable {
         case .linkConnected(let link, let localIP): linkConnected(link, localIP: localIP)
         case .linkClosed(let link): linkClosed(link)
         case .linkOverflowed(let link): linkOverflowed(link)
+        case .linkRefused(let link): refuseLink(link)
+        case .linkHasFormerSecret(let link): if links.contains(link) { links[link].hasFormerSecret = true }
+        case .secretChanged(let outdated): changeSecret(outdating: outdated)
+        case .holdsKeys(let holdsKeys): keyReport.holdsKeys = holdsKeys
         case .received(let bytes, let link): receive(bytes, on: link)
         case .configured(let configuration):
+            let wasAnnounced = self.configuration.announcedIP
             self.configuration = configuration.bounded()
-            applyConfiguration()
+            applyConfiguration(replacing: wasAnnounced)
         case .workersRespond(let workersRespond): setWorkersRespond(workersRespond)
         case .resolved(let seed, let addresses): resolved(seed, addresses)
         case .replicationOffset(let offset):
@@ -140,7 +152,7 @@ public struct ClusterState: Sendable {
             requestVotesIfCaughtUp()
         case .upToDate(let time): noteUpToDate(at: time)
         case .history(let history): replication.history = history
-        case .loaded(let history, let offset): replication.noteLoaded(history: history, offset: offset)
+        case .loaded(let history, let offset): noteLoaded(history: history, offset: offset)
         case .writesPaused(let offset): writesPaused(at: offset)
         }
     }
@@ -152,6 +164,10 @@ public struct ClusterState: Sendable {
         if deferred.election || deferred.slotMap && election.rank.amongShards > 0 { advanceElection() }
         if deferred.slotMap { deferred.handOver = true }
         while deferred.handOver { advanceHandOvers() }
+        if deferred.changesViews {
+            foundClusterIfNeeded()
+            resolveOpenSlots()
+        }
         if deferred.healthCheck { updateHealth() }
         if deferred.pongBroadcast { broadcastPong() }
         if deferred.save || deferred.durableSave {
@@ -188,7 +204,7 @@ public struct ClusterState: Sendable {
     }
 
     /// Updates this node's own entry from the configuration.
-    private mutating func applyConfiguration() {
+    private mutating func applyConfiguration(replacing formerAnnouncedIP: String = "") {
         let former = nodes[.myself]
         var myself = former
         if !configuration.announcedIP.isEmpty { myself.ip = configuration.announcedIP }
@@ -206,6 +222,8 @@ public struct ClusterState: Sendable {
         let hasMoved =
             (former.ip, former.port, former.tlsPort, former.busPort)
             != (myself.ip, myself.port, myself.tlsPort, myself.busPort)
+        if configuration.announcedIP.isEmpty, !formerAnnouncedIP.isEmpty { isOwnAddressOld = true }
+        if hasMoved || configuration.announcedIP != formerAnnouncedIP { announceAddress() }
         if hasMoved || former.announcement != myself.announcement || former.flags != myself.flags {
             deferred.pongBroadcast = true
         }

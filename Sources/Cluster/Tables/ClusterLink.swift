@@ -27,6 +27,15 @@ public struct ClusterLink: Sendable {
     var carriesExtensions = false
     /// Whether the peer has sent a PONG on this link after the handshake, and so knows which node opened the link.
     var hasAnswered = false
+    /// When the last PING or MEET was sent that the expected node has answered, with the expected port for clients.
+    var answeredPing: Instant?
+    /// Whether the expected node has answered as a node of another cluster, because it does not know this node yet.
+    var awaitsRecognition = false
+    /// Whether a packet on this link has shown that its sender is a member. A node closes its links when it leaves.
+    var isFromMember = false
+    var hasBroughtPacket = false
+    /// Whether the other end has shown only a former `cluster-secret`, or none.
+    var hasFormerSecret = false
     /// Whether a `ContactQuery` was sent on this link to find out if the peer answers them.
     var hasTriedContactQuery = false
     var inbox = BusInbox()

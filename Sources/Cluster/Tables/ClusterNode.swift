@@ -75,7 +75,13 @@ public struct ClusterNode: Sendable {
     /// The link that the other node opened to this one.
     var inbound: LinkID?
     var connectedAt: Instant?
-    var handshakeRetry: HandshakeRetry
+    /// Nil unless the node is in handshake.
+    var handshake: Handshake?
+    var handshakeRetry: HandshakeRetry?
+    /// Whether the node has keys; nil if it has not told.
+    var holdsKeys: Bool?
+    /// Whether the node has shown this node's present `cluster-secret`.
+    var knowsSecret = false
 
     init(
         id: NodeID,
@@ -90,7 +96,6 @@ public struct ClusterNode: Sendable {
         (self.id, self.shard, self.flags) = (id, shard, flags)
         (self.ip, self.port, self.tlsPort, self.busPort) = (ip, port, tlsPort, busPort)
         self.createdAt = createdAt
-        handshakeRetry = HandshakeRetry(at: createdAt)
     }
 
     /// Frees the record's slots, announcement and failure reports. Called when the node is removed from the table.
@@ -105,6 +110,8 @@ public struct ClusterNode: Sendable {
     public var isFailed: Bool { flags.contains(.failed) }
     public var isSuspected: Bool { flags.contains(.suspected) }
     public var isInHandshake: Bool { flags.contains(.handshake) }
+    /// Whether the node is known to follow the rules of docs/membership.md.
+    var hasIdentity: Bool { holdsKeys != nil }
     /// Whether the node is known to follow the rules of docs/hand-over.md.
     var hasMajorityRules: Bool { handOverFlags?.contains(.isCapable) == true }
     /// Whether the node has offered its role in its present epoch, because it may have lost changes.
@@ -129,6 +136,13 @@ public struct ClusterNode: Sendable {
 
     /// The addresses and ports for clients.
     public var endpoint: NodeEndpoint {
-        NodeEndpoint(id: id, ip: ip, port: port, tlsPort: tlsPort, announcement: announcement)
+        NodeEndpoint(
+            id: id,
+            ip: ip,
+            port: port,
+            tlsPort: tlsPort,
+            announcement: announcement,
+            isMyself: flags.contains(.myself)
+        )
     }
 }

@@ -9,4 +9,9 @@ extension NodeTable {
 
     /// The replicas of a primary, in the order in which they became known.
     func replicas(of primary: NodeIndex) -> [NodeIndex] { indices.filter { self[$0].replicaOf == primary } }
+
+    /// Sorts nodes for a reply, so that all nodes give the same one: primaries first, then by id.
+    func sorted(_ indices: [NodeIndex]) -> [NodeIndex] {
+        indices.sorted { (self[$0].isPrimary ? 0 : 1, self[$0].id) < (self[$1].isPrimary ? 0 : 1, self[$1].id) }
+    }
 }

@@ -15,6 +15,10 @@ struct SlotTable: Sendable {
     var migrating: [Int: NodeIndex] = [:]
     /// The slots that are being moved to this node with CLUSTER SETSLOT, each with its source.
     var importing: [Int: NodeIndex] = [:]
+    /// Open slots that the primary has named, until the nodes at their other ends are known here.
+    var unresolved = OpenSlots()
+    /// Imports that the primary has finished, until its claim arrives on the bus.
+    var finishedImports = SlotSet()
     /// Slots that their owner does not claim any more. The next node that claims one gets it, whatever its epoch.
     var unclaimed = SlotSet()
 
@@ -26,6 +30,18 @@ struct SlotTable: Sendable {
         assignedCount += (owner == nil ? 0 : 1) - (owners[slot] == SlotTable.noOwner ? 0 : 1)
         owners[slot] = owner?.rawValue ?? SlotTable.noOwner
         unclaimed.remove(slot)
+    }
+
+    var hasOpenSlots: Bool { !migrating.isEmpty || !importing.isEmpty || !unresolved.isEmpty }
+
+    mutating func close(_ slot: Int) {
+        (migrating[slot], importing[slot]) = (nil, nil)
+        (unresolved.migrating[slot], unresolved.importing[slot]) = (nil, nil)
+        finishedImports.remove(slot)
+    }
+
+    mutating func closeAll() {
+        (migrating, importing, unresolved, finishedImports) = ([:], [:], OpenSlots(), SlotSet())
     }
 
     func checkInvariants(_ nodes: NodeTable) {

@@ -57,7 +57,7 @@ extension ClusterState {
         var views: [SlotRangeView] = []
         // A client cannot use a replica that is dead or has no data yet.
         let useful = nodes.indices.filter { nodes[$0].isReplica && !nodes[$0].isFailed && offset(of: $0) != 0 }
-        let replicas = Dictionary(grouping: useful) { nodes[$0].replicaOf }
+        let replicas = Dictionary(grouping: nodes.sorted(useful)) { nodes[$0].replicaOf }
         var start = 0
         while start < slotCount {
             let owner = slots.owner(of: start)
@@ -72,20 +72,23 @@ extension ClusterState {
         return views
     }
 
-    /// CLUSTER SHARDS: one shard for each shard id, even without a primary, in the order in which they became known.
+    /// CLUSTER SHARDS: one shard for each shard id, even without a primary. They are in the order of their
+    /// slots, and those without slots follow in the order of their first nodes.
     public var shards: [ShardView] {
         var order: [ShardID] = []
         var members: [ShardID: [NodeIndex]] = [:]
-        for index in nodes.indices where !nodes[index].isInHandshake {
+        for index in nodes.sorted(nodes.indices) where !nodes[index].isInHandshake {
             let shard = nodes[index].shard
             if members[shard] == nil { order.append(shard) }
             members[shard, default: []].append(index)
         }
-        return order.map { shard in
+        let views = order.map { shard in
             let members = members[shard] ?? []
             let slots = members.reduce(into: SlotSet()) { $0.formUnion(nodes[$1].slots) }
             return ShardView(id: shard, slots: slots.ranges, nodes: members.map(nodeView))
         }
+        return views.filter { !$0.slots.isEmpty }.sorted { $0.slots[0].lowerBound < $1.slots[0].lowerBound }
+            + views.filter(\.slots.isEmpty)
     }
 
     private func nodeView(_ index: NodeIndex) -> NodeView {
@@ -156,6 +159,8 @@ extension ClusterState {
         add("total_cluster_links_buffer_limit_exceeded", statistics.overflowedLinks)
         add("cluster_topology_hash", topologyText)
         add("cluster_forget_pending", removedNodes.unconfirmedCount)
+        for (name, value) in membershipFields { add(name, value) }
+        add("cluster_secret_refusals", statistics.refusedLinks)
         for (name, value) in trafficFields { add(name, value) }
         for (name, value) in handOverFields { add(name, value) }
         return text

@@ -26,8 +26,8 @@ extension Executor {
         if call.isObserved || lateReply != nil { call.mustHandleWaits = true }
     }
 
-    /// Runs the queued commands from `start` on. Stops after MIGRATE, because the next commands may depend on its
-    /// result, which another thread sends later.
+    /// Runs the queued commands from `start` on. Stops after a command whose effect another thread carries out,
+    /// such as MIGRATE or REPLICAOF, because the next commands may depend on it.
     private func runQueue(_ transaction: Transaction, from start: Int, _ session: Session) {
         isInTransaction = true
         let exec = session.lastCommand
@@ -41,8 +41,7 @@ extension Executor {
                 continue
             }
             performInside(queued.command, queued.arguments.arguments, session)
-            if isTransactionPaused {
-                isTransactionPaused = false
+            if exchange(&isTransactionPaused, with: false), index + 1 < transaction.queued.count {
                 lateReply?.rest = pause(transaction, before: index + 1)
                 return
             }
@@ -77,10 +76,10 @@ extension Executor {
         return isLost ? redirection(of: command, arguments, session, by: slotMap) : nil
     }
 
-    /// Makes other clients wait for the keys of the commands that have not run yet.
+    /// Makes other clients wait for all keys of the transaction, so that they do not see a part of its changes.
     private func pause(_ transaction: Transaction, before next: Int) -> PausedTransaction {
         var keys: [[UInt8]] = []
-        for queued in transaction.queued[next...] {
+        for queued in transaction.queued {
             let arguments = queued.arguments.arguments
             queued.command.forEachKey(in: arguments) { keys.append(arguments[$0].array) }
         }

@@ -47,11 +47,21 @@ extension Executor {
         if resizesTables { run { $0.rehashSlice(budget: Self.movedEntries) } }
         run { $0.collectGarbage(budget: Self.freedBlocks) }
         run { $0.collectReturnedBlocks(atMost: Self.freedBlocks) }
-        run { $0.releaseMemory(budget: 1) }
+        run { keyspace in
+            if core.isClusterEnabled { core.occupancy.note(partition, hasKeys: keyspace.totalCount > 0) }
+            return keyspace.releaseMemory(budget: 1)
+        }
         if remembersTooManyKeys, result != .busy {
             _ = tryWithPartitions(.only(partition)) { limitTracking(in: partition) }
         }
         return result
+    }
+
+    /// Updates `Core.occupancy` at once. All partitions must be locked.
+    public func updateOccupancy() {
+        for partition in 0..<core.partitions.count {
+            core.occupancy.note(partition, hasKeys: call.keyspace(ofSlot: partition).totalCount > 0)
+        }
     }
 
     /// Does a slice of the partition's defragmentation pass.

@@ -307,9 +307,12 @@ extension Executor {
 extension Call {
     /// Leaves a gap in the reply for a part that another thread writes and sends with the ticket as `Message.answer`.
     ///
-    /// - Parameter pausesTransaction: whether the next command of a transaction must wait for this part.
+    /// - Parameter pausesTransaction: whether the next command of a transaction must wait for this part, because it
+    ///   must see the effect of this command. A script always waits.
     public func leaveGap(pausesTransaction: Bool = false) -> Ticket {
-        if pausesTransaction, executor.isInTransaction { executor.isTransactionPaused = true }
+        if pausesTransaction, executor.isInTransaction, !executor.isInScript, !executor.isReplaying {
+            executor.isTransactionPaused = true
+        }
         return executor.leaveGap()
     }
 }

@@ -18,10 +18,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     let port: ClusterPort
     private let poller: Poller
     private var configuration: Configuration
-    private var sockets: [LinkID: BusSocket] = [:] { didSet { port.linkCount = sockets.count } }
-    private var listeners: [Int32] = []
-    /// Whether connections wait for a free descriptor. The poller does not report these connections again.
-    private var isAcceptingLate = false
+    private lazy var network = BusNetwork(self, node, port, configuration)
     private let file: NodesFile
     private var mail: [ClusterRequest] = []
     private let reply = ReplyBuffer()
@@ -39,10 +36,11 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// plus this offset. So no peer seems dead when someone sets the wall clock. The time since boot includes
     /// suspensions of the machine, so a lease can expire during one.
     private let clockOffset: Int64
-    private var received = [UInt8](repeating: 0, count: 64 * 1024)
-
-    /// Smaller tokens are those of listening sockets.
-    private static let firstLinkToken: UInt64 = 1 << 16
+    /// The primary that this node copies; nil on a primary.
+    private var source: ReplicationSource?
+    /// Whether an effect has given the first worker a task since the last request began.
+    private var hasBusyWorker = false
+    private var tickCount = 0
 
     /// - Parameter file: nodes.conf, locked for this process.
     init(
@@ -66,29 +64,17 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     var now: Instant { Instant(milliseconds: Clock.bootMilliseconds() + clockOffset) }
 
     func configure(_ configuration: Configuration) {
+        network.configure(configuration)
+        let changesPort = configuration.tls.encryptsReplication != self.configuration.tls.encryptsReplication
         self.configuration = configuration
         state.handle(.configured(ClusterConfiguration(configuration)), at: now)
+        if changesPort, let source { follow(source) }
     }
 
     // MARK: The loop
 
-    /// Listens on the bus port, and carries out the first effects. Call this before the thread runs.
-    func open(hosts: [String], port: Int, _ options: ListeningOptions) throws(SystemError) {
-        for host in hosts {
-            let listener: Int32
-            do throws(SystemError) {
-                listener = try Socket.listen(
-                    host: host.hasPrefix("-") ? String(host.dropFirst()) : host,
-                    port: port,
-                    options
-                )
-            } catch {
-                if host.hasPrefix("-"), error.isAboutMissingAddress { continue }
-                throw error
-            }
-            listeners.append(listener)
-            _ = poller.watch(listener, token: UInt64(listeners.count), for: .readable)
-        }
+    /// Carries out the first effects. Call this before the thread runs.
+    func open() {
         handleMessages()
         settle()
         file.sync()
@@ -106,11 +92,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             reportPosition()
             for index in 0..<count {
                 guard let (token, readiness) = poller.event(at: index) else { continue }
-                if token < Self.firstLinkToken {
-                    acceptLinks(listeners[Int(token) - 1])
-                } else {
-                    handle(LinkID(rawValue: token - Self.firstLinkToken), readiness)
-                }
+                network.handle(token, readiness)
             }
             settle()
         }
@@ -130,44 +112,55 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             }
             state.handle(.workersRespond(change.isAlive), at: now)
         }
-        if isAcceptingLate {
-            isAcceptingLate = false
-            listeners.forEach(acceptLinks)
-        }
-        port.unsentByteCount = sockets.values.reduce(0) { $0 + $1.allocatedByteCount }
+        network.tick()
+        tickCount += 1
+        if tickCount % 20 == 0, source != nil, node.replication.status.isUpToDate { node.storage.noteFilesAreCurrent() }
         state.handle(.tick, at: now)
     }
 
     /// 0 while the node has no usable data, so that CLUSTER SLOTS sends no clients here. With `replica-write-quorum`, the
     /// other replicas need the true offset to tell whether they may be elected.
-    private var announcedOffset: UInt64 {
+    private func announcedOffset(_ status: PrimaryLinkStatus) -> UInt64 {
         node.storage.lacksData && configuration.replicaWriteQuorum == 0
-            ? 0 : UInt64(clamping: node.storage.changeLog.endOffset)
+            ? 0 : UInt64(clamping: status.divergence.intactOffset ?? node.storage.changeLog.endOffset)
     }
 
     /// Reports the offset and history of the data, and when this replica last had all data of its primary.
     private func reportPosition() {
         let status = node.replication.status  // This comes first, so that the offset is not older.
-        let offset = announcedOffset
+        let offset = announcedOffset(status)
+        state.handle(.holdsKeys(node.core.occupancy.hasKeys), at: now)
         state.handle(.history(ReplicationHistory.number(of: node.storage.changeLog.history.id)), at: now)
         state.handle(.replicationOffset(offset), at: now)
         guard roleChangeCount == 0, let time = status.upToDateAt, offset >= status.catchUpOffset else { return }
         state.handle(.upToDate(now - .milliseconds(max(0, Clock.unixMilliseconds() - time))), at: now)
     }
 
-    /// Carries out the requests of workers. The effects of a request are carried out before its reply is sent. Effects
-    /// that need another thread, such as deleting keys, are only started.
+    /// Carries out the requests of workers. The effects of a request are carried out before its reply is sent. So a
+    /// reply passes through the first worker if that has to change the role or delete the keys.
     private func handleMessages() {
         port.mailbox.takeAll(swapping: &mail)
         for request in mail {
-            reply.version = request.version
+            (reply.version, hasBusyWorker) = (request.version, false)
             request.body(self, reply)
             settle()
             if request.holdsWrites { node.core.conditions.change { $0.decisionCount -= 1 } }
-            if let ticket = request.ticket { node.core.post(.answer(ticket, reply.unsent.array), to: ticket.worker) }
+            finish(request, with: reply.unsent.array)
             reply.clear()
         }
         mail.removeAll(keepingCapacity: true)
+    }
+
+    private func finish(_ request: ClusterRequest, with reply: [UInt8]) {
+        guard let ticket = request.ticket else { return }
+        let answer: @Sendable () -> Void = { [core = node.core] in core.post(.answer(ticket, reply), to: ticket.worker)
+        }
+        let followUp = reply.first == UInt8(ascii: "-") ? nil : request.followUp
+        guard followUp != nil || hasBusyWorker else { return answer() }
+        // The first worker may be the one whose script waits for the reply.
+        if request.isFromScript { answer() }
+        let last: @Sendable () -> Void = { if !request.isFromScript { answer() } }
+        node.core.post(.perform { executor in followUp.map { $0(executor, last) } ?? last() }, to: 0)
     }
 
     // MARK: Effects
@@ -192,16 +185,16 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             if durably { file.sync() }
         case .syncNodesConfiguration: file.syncInBackground()
         case .publishSlotMap: node.publish(state.slotMap)
-        case .openLink(let link, let ip, let port): open(link, ip, Int(port))
+        case .openLink(let link, let ip, let port): network.open(link, to: ip, port: Int(port))
         case .resolve(let seed): resolve(seed)
-        case .closeLink(let link): sockets.removeValue(forKey: link)?.close(poller)
-        case .send(let bytes, let link): send(bytes, on: link)
+        case .closeLink(let link): network.close(link)
+        case .send(let bytes, let link): network.send(bytes, on: link)
         case .dropKeys(let slots): node.core.dropKeys(of: slots, node.log)
-        case .dropAllKeys: node.dropAllKeys()
+        case .dropAllKeys:
+            hasBusyWorker = true
+            node.dropAllKeys()
         case .deliver(let publication, let sharded): node.core.deliver(publication, sharded: sharded)
-        case .becomeReplica(let source):
-            let port = configuration.tls.encryptsReplication ? source.tlsPort : source.port
-            follow(SocketAddress(host: source.ip, port: Int(port)))
+        case .becomeReplica(let source): follow(source)
         case .startPromotion: follow(nil)
         case .pauseWrites(let until): pauseWrites(until: until)
         case .resumeWrites: node.resumeWrites()
@@ -227,9 +220,12 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         }
     }
 
-    private func follow(_ primary: SocketAddress?) {
+    private func follow(_ source: ReplicationSource?) {
+        (self.source, hasBusyWorker) = (source, true)
+        let usesTLS = configuration.tls.encryptsReplication
+        let primary = source.map { SocketAddress(host: $0.ip, port: Int(usesTLS ? $0.tlsPort : $0.port)) }
         roleChangeCount += 1
-        node.replication.follow(primary) { [self] in
+        node.replication.follow(primary, nodeID: source?.id) { [self] in
             port.tell { [self] _ in
                 roleChangeCount -= 1
                 // The slot map is published by now. It shows which imports of the former primary this node has won.
@@ -246,133 +242,16 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         }
     }
 
-    // MARK: Links
+    // MARK: For requests
 
-    private func open(_ link: LinkID, _ ip: String, _ port: Int) {
-        do throws(SystemError) {
-            let transport = try node.encryption.clusterConnector(configuration).connect(host: ip, port: port)
-            sockets[link] = BusSocket(transport, isConnecting: true)
-            _ = poller.watch(transport.file, token: link.rawValue + Self.firstLinkToken)
-        } catch {
-            node.log.debug("Unable to connect to Cluster Node [\(ip)]:\(port) -> \(error.reason)")
-            state.handle(.linkClosed(link), at: now)
-        }
-    }
+    func sendBuffer(of link: LinkID) -> (used: Int, allocated: Int) { network.sendBuffer(of: link) }
 
-    private func acceptLinks(_ listener: Int32) {
-        do throws(SystemError) {
-            while let file = try Socket.accept(listener) {
-                if configuration.tls.encryptsCluster {
-                    node.encryption.secureLink(file) { transport in self.port.tell { _ in self.adopt(transport) } }
-                } else {
-                    adopt(Transport(file: file))
-                }
-            }
-        } catch {
-            isAcceptingLate = true
-        }
-    }
-
-    private func adopt(_ transport: Transport) {
-        let file = transport.file
-        guard let peer = Socket.peer(of: file), let local = Socket.local(of: file) else { return transport.close() }
-        Socket.tune(file, keepAlive: max(2, configuration.clusterNodeTimeoutMilliseconds / 500))
-        let link = state.acceptLink(peerIP: peer.host, localIP: local.host, at: now)
-        sockets[link] = BusSocket(transport, isConnecting: false)
-        _ = poller.watch(file, token: link.rawValue + Self.firstLinkToken)
-        if transport.tls != nil { handle(link, .readable) }
-    }
-
-    private func handle(_ link: LinkID, _ readiness: Poller.Readiness) {
-        guard let socket = sockets[link] else { return }
-        if socket.isConnecting {
-            guard readiness.contains(.writable) || readiness.contains(.failed) else { return }
-            let code = Socket.pendingError(socket.transport.file)
-            guard code == 0 else { return drop(link) }
-            socket.isConnecting = false
-            let local = Socket.local(of: socket.transport.file)?.host ?? ""
-            state.handle(.linkConnected(link, localIP: local), at: now)
-        }
-        if readiness.contains(.writable), !socket.flush() { return drop(link) }
-        if readiness.contains(.readable) || readiness.contains(.peerClosed) || readiness.contains(.failed) {
-            receive(link, socket)
-            // Packets may have waited for the end of the handshake.
-            if socket.transport.tls != nil, sockets[link] === socket, !socket.flush() { drop(link) }
-        }
-    }
-
-    private func receive(_ link: LinkID, _ socket: BusSocket) {
-        while sockets[link] === socket {
-            let count = socket.transport.receive(into: &received)
-            if count < 0, errno == EINTR { continue }
-            if count < 0, errno == EAGAIN { return }
-            guard count > 0 else { return drop(link) }
-            state.handle(.received(Array(received[..<count]), on: link), at: now)
-            settle()
-        }
-    }
-
-    private func drop(_ link: LinkID) {
-        if let error = sockets[link]?.transport.tls?.error { node.log.verbose("Cluster bus: \(error)") }
-        sockets.removeValue(forKey: link)?.close(poller)
-        state.handle(.linkClosed(link), at: now)
-    }
-
-    private func send(_ bytes: [UInt8], on link: LinkID) {
-        guard let socket = sockets[link] else { return }
-        guard socket.send(bytes) else { return drop(link) }
-        let limit = configuration.clusterLinkSendBufferLimit
-        if limit > 0, socket.unsentByteCount > limit { state.handle(.linkOverflowed(link), at: now) }
-    }
-
-    /// Returns the number of bytes that wait to be sent on a link, and the capacity of their buffer.
-    func sendBuffer(of link: LinkID) -> (used: Int, allocated: Int) {
-        sockets[link].map { ($0.unsentByteCount, $0.allocatedByteCount) } ?? (0, 0)
+    var infoText: String {
+        let pendingCount = network.hasSecret ? state.membersWithoutSecretCount : 0
+        return state.infoText + "cluster_secret_enabled:\(network.hasSecret ? 1 : 0)\r\n"
+            + "cluster_secret_pending:\(pendingCount)\r\n"
     }
 
     /// Returns the text of CLUSTER NODES.
     func nodesText(for view: ClientView) -> String { nodesText.text(of: state, for: view) }
-}
-
-/// The socket of one link. Thread: the cluster's.
-final class BusSocket {
-    let transport: Transport
-    var isConnecting: Bool
-    /// Bytes that the socket did not take at once. The buffer exists only while it is needed.
-    private var pending: ReplyBuffer?
-
-    init(_ transport: Transport, isConnecting: Bool) {
-        self.transport = transport
-        self.isConnecting = isConnecting
-    }
-
-    var unsentByteCount: Int { pending?.count ?? 0 }
-    var allocatedByteCount: Int { pending?.allocatedByteCount ?? 0 }
-
-    /// Sends `bytes` after all earlier ones. Returns false if the connection is broken.
-    func send(_ bytes: [UInt8]) -> Bool {
-        let buffer = pending ?? ReplyBuffer(capacity: max(4096, bytes.count))
-        bytes.withBytes { buffer.append($0) }
-        pending = buffer
-        return isConnecting || flush()
-    }
-
-    func flush() -> Bool {
-        guard let pending else { return true }
-        while !pending.isEmpty {
-            let count = transport.send(pending.unsent)
-            if count < 0 {
-                if errno == EINTR { continue }
-                return errno == EAGAIN
-            }
-            pending.didSend(count)
-        }
-        self.pending = nil
-        return true
-    }
-
-    func close(_ poller: Poller) {
-        poller.unwatch(transport.file)
-        transport.close()
-    }
 }

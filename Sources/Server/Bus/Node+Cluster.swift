@@ -23,12 +23,20 @@ extension Node {
 
     /// Tells the cluster's thread which slots have keys after loading. That thread may assign some of these slots to
     /// this node, and has the keys deleted in slots that other nodes own.
-    func reportLoadedSlots() {
+    ///
+    /// - Parameter savedAt: when the files were last known to be complete, in Unix milliseconds.
+    func reportLoadedSlots(savedAt: Int64?) {
         guard let cluster else { return }
+        let age = storage.loading.withLock { $0.hasFailedChange } ? nil : savedAt.map { Clock.unixMilliseconds() - $0 }
         core.onFirstWorker { executor in
             executor.withPartitions(executor.core.partitions.all) {
                 let slots = SlotSet(executor.call.keyspaces.flatMap { $0.slotsWithKeys })
-                if !slots.isEmpty { cluster.tell { $0.state.keysWereLoaded(of: slots, at: $0.now) } }
+                executor.updateOccupancy()
+                guard !slots.isEmpty else { return }
+                cluster.tell { context in
+                    let now = context.now
+                    context.state.keysWereLoaded(of: slots, savedAt: age.map { now - .milliseconds($0) }, at: now)
+                }
             }
         }
     }
@@ -123,7 +131,8 @@ extension Node {
             }
             return ClusterThread(node: self, port: port, file: file, state: state, clockOffset: offset, configuration)
         } catch {
-            log.warning("Unrecoverable error: corrupted or unreadable cluster config file \(path): \(error)")
+            let reason = (error as? NodesConfigurationError)?.text ?? "\(error)"
+            log.warning("Unrecoverable error: corrupted or unreadable cluster config file \(path): \(reason)")
             exit(1)
         }
     }

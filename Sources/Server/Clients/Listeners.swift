@@ -1,10 +1,10 @@
-// The sockets on which the node listens for clients.
+// The sockets on which the node listens for clients, or for the cluster bus.
 
 internal import Configuration
 internal import Glibc
 internal import Synchronization
 
-/// Thread: any. The first worker gets the events of new connections.
+/// Thread: any. The thread of the poller gets the events of new connections.
 final class Listeners: Sendable {
     enum Kind { case tcp, tls, unix }
 
@@ -33,6 +33,9 @@ final class Listeners: Sendable {
         }
         return try result.get()
     }
+
+    /// Whether other machines can reach one of the sockets.
+    var areExposed: Bool { listeners.withLock { $0.contains { Socket.local(of: $0.file)?.isLoopback == false } } }
 
     func add(_ files: [Int32], kind: Kind) {
         listeners.withLock { listeners in

@@ -20,13 +20,17 @@ extension Call {
 
     /// Runs `part` on every worker, and then calls `write` to write the reply. With several workers, the reply is sent
     /// later, when all of them have answered.
+    ///
+    /// - Parameter pausesTransaction: whether the next command of a transaction may depend on what `part` changes.
     func askWorkers<Part: Sendable>(
+        pausesTransaction: Bool = false,
         _ part: @escaping @Sendable (Worker) -> Part,
         _ write: @escaping ([Part], ReplyBuffer) -> Void
     ) {
         let own = part(worker)
         guard node.workers.count > 1 else { return write([own], reply) }
-        let answers = Answers(from: node.workers.count, version: reply.version, ticket: leaveGap(), write)
+        let ticket = leaveGap(pausesTransaction: pausesTransaction)
+        let answers = Answers(from: node.workers.count, version: reply.version, ticket: ticket, write)
         answers.add(own, of: worker.index)
         let (core, home) = (node.core, worker.index)
         // A script keeps its partitions locked while it waits for the reply. Other workers may be waiting for these
@@ -54,24 +58,44 @@ extension Call {
 
     /// Calls `body` on the cluster thread to write the reply.
     ///
-    /// - Parameter holdsWrites: whether `body` depends on which keys exist. If so, writes wait until `body` has run.
+    /// - Parameters:
+    ///   - isChange: whether `body` changes the cluster, so that the next command of a transaction must wait for it.
+    ///   - holdsWrites: whether `body` depends on which keys exist. If so, writes wait until `body` has run.
     func askCluster(
+        isChange: Bool = false,
         holdsWrites: Bool = false,
+        followUp: ClusterRequest.FollowUp? = nil,
         _ body: @escaping @Sendable (any ClusterContext, ReplyBuffer) -> Void
     ) throws(CommandError) {
         try requireCluster()
         if holdsWrites { executor.beginDecision() }
         node.cluster?.mailbox.post(
-            ClusterRequest(ticket: leaveGap(), version: reply.version, holdsWrites: holdsWrites, body: body)
+            ClusterRequest(
+                ticket: leaveGap(pausesTransaction: isChange),
+                version: reply.version,
+                holdsWrites: holdsWrites,
+                isFromScript: executor.isInScript,
+                followUp: followUp,
+                body: body
+            )
         )
+    }
+
+    /// Like `askCluster`, for a reply with addresses of nodes.
+    func askClusterForView(
+        _ body: @escaping @Sendable (any ClusterContext, ClientView, ReplyBuffer) -> Void
+    ) throws(CommandError) {
+        let (view, localIP) = (client.view, client.isUnixSocket ? "127.0.0.1" : client.local.host)
+        try askCluster { context, reply in body(context, context.state.view(view, connectedTo: localIP), reply) }
     }
 
     /// Calls `body` on the cluster thread to change the cluster. Replies with OK, or with the error that `body` throws.
     func administer(
         holdsWrites: Bool = false,
+        followUp: ClusterRequest.FollowUp? = nil,
         _ body: @escaping @Sendable (any ClusterContext) throws(ClusterError) -> Void
     ) throws(CommandError) {
-        try askCluster(holdsWrites: holdsWrites) { context, reply in
+        try askCluster(isChange: true, holdsWrites: holdsWrites, followUp: followUp) { context, reply in
             do throws(ClusterError) {
                 try body(context)
                 reply.ok()

@@ -288,7 +288,7 @@ enum ClientCommands {
         guard !call.node.storage.confirmationWaits.unblock(id, error: error, in: call.executor.core) else {
             return call.reply.integer(1)
         }
-        call.askWorkers { worker in
+        call.askWorkers(pausesTransaction: true) { worker in
             guard let client = worker.clients[id] else { return false }
             return worker.executor.unblock(client) { if let error { $0.error(error) } else { $0.nullArray() } }
         } _: { wereWaiting, reply in
@@ -358,14 +358,14 @@ enum ClientCommands {
         let (caller, newest) = (call.client.id, call.node.newestClientID)
         guard call.arguments.count > 3 else {
             let address = call.arguments[2].text
-            return call.askWorkers { worker in
+            return call.askWorkers(pausesTransaction: true) { worker in
                 kill(on: worker, by: caller) { $0.id <= newest && $0.address == address }
             } _: { counts, reply in
                 if counts.contains(where: { $0 > 0 }) { reply.ok() } else { reply.error("ERR No such client") }
             }
         }
         guard let filter = filter(call, skipsCaller: true) else { return }
-        call.askWorkers { worker in
+        call.askWorkers(pausesTransaction: true) { worker in
             kill(on: worker, by: caller) { $0.id <= newest && filter.matches($0) }
         } _: { counts, reply in
             reply.integer(counts.reduce(0, +))

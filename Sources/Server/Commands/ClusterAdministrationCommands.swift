@@ -17,21 +17,23 @@ enum ClusterAdministrationCommands {
 
     static let meet = Command(
         "cluster|meet",
-        "Introduces this node to another node, which joins their clusters.",
+        "Introduces this node to another node, which joins their clusters. With FORCE, even if that deletes keys.",
         arity: .atLeast(4),
         flags: flags,
         group: .cluster,
         since: "3.0.0",
         history: ["4.0.0": "Takes `cluster-bus-port`."],
         scope: .nothing,
-        syntax: "<ip> <port:integer> [<cluster-bus-port:integer@4.0.0>]"
+        syntax: "<ip> <port:integer> [<cluster-bus-port:integer@4.0.0>] [FORCE]"
     ) { call throws(CommandError) in
         let arguments = call.arguments
-        guard arguments.count <= 5 else { return call.replySubcommandSyntax() }
+        let isForced = arguments.count > 4 && arguments[arguments.count - 1].isWord("FORCE")
+        let count = arguments.count - (isForced ? 1 : 0)
+        guard count <= 5 else { return call.replySubcommandSyntax() }
         let (ip, port) = (arguments[2].text, arguments[3].text)
-        let busPort = arguments.count == 5 ? arguments[4].text : nil
+        let busPort = count == 5 ? arguments[4].text : nil
         try call.administer { (context) throws(ClusterError) in
-            try context.state.meet(ip: ip, port: port, busPort: busPort, at: context.now)
+            try context.state.meet(ip: ip, port: port, busPort: busPort, isForced: isForced, at: context.now)
         }
     }
 
@@ -222,7 +224,7 @@ enum ClusterAdministrationCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        try call.askCluster { context, reply in
+        try call.askCluster(isChange: true) { context, reply in
             switch context.state.bumpEpoch(at: context.now) {
             case .bumped(let epoch): reply.simple("BUMPED \(epoch)")
             case .still(let epoch): reply.simple("STILL \(epoch)")

@@ -162,7 +162,7 @@ enum ClusterSlotCommands {
         let migrations = call.node.slotMigrations
         do throws(ClusterError) {
             guard call.executor.slotMap?.isPrimary ?? true else { throw .setSlotOnReplica }
-            try migrations.requireNone()
+            if !call.executor.isReplaying { try migrations.requireNone() }
             slot = try call.slot(2)
         } catch {
             return call.reply.error("ERR \(error.text)")
@@ -170,25 +170,46 @@ enum ClusterSlotCommands {
         // The cluster thread must know whether the slot has keys, but cannot access keys. So the worker counts them.
         let holdsKeys = call.keyspace(ofSlot: slot).count(inSlot: slot) > 0
         let action = try slotAction(call, holdsKeys: holdsKeys)
+        let wordCount = action == .stable ? 4 : 5
+        let timeout = try timeout(call, from: wordCount)
+        guard !call.executor.isReplaying else {
+            guard call.executor.isFollowing else { return call.reply.ok() }  // nodes.conf is newer than a file.
+            return try call.administer { $0.state.followSetSlot(slot, action, at: $0.now) }
+        }
         // Only NODE depends on the number of keys.
         let holdsWrites = if case .node = action { true } else { false }
-        try call.administer(holdsWrites: holdsWrites) { (context) throws(ClusterError) in
+        let followUp = tellReplicas(call, (2..<wordCount).map { call.arguments[$0].text }, timeout: timeout)
+        try call.administer(holdsWrites: holdsWrites, followUp: followUp) { (context) throws(ClusterError) in
             // A migration may have begun since the first check.
             try migrations.requireNone()
             try context.state.setSlot(slot, action, at: context.now)
         }
     }
 
+    /// Sends CLUSTER SETSLOT to the replicas, and delays the reply until they have it, for at most `timeout`
+    /// milliseconds.
+    private static func tellReplicas(_ call: Call, _ arguments: [String], timeout: Int64) -> ClusterRequest.FollowUp {
+        let (replication, client) = (call.node.replication, call.session.id)
+        return { executor, answer in
+            executor.withPartitions(.only(0)) { replication.announceSetSlot(arguments) }
+            executor.wakeReaders()
+            replication.afterOpenSlotsArrive(
+                for: client,
+                until: executor.now + timeout,
+                now: executor.now,
+                then: answer
+            )
+        }
+    }
+
     private static func slotAction(_ call: Call, holdsKeys: Bool) throws(CommandError) -> SlotAction {
         let arguments = call.arguments
         let word = arguments[3]
-        var rest = 4
         let action: SlotAction
         if word.isWord("STABLE") {
             action = .stable
         } else {
             guard arguments.count > 4 else { throw invalidSetSlot }
-            rest = 5
             let name = arguments[4].text
             if word.isWord("MIGRATING") {
                 action = .migrating(to: name)
@@ -200,19 +221,18 @@ enum ClusterSlotCommands {
                 throw invalidSetSlot
             }
         }
-        try checkTimeout(call, from: rest)
         return action
     }
 
-    /// Validates the TIMEOUT option, which Valkey's tools send. In Valkey, the option limits the wait until replicas
-    /// know the change. Apus does not wait, and ignores the value.
-    private static func checkTimeout(_ call: Call, from index: Int) throws(CommandError) {
+    /// Returns the milliseconds of the TIMEOUT option, which limit the wait for replicas. 0 means no limit.
+    private static func timeout(_ call: Call, from index: Int) throws(CommandError) -> Int64 {
         let arguments = call.arguments
-        guard index < arguments.count else { return }
+        guard index < arguments.count else { return 2000 }
         guard arguments[index].isWord("TIMEOUT"), arguments.count <= index + 2 else { throw invalidSetSlot }
         guard index + 1 < arguments.count else { throw .text("ERR Missing timeout value") }
         let timeout = try call.integer(index + 1, orThrow: .text("ERR timeout is not an integer or out of range"))
         guard timeout >= 0 else { throw .text("ERR timeout is negative") }
+        return timeout == 0 ? 1 << 40 : min(timeout, 1 << 40)
     }
 
     private static let invalidSetSlot = CommandError.text(

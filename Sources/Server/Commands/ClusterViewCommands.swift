@@ -46,7 +46,7 @@ enum ClusterViewCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        try call.askCluster { context, reply in reply.verbatim(context.state.infoText) }
+        try call.askCluster { context, reply in reply.verbatim(context.infoText) }
     }
 
     static let nodes = Command(
@@ -60,8 +60,7 @@ enum ClusterViewCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        let view = call.client.view
-        try call.askCluster { context, reply in reply.verbatim(context.nodesText(for: view)) }
+        try call.askClusterForView { context, view, reply in reply.verbatim(context.nodesText(for: view)) }
     }
 
     static let slots = Command(
@@ -80,8 +79,7 @@ enum ClusterViewCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        let view = call.client.view
-        try call.askCluster { context, reply in
+        try call.askClusterForView { context, view, reply in
             context.replies.write("slots", for: view, at: context.state.viewVersion(offsets: false), to: reply) {
                 writeSlots(context.state, for: view, to: reply)
             }
@@ -136,8 +134,7 @@ enum ClusterViewCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        let view = call.client.view
-        try call.askCluster { context, reply in
+        try call.askClusterForView { context, view, reply in
             context.replies.write("shards", for: view, at: context.state.viewVersion(offsets: true), to: reply) {
                 writeShards(context.state, for: view, to: reply)
             }

@@ -2,6 +2,7 @@
 // statistics.
 
 internal import CSystem
+internal import Cluster
 internal import Commands
 internal import Configuration
 internal import Engine
@@ -68,7 +69,12 @@ enum ConfigCommands {
             return call.reply.error(Executor.loadingText)
         }
         do throws(ChangeError) {
+            let former = ClusterConfiguration(call.node.configuration.current)
             try call.node.changeConfiguration(pairs, by: call)
+            // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
+            if call.isClusterEnabled, ClusterConfiguration(call.node.configuration.current) != former {
+                try? call.askCluster(isChange: true) { _, _ in }
+            }
             let (caller, setsPassword) = (
                 call.session.id, pairs.contains { $0.name.text.lowercased() == "requirepass" }
             )
@@ -182,8 +188,15 @@ extension Node {
                     )
                 }
                 new.directory = path
-            case "port", "tls-port", "bind", "tcp-backlog":
-                do throws(SystemError) { try relisten(old, new) } catch {
+            case "cluster-secret", "cluster-secret-file":
+                do throws(ApplyError) { try new.readClusterSecretFile() } catch {
+                    throw ApplyError(directive: name, reason: error.reason)
+                }
+            case "port", "tls-port", "bind", "tcp-backlog", "tls-cluster":
+                do throws(SystemError) {
+                    if name != "tls-cluster" { try relisten(old, new) }
+                    try relistenOnBus(old, new)
+                } catch {
                     let reason =
                         name == "bind"
                         ? "Failed to bind to specified addresses."

@@ -72,7 +72,7 @@ extension DebugCommands {
         failure: String,
         _ body: @escaping @Sendable (Storage) throws(LoadingFailure) -> Void
     ) {
-        let (node, ticket) = (call.node, call.leaveGap())
+        let (node, ticket) = (call.node, call.leaveGap(pausesTransaction: true))
         call.executor.abortSnapshot()
         node.storage.beginLoading(call.executor)
         if flushes {

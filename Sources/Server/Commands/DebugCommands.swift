@@ -24,7 +24,7 @@ enum DebugCommands {
         subcommands: [
             sleep, error, object, setActiveExpire, log, protocols, populate, changeReplicationID,
             digest, digestValue, segfault, reload, loadLog, skipChecksums, allowInScripts, flushSleep, rewriteAll,
-            losePackets, stringSizes, tableSizes,
+            losePackets, closeOnDrop, stringSizes, tableSizes,
             closeLinks, replicate, pauseTicks, packedThreshold, allocatorFigure, allocatorAction,
         ]
     )
@@ -116,6 +116,20 @@ enum DebugCommands {
                 default: .type(UInt16(number))
                 }
         }
+    }
+
+    static let closeOnDrop = Command(
+        "debug close-cluster-link-on-packet-drop",
+        "Sets whether a packet that DROP-CLUSTER-PACKET-FILTER drops also closes its link.",
+        arity: .exactly(3),
+        flags: flags,
+        group: .server,
+        since: "8.0.0",
+        scope: .nothing,
+        syntax: "<flag:integer>"
+    ) { call throws(CommandError) in
+        let closes = try call.integer(2) != 0
+        try call.administer { $0.state.closesLinkOnDrop = closes }
     }
 
     static let closeLinks = Command(

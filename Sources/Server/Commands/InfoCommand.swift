@@ -337,7 +337,7 @@ struct InfoReport {
             ("tracking_total_keys", "\(node.core.trackingTotals.keyCount)"),
             ("tracking_total_items", "\(node.core.trackingTotals.itemCount)"),
             ("tracking_total_prefixes", "\(node.core.broadcasts.prefixCount)"),
-            ("unexpected_error_replies", "0"),
+            ("unexpected_error_replies", "\(node.replication.failedChangeCount.load(ordering: .relaxed))"),
             ("total_error_replies", "\(statistics.errorTotal)"),
             ("client_query_buffer_limit_disconnections", "\(sum(\.counters.queryLimitDisconnections))"),
             ("client_output_buffer_limit_disconnections", "\(sum(\.counters.outputLimitDisconnections))"),

@@ -62,7 +62,7 @@ enum ReplicationCommands {
 
     /// Runs `body` at once, and replies OK when `body` calls the closure that it receives.
     private static func answer(_ call: Call, _ body: (@escaping @Sendable () -> Void) -> Void) {
-        let (core, ticket) = (call.node.core, call.leaveGap())
+        let (core, ticket) = (call.node.core, call.leaveGap(pausesTransaction: true))
         body { core.post(.answer(ticket, Array("+OK\r\n".utf8)), to: ticket.worker) }
     }
 
@@ -230,6 +230,8 @@ enum ReplicationCommands {
         guard !client.isSynchronized else { return false }
         if replication.primary != nil && replication.status.phase != .connected
             || !replication.writeQuorum.admits(replicaKnowing: client.replica?.knownEpoch)
+            || client.replica?.nodeID.flatMap({ replication.core.conditions.current.slotMap?.admitsReplica($0) })
+                == false
         {
             throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }
@@ -326,10 +328,14 @@ enum ReplicationCommands {
             guard numbers.count == 3, !numbers.contains(nil), let major = numbers[0] else {
                 throw .text("ERR Unrecognized version format")
             }
-            replica().readsFieldExpiry = major >= 9
+            (replica().readsFieldExpiry, replica().followsOpenSlots) = (major >= 9, major >= 8)
         } else if option.isWord("primary-epoch"), call.isClusterEnabled {
             guard let epoch = UInt64(value.text) else { throw .notAnInteger }
             replica().knownEpoch = epoch
+        } else if option.isWord("expected-node-id") {
+            guard call.node.core.conditions.current.slotMap?.ownID?.description == value.text else {
+                throw .text("WRONGNODE This server is not that node")
+            }
         } else if option.isWord("set-cluster-node-id") {
             try call.requireCluster()
             replica().nodeID = NodeID(value.text)

@@ -110,7 +110,7 @@ enum UserCommands {
     /// Replies when the clients of all workers have their new rights.
     private static func updateClients(_ call: Call, _ write: @escaping (ReplyBuffer) -> Void) {
         let caller = call.session.id
-        call.askWorkers {
+        call.askWorkers(pausesTransaction: true) {
             $0.usersDidChange(by: caller)
         } _: { _, reply in
             write(reply)

@@ -87,7 +87,19 @@ final class SlotExport: Sendable {
             }
         }
         migration.move(to: .readsReply)
-        let reply = try ask(migration.beginning.map { Array($0.utf8) }, on: connection)
+        do throws(PrimaryLinkError) {
+            if !request.checksOwnID, let cluster = migrations.cluster {
+                try connection.requireNode(request.target, at: address, cluster)
+            }
+        } catch .otherNode, .unconfirmedNode {
+            throw SlotMigrationFailure("The server at \(address.description) has not shown that it is the target node")
+        } catch .timeout {
+            throw .silence
+        } catch {
+            throw .lostTarget
+        }
+        let words = migration.beginning + (request.checksOwnID ? ["TARGET", "\(request.target)"] : [])
+        let reply = try ask(words.map { Array($0.utf8) }, on: connection)
         guard reply == "+OK" else {
             throw SlotMigrationFailure("Received error during handshake to target: \(reply)")
         }

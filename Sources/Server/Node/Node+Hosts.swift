@@ -8,7 +8,7 @@ extension Node: StorageHost {
     func writeRefusalDidChange() { replication.updateWriteRefusal(configuration.current) }
     func diskStateDidChange(_ executor: Executor) { executor.worker.diskStateDidChange() }
     func markReceivedPosition(_ executor: Executor) { executor.worker.markReceivedPosition() }
-    func replayDidFail(_ executor: Executor) { executor.worker.changeDidFail(isFromPrimary: false) }
+    func replayDidFail(_ executor: Executor) { executor.worker.changeDidFail(of: nil) }
     func recordForMigrations(_ effects: Effects) { slotMigrations.record(effects) }
     var slotImports: [String] { slotMigrations.facts }
 

@@ -1,7 +1,9 @@
-// Opens the TCP sockets for clients, and raises the limit of open files for them.
+// Opens the TCP sockets for clients and the cluster bus, and raises the limit of open files for them.
 
+internal import Cluster
 internal import Configuration
 internal import Glibc
+internal import Synchronization
 
 extension Node {
     /// Opens a listening socket for each address of `bind`. An address with a minus sign may be missing on this
@@ -46,6 +48,30 @@ extension Node {
         }
     }
 
+    /// Moves the cluster bus to the port and the addresses of `new`. Its links stay open.
+    func relistenOnBus(_ old: Configuration, _ new: Configuration) throws(SystemError) {
+        guard let busListeners, old.busPort != new.busPort || old.binds != new.binds else { return }
+        guard new.busPort != 0 else { throw SystemError("the port of the cluster bus is too high", code: ERANGE) }
+        busListeners.close()
+        do throws(SystemError) {
+            busListeners.add(try tcpListeners(on: new.busPort, new), kind: .tcp)
+        } catch {
+            busListeners.add((try? tcpListeners(on: old.busPort, old)) ?? [], kind: .tcp)
+            throw error
+        }
+    }
+
+    /// Logs a warning if other machines could control the cluster, once per process.
+    func warnOfOpenBus(_ configuration: Configuration) {
+        let isProtected = configuration.tls.encryptsCluster || ClusterSecrets(configuration).present != nil
+        guard !isProtected, busListeners?.areExposed == true, !hasWarnedOfOpenBus.exchange(true, ordering: .relaxed)
+        else { return }
+        log.warning(
+            "WARNING: Other machines can reach the cluster bus on port \(configuration.busPort), and anyone who does "
+                + "controls the cluster. Set cluster-secret or tls-cluster, or protect the port with a firewall."
+        )
+    }
+
     /// The number of descriptors that are reserved in addition to those for clients.
     static let reservedFiles = 32
 
@@ -72,6 +98,9 @@ extension Node {
 }
 
 extension Configuration {
+    /// The port on which the cluster bus listens; 0 if it would be above 65535.
+    var busPort: Int { Int(ClusterConfiguration(self).listeningBusPort) }
+
     /// The TCP ports on which the node listens for clients.
     var clientPorts: [(port: Int, kind: Listeners.Kind)] {
         [(port: port, kind: .tcp), (port: tls.port, kind: .tls)].filter { $0.port != 0 }

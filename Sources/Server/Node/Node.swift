@@ -26,6 +26,8 @@ final class Node: @unchecked Sendable {
     let core: Core
     private(set) var workers: [Worker] = []
     let listeners: Listeners
+    /// The listening sockets of the cluster bus; nil without cluster mode.
+    let busListeners: Listeners?
     let encryption: Encryption
     let migrationThread = MigrationThread()
     /// Whether the workers skip their ticks (DEBUG PAUSE-CRON).
@@ -46,6 +48,7 @@ final class Node: @unchecked Sendable {
     /// The worker of each accepted client, by the client's id.
     let clientWorkers = Mutex<[Int64: Int]>([:])
     let isPIDFileWritten = Atomic<Bool>(false)
+    let hasWarnedOfOpenBus = Atomic<Bool>(false)
     /// Whether a signal has asked the process to end.
     let isEnding = Atomic<Bool>(false)
     /// The shutdown that has begun; nil if there is none.
@@ -90,6 +93,7 @@ final class Node: @unchecked Sendable {
         )
         encryption = Encryption(core, log)
         cluster = configuration.isClusterEnabled ? ClusterPort() : nil
+        busListeners = cluster.map { Listeners(poller: $0.poller) }
         users = Mutex(UserTable(RuleContext(core.table, configuration)))
         core.conditions.change { $0.isLoading = true }
         listeners = Listeners(poller: pollers[0])
@@ -116,6 +120,7 @@ final class Node: @unchecked Sendable {
         executor.limitTracking(to: configuration.trackingTableMaxKeys)
         applyMemoryLimit(configuration, executor)
         cluster?.configurationDidChange(configuration)
+        warnOfOpenBus(configuration)
         storage.adopt(configuration, executor)
         replication.updateWriteRefusal(configuration)
         replication.updateRole(configuration)

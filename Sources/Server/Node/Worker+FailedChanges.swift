@@ -1,21 +1,31 @@
 // Decides whether the server goes on when it cannot apply or store a change. After such a failure, its data may differ
 // from those of the primary or the append-only file.
 
+internal import Cluster
 internal import Configuration
 internal import Engine
 internal import Glibc
 internal import Protocol
+internal import Synchronization
 
 extension Worker {
     private static let loggedFailuresPerSecond = 10
 
     /// Applies `propagation-error-behavior` after a command of the primary or of the append-only file has failed. The
     /// error must still be in the executor's reply.
-    func changeDidFail(isFromPrimary: Bool) {
+    ///
+    /// - Parameter link: the link to the primary; nil for the file.
+    func changeDidFail(of link: PrimaryLink?) {
+        let isFromPrimary = link != nil
         defer { executor.failedChange = nil }
         // The executor also counts errors that a script catches, and those of other clients during a slow script.
         let lines = executor.reply.unsent.array.split(separator: UInt8(ascii: "\n"))
-        guard lines.contains(where: { $0.first == UInt8(ascii: "-") }) else { return }
+        let errorCount = lines.count { $0.first == UInt8(ascii: "-") }
+        guard errorCount > 0 else { return }
+        node.replication.failedChangeCount.add(errorCount, ordering: .relaxed)
+        defer {
+            if let link { diverge(from: link) } else { node.storage.loading.withLock { $0.hasFailedChange = true } }
+        }
         let mustEnd =
             switch configuration.propagationErrorBehavior {
             case .ignore: false
@@ -39,6 +49,26 @@ extension Worker {
         let reason = node.log.userData(String(error.dropFirst(code.count + 1)))
         node.log.warning("== CRITICAL == \(subject) of the \(source) has failed: \(code) \(reason)")
         if mustEnd { end(because: "propagation-error-behavior does not allow this") }
+    }
+
+    /// Stops confirming changes until a full resynchronization. The failed command is not in the change log yet.
+    private func diverge(from link: PrimaryLink) {
+        var delay: Int64?
+        node.replication.changeStatus(link) { [offset = node.storage.changeLog.endOffset] status in
+            delay = status.divergence.noteFailure(after: offset, at: Clock.coarseMonotonicMilliseconds())
+            status.upToDateAt = nil
+        }
+        guard let delay else { return }
+        // With another replication ID, neither this process nor its files can continue the history of the primary.
+        node.storage.changeLog.renameHistory()
+        node.cluster?.tell { context in
+            context.state.handle(.upToDate(nil), at: context.now)
+            context.state.handle(.loaded(history: 0, offset: 0), at: context.now)
+        }
+        node.log.warning(
+            "This replica differs from its primary. It confirms no change, cannot be elected, and copies all data again "
+                + "in \(delay / 1000) s"
+        )
     }
 
     /// Applies `replica-ignore-disk-write-errors` after changes of the primary have run, and before they are confirmed.

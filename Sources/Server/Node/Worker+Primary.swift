@@ -21,11 +21,14 @@ extension Worker {
         executor.withPartitions(core.partitions.all) {
             let database = stream.isNew ? node.storage.loading.withLock { $0.streamDatabase } : nil
             node.storage.changeLog.follow(stream.history, at: stream.offset, snapshotDatabase: database, executor)
+            executor.updateOccupancy()
         }
         if stream.isNew {
             let imports = node.storage.loading.withLock { $0.slotImports }.compactMap { SlotMigration(fact: $0) }
             for migration in imports { node.slotMigrations.track(migration, executor) }
             importsOfPrimary = imports
+            let openSlots = OpenSlots(text: node.storage.loading.withLock { $0.openSlots })
+            node.cluster?.tell { $0.state.adopt(openSlots) }
         }
         markReceivedPosition()
         client.database = node.storage.changeLog.selectedDatabase
@@ -38,7 +41,9 @@ extension Worker {
         let now = executor.now
         node.replication.changeStatus(stream.link) { status in
             (status.phase, status.downSince) = (.connected, nil)
-            (status.lastContact, status.upToDateAt, status.catchUpOffset) = (now, now, stream.catchUpOffset)
+            (status.lastContact, status.catchUpOffset) = (now, stream.catchUpOffset)
+            if stream.isNew { status.divergence.noteSnapshot() }
+            if status.divergence.intactOffset == nil { status.upToDateAt = now }
         }
         node.replication.updateRole(configuration)
         node.log.notice("MASTER <-> REPLICA sync: Finished with success")
@@ -83,7 +88,7 @@ extension Worker {
             guard count > 0 else { break }
             let errorCount = executor.errorCount
             let result = executor.run(client, rest[0..<count])
-            if executor.errorCount > errorCount { changeDidFail(isFromPrimary: true) }
+            if executor.errorCount > errorCount { changeDidFail(of: client.primaryLink) }
             hasWritten = hasWritten || executor.hasRecordedInRun
             executor.reply.clear()
             interruption = result.interruption
@@ -99,6 +104,8 @@ extension Worker {
         }
         node.replication.receivedBytes.add(offset, ordering: .relaxed)
         if hasWritten {
+            // A primary that restarts empty may ask before the next tick whether this node has keys.
+            if !core.occupancy.hasKeys { core.occupancy.noteWrite(partitionCount: core.partitions.count) }
             markReceivedPosition()
             endIfDiskFails()
         }
@@ -143,10 +150,17 @@ extension Worker {
             node.log.warning("MASTER timeout: no data nor PING received...")
             return close(primary)
         }
-        node.replication.changeStatus(link) { ($0.lastContact, $0.upToDateAt) = (contact, contact) }
+        var (offset, mustResync) = (node.storage.changeLog.endOffset, false)
+        node.replication.changeStatus(link) { status in
+            status.lastContact = contact
+            if let intact = status.divergence.intactOffset { offset = intact } else { status.upToDateAt = contact }
+            mustResync = status.divergence.takeResync(at: Clock.coarseMonotonicMilliseconds())
+        }
         mustConfirmOffset = false
-        var words = ["REPLCONF", "ACK", "\(node.storage.changeLog.endOffset)"]
-        primary.syncProgress.update(node.storage.appendOnlyFile, streamOffset: node.storage.changeLog.endOffset)
+        // The connection must not be closed while its commands are running.
+        if mustResync { executor.afterNextTick { [id = primary.id] in $0.worker.clients[id].map($0.worker.close) } }
+        var words = ["REPLCONF", "ACK", "\(offset)"]
+        primary.syncProgress.update(node.storage.appendOnlyFile, streamOffset: offset)
         if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }
         ChangeGroup.command(words).withBytes { primary.keep($0) }
         flush(primary)

@@ -87,7 +87,8 @@ extension Worker {
                 nodeID: replica.nodeID,
                 phase: replica.phase,
                 confirmedAt: executor.now,
-                catchUpOffset: replica.catchUpOffset
+                catchUpOffset: replica.catchUpOffset,
+                followsOpenSlots: replica.followsOpenSlots
             ),
             of: client.id
         )

@@ -1,5 +1,6 @@
 // Stores the keys of an RDB file. One thread reads the file, and the workers decode the values.
 
+internal import Cluster
 internal import Commands
 internal import Engine
 internal import Glibc
@@ -66,6 +67,8 @@ final class KeyLoader {
             storage.loading.withLock { $0.streamDatabase = isValid ? Int(database) : 0 }
         case .fact(let name, let value) where name.text == DumpHeader.slotImport:
             storage.loading.withLock { $0.slotImports.append(value.text) }
+        case .fact(let name, let value) where name.text == OpenSlots.fieldName:
+            storage.loading.withLock { $0.openSlots = value.text }
         case .slotImport(let job, let slots):
             let ranges = slots.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: " ")
             storage.loading.withLock { $0.slotImports.append("\(job.text) \(ranges)") }

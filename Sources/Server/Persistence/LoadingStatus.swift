@@ -21,6 +21,10 @@ struct LoadingStatus: Sendable {
     var streamDatabase = 0
     /// The slots that the primary is importing (`SlotMigration.fact`).
     var slotImports: [String] = []
+    /// The slots that the primary is moving with CLUSTER SETSLOT, as `OpenSlots` reads them.
+    var openSlots = ""
+    /// Whether a command of the append-only file has failed.
+    var hasFailedChange = false
     /// Commands for the replicas that continue the history: they remove the keys that have expired meanwhile.
     private var removals = ChangeGroup()
     /// The numbers of keys from RDB files.

@@ -42,6 +42,20 @@ extension Storage {
     /// Whether there is an append-only file to load.
     var hasManifest: Bool { Files.size(manifestPath) > 0 }
 
+    /// When the files that the start loads were last known to be complete, in Unix milliseconds; nil without files.
+    func timeOfFiles(_ configuration: Configuration) -> Int64? {
+        guard configuration.isAppendOnly, hasManifest else { return Files.modificationTime(configuration.dumpPath) }
+        return Files.expand("\(appendOnlyFile.folder)/\(appendOnlyFile.fileName).*").compactMap(Files.modificationTime)
+            .max()
+    }
+
+    /// Lets `timeOfFiles` show that the append-only file is complete now, although nothing may have been written.
+    func noteFilesAreCurrent() {
+        if appendOnlyFile.status.withLock({ $0.isOn && $0.hasBase && $0.writeError == nil }) {
+            Files.touch(manifestPath)
+        }
+    }
+
     /// Reads the manifest if there is one.
     func loadManifest() throws(LoadingFailure) {
         let (log, path) = (appendOnlyFile, manifestPath)
@@ -165,7 +179,8 @@ extension Storage {
             }
         }
         log.continueLog(at: logOffset)
-        if let position { loading.withLock { $0.note(position) } }
+        // With a change missing, the data do not belong to any position of the history.
+        if let position { loading.withLock { if !$0.hasFailedChange { $0.note(position) } } }
         let seconds = Double(Clock.unixMilliseconds() - loading.withLock { $0.startTime }) / 1000
         self.log.notice("DB loaded from append only file: \(decimal(seconds, 3)) seconds")
     }

@@ -42,6 +42,9 @@ public enum Launch {
             let text = try text(of: sources)
             var (configuration, warnings) = try Configuration.load(text, in: environment)
             if configuration.directory.isEmpty { configuration.directory = Files.workingDirectory() ?? "." }
+            do throws(ApplyError) { try configuration.readClusterSecretFile() } catch {
+                fail("\(error.directive): \(error.reason)\n")
+            }
             if configuration.daemonizes, Supervisor(configuration.supervision).kind == .no { detach() }
             if configuration.avoidsHugePages { apus_refuse_huge_pages() }
             // jemalloc's background threads must start after `detach`, because `fork` does not copy threads.

@@ -41,8 +41,9 @@ extension Node {
 
     /// Loads the files, and then serves their data. Thread: `loading`.
     private func load(_ configuration: Configuration) {
+        let savedAt = storage.timeOfFiles(configuration)
         storage.loadAtStart(configuration)
-        reportLoadedSlots()
+        reportLoadedSlots(savedAt: savedAt)
         reportLoadedPosition()
         storage.restoreHistory()
         storage.endLoading()
@@ -149,18 +150,17 @@ extension Node {
         if !configuration.unixSocket.isEmpty { listenOnUnixSocket(configuration) }
         if let cluster {
             let thread = makeClusterThread(cluster, configuration)
-            let bus = Int(ClusterConfiguration(configuration).listeningBusPort)
+            let bus = configuration.busPort
             guard bus != 0 else {
                 log.warning(
                     "Cluster bus port number is too high: the port must be lower than 55536, or cluster-port be set."
                 )
                 exit(1)
             }
-            do throws(SystemError) {
-                try thread.open(hosts: configuration.binds, port: bus, ListeningOptions(configuration))
-            } catch {
-                giveUpListening(on: bus)
-            }
+            guard let files = try? tcpListeners(on: bus, configuration) else { giveUpListening(on: bus) }
+            busListeners?.add(files, kind: .tcp)
+            warnOfOpenBus(configuration)
+            thread.open()
             Thread.start("cluster") { thread.run() }
         }
     }

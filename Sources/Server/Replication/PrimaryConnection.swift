@@ -18,15 +18,32 @@ final class PrimaryConnection {
 
     init(_ address: SocketAddress, _ connector: Connector, timeoutSeconds: Int) throws(PrimaryLinkError) {
         timeoutMilliseconds = Int32(clamping: timeoutSeconds * 1000)
-        do throws(SystemError) {
-            transport = try connector.connect(host: address.host, port: address.port)
-        } catch {
-            throw PrimaryLinkError(error)
-        }
-        try wait(for: POLLOUT)
-        let code = Socket.pendingError(transport.file)
-        guard code == 0 else { throw PrimaryLinkError(SystemError("connect", code: code)) }
+        transport = try Self.connect(to: address, connector, milliseconds: timeoutMilliseconds)
         if let tls = transport.tls { try shakeHands(tls) }
+    }
+
+    /// Tries each address of the host, because a server may listen on only one of them.
+    private static func connect(
+        to address: SocketAddress,
+        _ connector: Connector,
+        milliseconds: Int32
+    ) throws(PrimaryLinkError) -> Transport {
+        var failure = SystemError("Name or service not known", code: ENOENT)
+        for host in Socket.addresses(of: address.host) {
+            var transport: Transport?
+            do throws(SystemError) {
+                let attempt = try connector.connect(host: host, port: address.port)
+                transport = attempt
+                try Socket.wait(for: POLLOUT, of: attempt.file, milliseconds: max(100, milliseconds))
+                let code = Socket.pendingError(attempt.file)
+                guard code == 0 else { throw SystemError("connect", code: code) }
+                return attempt
+            } catch {
+                transport?.close()
+                failure = error
+            }
+        }
+        throw PrimaryLinkError(failure)
     }
 
     deinit { if !isReleased { transport.close() } }

@@ -77,13 +77,7 @@ extension PrimaryLink {
     /// Makes sure that this node does not replace its primary while it has only a part of the data.
     private func withdrawFromElections() {
         replication.changeStatus(self) { $0.upToDateAt = nil }
-        let isDone = Semaphore()
-        guard let cluster = replication.cluster else { return }
-        cluster.tell { context in
-            context.state.handle(.upToDate(nil), at: context.now)
-            isDone.signal()
-        }
-        isDone.wait()
+        replication.cluster?.wait { $0.state.handle(.upToDate(nil), at: $0.now) }
     }
 
     /// Removes all data, and refuses commands that need data until `endLoading`.

@@ -19,6 +19,8 @@ enum PrimaryLinkError: Error, CustomStringConvertible {
     case authentication(String)
     case unexpected(String)
     case loading(LoadingFailure)
+    case otherNode(expected: NodeID)
+    case unconfirmedNode(NodeID)
     /// This link was replaced or stopped.
     case stopped
 
@@ -34,6 +36,9 @@ enum PrimaryLinkError: Error, CustomStringConvertible {
         case .authentication(let reply): "Unable to AUTH to MASTER: \(reply)"
         case .unexpected(let line): "the primary sent an unexpected line: \(line)"
         case .loading(let failure): "Failed trying to load the MASTER synchronization DB from disk: \(failure)"
+        case .otherNode(let id): "another server has the address of node \(id), so no data are copied"
+        case .unconfirmedNode(let id):
+            "node \(id) does not answer on the cluster bus, and CLUSTER MYID is refused, so no data are copied"
         case .stopped: "stopped"
         }
     }
@@ -60,6 +65,8 @@ struct PrimaryStream: Sendable {
 /// Thread: any. Connecting and loading run on its own thread.
 final class PrimaryLink: Sendable {
     let address: SocketAddress
+    /// The id of the primary; nil without cluster mode.
+    private let nodeID: NodeID?
     let replication: Replication
     /// Whether the other node is a replica that must first become a primary (FAILOVER).
     private let asksForPromotion: Bool
@@ -68,8 +75,9 @@ final class PrimaryLink: Sendable {
     private let isHandedOver = Atomic<Bool>(false)
     private let poller = Poller()
 
-    init(to address: SocketAddress, _ replication: Replication, asksForPromotion: Bool) {
-        (self.address, self.replication, self.asksForPromotion) = (address, replication, asksForPromotion)
+    init(to address: SocketAddress, nodeID: NodeID?, _ replication: Replication, asksForPromotion: Bool) {
+        (self.address, self.nodeID) = (address, nodeID)
+        (self.replication, self.asksForPromotion) = (replication, asksForPromotion)
     }
 
     func start() { Thread.start("replication") { [self] in run() } }
@@ -198,6 +206,7 @@ final class PrimaryLink: Sendable {
             let reply = try connection.ask(authentication)
             guard reply == "+OK" else { throw .authentication(reply) }
         }
+        if let nodeID, let cluster = replication.cluster { try connection.requireNode(nodeID, at: address, cluster) }
         _ = try connection.ask("REPLCONF", "listening-port", "\(configuration.replicaPort)")
         if !configuration.replicaAnnouncedHost.isEmpty {
             _ = try connection.ask("REPLCONF", "ip-address", configuration.replicaAnnouncedHost)

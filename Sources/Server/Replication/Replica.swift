@@ -27,6 +27,8 @@ final class Replica {
     var understandsEndMark = false
     /// Whether the replica has announced a version whose RDB format has hash fields with an expiry.
     var readsFieldExpiry = false
+    /// Whether the replica has announced a version that runs CLUSTER SETSLOT from its primary.
+    var followsOpenSlots = false
     /// The config epoch in which the replica knows this node. Only a member with the rules of docs/hand-over.md sends
     /// it.
     var knownEpoch: UInt64?
@@ -67,6 +69,7 @@ struct ReplicaReport: Sendable {
     /// When the replica last confirmed an offset or was registered, in Unix milliseconds.
     var confirmedAt: Int64
     var catchUpOffset: Int64 = 0
+    var followsOpenSlots = false
 
     var address: SocketAddress { SocketAddress(host: host, port: port) }
 

@@ -1,5 +1,6 @@
 // The node's part in replication: its replicas and its primary.
 
+internal import Cluster
 internal import Commands
 internal import Configuration
 internal import Engine
@@ -26,6 +27,10 @@ struct PrimaryLinkStatus: Sendable {
     /// The number of bytes of the snapshot that were received.
     var receivedByteCount = 0
     var snapshotByteCount = -1
+    var divergence = Divergence()
+
+    /// Whether this node gets the changes of its primary, and has applied all so far.
+    var isUpToDate: Bool { phase == .connected && upToDateAt != nil }
 }
 
 /// The functions that `Replication` needs from the rest of the node. Those with an executor run on its worker.
@@ -83,6 +88,8 @@ final class Replication: Sendable {
     /// The bytes of snapshots and changes that came from the primary, and that went to replicas.
     let receivedBytes = Atomic<Int>(0)
     let sentBytes = Atomic<Int>(0)
+    /// The number of commands of a primary or of the append-only file that have failed.
+    let failedChangeCount = Atomic<Int>(0)
 
     init(_ storage: Storage, _ encryption: Encryption, _ cluster: ClusterPort?, host: any ReplicationHost) {
         (self.storage, self.encryption, self.cluster, self.host) = (storage, encryption, cluster, host)
@@ -102,6 +109,7 @@ final class Replication: Sendable {
         state.withLock { ($0.synchronizations, $0.rates) = (Synchronizations(), (Rate(), Rate())) }
         receivedBytes.store(0, ordering: .relaxed)
         sentBytes.store(0, ordering: .relaxed)
+        failedChangeCount.store(0, ordering: .relaxed)
     }
 
     func count(_ kind: WritableKeyPath<Synchronizations, Int>) {
@@ -299,9 +307,10 @@ final class Replication: Sendable {
 
     /// All partitions must be locked. Only the first worker may call this, because it has the connection to the present
     /// primary.
-    private func switchRole(to primary: SocketAddress?, _ executor: Executor, asksForPromotion: Bool) {
+    private func switchRole(to primary: SocketAddress?, _ nodeID: NodeID?, _ executor: Executor, asksForPromotion: Bool)
+    {
         if primary != nil { writeQuorum.beginDemotion(core) }
-        let link = primary.map { PrimaryLink(to: $0, self, asksForPromotion: asksForPromotion) }
+        let link = primary.map { PrimaryLink(to: $0, nodeID: nodeID, self, asksForPromotion: asksForPromotion) }
         let old = state.withLock { state in
             defer { (state.primary, state.link, state.status) = (primary, link, PrimaryLinkStatus()) }
             // After a promotion, the other replicas get the whole `repl-backlog-ttl` to connect.
@@ -335,17 +344,19 @@ final class Replication: Sendable {
     /// Makes this node a replica of `primary`, or a primary if it is nil.
     ///
     /// - Parameters:
+    ///   - nodeID: in a cluster, the node that must have this address.
     ///   - asksForPromotion: whether the other node is a replica that must first become a primary.
     ///   - next: a function that runs afterwards.
     func follow(
         _ primary: SocketAddress?,
+        nodeID: NodeID? = nil,
         asksForPromotion: Bool = false,
         then next: @escaping @Sendable () -> Void = {}
     ) {
         core.post(
             .perform { [self] executor in
                 executor.withPartitions(core.partitions.all) {
-                    switchRole(to: primary, executor, asksForPromotion: asksForPromotion)
+                    switchRole(to: primary, nodeID, executor, asksForPromotion: asksForPromotion)
                 }
                 next()
             },

@@ -46,7 +46,8 @@ struct ReplicationReport {
     }
 
     private func fields(of primary: SocketAddress, _ status: PrimaryLinkStatus) -> Fields {
-        let offset = replication.storage.changeLog.endOffset
+        let intactOffset = status.divergence.intactOffset
+        let offset = intactOffset ?? replication.storage.changeLog.endOffset
         let receivedOffset = max(offset, replication.receivedOffset.load(ordering: .relaxed))
         var fields: Fields = [
             ("master_host", primary.host), ("master_port", "\(primary.port)"),
@@ -68,9 +69,11 @@ struct ReplicationReport {
             fields.append(("master_link_down_since_seconds", seconds))
         }
         return fields + [
-            ("slave_priority", "\(configuration.replicaPriority)"),
+            // Sentinel never promotes a replica with the priority 0.
+            ("slave_priority", "\(intactOffset == nil ? configuration.replicaPriority : 0)"),
             ("slave_read_only", configuration.isReplicaReadOnly ? "1" : "0"),
             ("replica_announced", configuration.isReplicaAnnounced ? "1" : "0"),
+            ("replica_diverged", intactOffset == nil ? "0" : "1"),
         ]
     }
 }

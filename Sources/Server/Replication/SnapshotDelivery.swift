@@ -142,6 +142,7 @@ final class SnapshotDelivery: SaveFollower {
             log.addReader(receiver.clientID, from: offset, worker: receiver.worker)
             receiver.hasBegun.store(true, ordering: .releasing)
         }
+        replication.announceOpenSlots()
     }
 
     private var announcement: String {

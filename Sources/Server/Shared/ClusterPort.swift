@@ -10,6 +10,10 @@ internal import Synchronization
 protocol ClusterContext: AnyObject {
     var state: ClusterState { get set }
     var now: Instant { get }
+    /// Carries out the effects of the changes to `state` so far.
+    func settle()
+    /// The text of CLUSTER INFO.
+    var infoText: String { get }
     /// Adopts another configuration.
     func configure(_ configuration: Configuration)
     /// Bytes that wait to be sent on a link, and the capacity of their buffer.
@@ -28,7 +32,13 @@ struct ClusterRequest: Sendable {
     let version: UInt8
     /// Whether the request depends on the present keys, so that writes wait until it is carried out.
     let holdsWrites: Bool
+    /// Whether a script waits for the reply.
+    var isFromScript = false
+    /// Work for the first worker after `body` has succeeded. It calls `answer` when the client may get the reply.
+    var followUp: FollowUp?
     let body: @Sendable (any ClusterContext, ReplyBuffer) -> Void
+
+    typealias FollowUp = @Sendable (Executor, _ answer: @escaping @Sendable () -> Void) -> Void
 }
 
 /// Thread: any.
@@ -60,5 +70,19 @@ final class ClusterPort: Sendable {
     /// Runs `body` on the cluster's thread, without a reply.
     func tell(_ body: @escaping @Sendable (any ClusterContext) -> Void) {
         mailbox.post(ClusterRequest(ticket: nil, version: 2, holdsWrites: false) { context, _ in body(context) })
+    }
+
+    /// Runs `body` on the cluster's thread, and returns its result. Thread: neither that one nor a worker's.
+    func wait<Value: Sendable>(for body: @escaping @Sendable (any ClusterContext) -> Value) -> Value {
+        let result = Mutex<Value?>(nil)
+        let isDone = Semaphore()
+        tell { context in
+            let value = body(context)
+            result.withLock { $0 = value }
+            isDone.signal()
+        }
+        isDone.wait()
+        guard let value = result.withLock({ $0 }) else { preconditionFailure("the request has stored its result") }
+        return value
     }
 }

@@ -31,7 +31,8 @@ final class ClusterReplyCache {
         to reply: ReplyBuffer,
         _ write: () -> Void
     ) {
-        guard let version else { return write() }
+        // A client can choose among many local addresses, and each would need an entry.
+        guard let version, view.localIP.isEmpty else { return write() }
         let form = Form(command: name, view: view, version: reply.version)
         if let known = kept[form], known.version == version { return known.reply.withBytes { reply.append($0) } }
         let mark = reply.mark

@@ -84,6 +84,16 @@ enum Files {
         return unsafe stat(path, &status) == 0 ? Int(status.st_size) : 0
     }
 
+    /// Returns when a file was last changed, in Unix milliseconds; nil if `stat` fails.
+    static func modificationTime(_ path: String) -> Int64? {
+        var status = stat()
+        guard unsafe stat(path, &status) == 0 else { return nil }
+        return Int64(min(max(status.st_mtim.tv_sec, 0), 1 << 40)) * 1000 + Int64(status.st_mtim.tv_nsec) / 1_000_000
+    }
+
+    /// Sets the time of the last change of a file to now, if that is possible.
+    static func touch(_ path: String) { unsafe utimes(path, nil) }
+
     /// Returns how many bytes this process can still write to the disk of `folder`; nil if the system does not tell.
     static func freeByteCount(in folder: String) -> Int? {
         var disk = statvfs()

@@ -136,10 +136,11 @@ import Testing
     }
 
     @Test(arguments: [
-        ("10.0.0.9", "10.0.0.9"), ("FD00:0::9", "fd00::9"), ("", ""), ("node.example", ""), ("10.0.0.9\n", ""),
+        ("10.0.0.9", "10.0.0.9"), ("FD00:0::9", "fd00::9"), ("", ""), ("node.example", "node.example"),
+        ("10.0.0.9\n", ""),
         ("010.0.0.9", ""), ("1", ""),
     ])
-    func `have a literal address or an empty one`(written: String, expected: String) throws {
+    func `have a literal address, a host name or an empty one`(written: String, expected: String) throws {
         var bytes = CapturedPacket.meetOfRedis.bytes
         bytes.replaceSubrange(2168..<2168 + written.utf8.count, with: written.utf8)
 

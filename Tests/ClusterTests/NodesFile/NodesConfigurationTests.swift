@@ -100,13 +100,30 @@ enum SavedFile {
     private static let other = "82a6a4500cd45b140c02e6a759d1401045f677cb"
     private static let own = "\(id) :0@0 myself,master - 0 0 0 connected"
 
+    @Test(arguments: [
+        "\(id) 10.0.0.1:7000 myself,master - 0 0 3 connected 1-5\n",
+        "\(id) 10.0.0.1:7000@17000 myself,master - 0 0 3 connected 1-5\r\nvars currentEpoch 3 lastVoteEpoch 0\r\n",
+        "\(id) 10.0.0.1:7000@17000 myself,master - 0 0 3 connected 1-5\n\0\0\0\0",
+        "\u{feff}\n  \(id)\t\"10.0.0.1:7000@17000\"  myself,master - - - 3 up 1-5 \n\n",
+        "\(id) 10.0.0.1:7000@17000,,availability-zone=\(String(repeating: "z", count: 300)) myself,master - 0 0 3 connected 1-5",
+        "\(id) 10.0.0.1:7000@17000 myself,master - 0 0 3 connected 1-5\n\(other) :0@0 master - 0 0 0 connected 5",
+        "\(other) :0@0 slave \(id) 0 0 0 connected 5\n\(id) 10.0.0.1:7000@17000 myself,master - 0 0 3 connected 1-5",
+    ])
+    func `may have the other forms that Redis and Valkey accept`(text: String) throws {
+        let entries = try parse(text).entries
+
+        let own = try #require(entries.first { $0.flags.contains(.myself) })
+        #expect((own.ip, own.port, own.busPort, own.configEpoch) == ("10.0.0.1", 7000, 17000, 3))
+        #expect(entries.flatMap(\.slots.ranges) == [1..<6])
+    }
+
     @Test(
         arguments: [
             ("", 1, .noMyself),
             ("vars currentEpoch 1 lastVoteEpoch 0\n", 2, .noMyself),
             ("\(id) :0@0 myself,master - 0 0 0\n", 1, .tooFewFields(7)),
             ("\(id)0 :0@0 myself,master - 0 0 0 connected", 1, .invalidID("\(id)0")),
-            ("\(id) :0 myself,master - 0 0 0 connected", 1, .invalidAddress(":0")),
+            ("\(id) 7000 myself,master - 0 0 0 connected", 1, .invalidAddress("7000")),
             ("\(id) 1.2.3.4:65536@1 myself,master - 0 0 0 connected", 1, .invalidAddress("1.2.3.4:65536@1")),
             ("\(id) :0@0,,shard=1 myself,master - 0 0 0 connected", 1, .unknownAttribute("shard=1")),
             ("\(id) :0@0,,tls-port myself,master - 0 0 0 connected", 1, .invalidAttribute("tls-port")),
@@ -117,7 +134,6 @@ enum SavedFile {
             ("\(id) :0@0 myself,master,slave - 0 0 0 connected", 1, .invalidRole("myself,master,slave")),
             ("\(id) :0@0 myself - 0 0 0 connected", 1, .invalidRole("myself")),
             ("\(id) :0@0 myself,master - 0 0 -1 connected", 1, .invalidNumber("-1", field: "config-epoch")),
-            ("\(id) :0@0 myself,master - 0 0 0 lost", 1, .invalidLinkState("lost")),
             ("\(own) 5-3", 1, .invalidSlots("5-3")),
             ("\(own) 16384", 1, .invalidSlots("16384")),
             ("\(own) 1-2-3", 1, .invalidSlots("1-2-3")),
@@ -125,8 +141,7 @@ enum SavedFile {
             ("\(own) [1->-\(other)x]", 1, .invalidSlots("[1->-\(other)x]")),
             ("\(own)\n\(own)", 2, .duplicateID(NodeID(id)!)),
             ("\(own)\n\(other) :0@0 myself,master - 0 0 0 connected", 2, .severalEntriesForMyself),
-            ("\(own) 1-5\n\(other) :0@0 master - 0 0 0 connected 5", 2, .slotOwnedTwice(5)),
-            ("\(own)\n\(other) :0@0 slave \(id) 0 0 0 connected 5", 2, .replicaWithSlots),
+            ("\(own)\nvars clusterId 12", 2, .invalidVariable("clusterId", value: "12")),
             ("\(own)\nvars currentEpoch x", 2, .invalidNumber("x", field: "currentEpoch")),
         ] as [(String, Int, NodesConfigurationError.Reason)]
     )

@@ -27,9 +27,9 @@ import Testing
     }
 
     @Test func `has a text of 16 digits`() {
-        #expect(SlotMap.text(ofTopology: 0) == "0000000000000000")
-        #expect(SlotMap.text(ofTopology: .max) == "ffffffffffffffff")
-        #expect(SlotMap.text(ofTopology: 0xab) == "00000000000000ab")
+        #expect(UInt64(0).hexadecimalDigits == "0000000000000000")
+        #expect(UInt64.max.hexadecimalDigits == "ffffffffffffffff")
+        #expect(UInt64(0xab).hexadecimalDigits == "00000000000000ab")
     }
 }
 

@@ -167,13 +167,11 @@ import Testing
     }
 
     @Test func `is needed: without it, two nodes serve the same slot`() throws {
-        let outcomes = try (0..<6).map { seed in
-            try cut(seed: seed, drift: (victim: -10_000, others: 10_000), needsLease: false)
+        let isFound = try (UInt64(0)..<30).contains { seed in
+            let outcome = try cut(seed: seed, drift: (victim: -10_000, others: 10_000), needsLease: false)
+            return outcome.violations.contains { $0.contains("both serve") }
         }
 
-        #expect(
-            outcomes.contains { $0.violations.contains { $0.contains("both serve") } },
-            "without this, the test above proves nothing"
-        )
+        #expect(isFound, "without this, the test above proves nothing")
     }
 }

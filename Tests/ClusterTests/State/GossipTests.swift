@@ -21,7 +21,7 @@ import Testing
         #expect(subject.sent(.ping) == [link])
     }
 
-    @Test func `keeps the flag that a node must be met, as in Redis`() throws {
+    @Test func `drops the flag that a node must be met, because another node may have the address`() throws {
         var subject = Subject()
         let friend = Peer("c", ip: "10.0.0.3")
         let peer = Peer("b")
@@ -32,7 +32,7 @@ import Testing
         let link = try #require(subject.opened.first).link
         subject.handle(.linkConnected(link, localIP: "10.0.0.1"))
 
-        #expect(subject.sent(.meet) == [link])
+        #expect(subject.sent.map(\.body.type) == [.ping])
     }
 
     @Test func `does not add removed nodes or nodes without an address`() throws {

@@ -229,45 +229,32 @@ import Testing
         #expect(subject.node(Peer("c")) == nil)
     }
 
-    /// Host names are ignored, because a DNS lookup can take seconds.
-    @Test func `of the socket is used if a packet contains a host name`() throws {
+    @Test func `may be a host name in a header`() {
         var subject = Subject()
         var peer = Peer("b")
-        peer.header.ip = "slow.example"
-        let inbound = subject.accept(from: "10.0.0.9")
+        peer.header.ip = "node.example"
 
-        subject.receive(.meet(Heartbeat()), from: peer, on: inbound)
+        subject.receive(.meet(Heartbeat()), from: peer, on: subject.accept(from: "10.0.0.9"))
         subject.wait(.milliseconds(100))
-        #expect(subject.opened.map(\.ip) == ["10.0.0.9"])
 
-        let link = try #require(subject.opened.first).link
-        subject.handle(.linkConnected(link, localIP: "10.0.0.1"))
-        subject.receive(.pong(Heartbeat()), from: peer, on: link)
-        subject.receive(.ping(Heartbeat()), from: peer, on: subject.accept(from: "10.0.0.10"))
-        #expect(subject.node(peer)?.ip == "10.0.0.10")
+        #expect(subject.opened.map(\.ip) == ["node.example"])
     }
 
-    @Test func `in gossip is ignored if it is a host name`() throws {
-        var cluster = try FourNodes()
-        let stranger = Peer("e", ip: "slow.example")
-        cluster.subject.live(.milliseconds(3500), with: Array(cluster.peers.dropFirst()))
-        #expect(cluster.flags(of: 0).contains(.suspected))
-        var moved = cluster.peers[0]
-        moved.ip = "slow.example"
+    @Test func `may be a host name in gossip, but no other text`() throws {
+        var subject = Subject()
+        let inbound = try subject.join(Peer("b"))
 
-        let gossip = [stranger.gossipEntry(), moved.gossipEntry()]
-        cluster.subject.receive(.ping(Heartbeat(gossip: gossip)), from: cluster.peers[1], on: cluster.inbound[1])
+        let gossip = [Peer("c", ip: "node.example").gossipEntry(), Peer("d", ip: "a b").gossipEntry()]
+        subject.receive(.ping(Heartbeat(gossip: gossip)), from: Peer("b"), on: inbound)
 
-        #expect(cluster.subject.node(stranger) == nil)
-        #expect(cluster.subject.node(moved)?.ip == "10.0.0.2")
+        #expect(subject.node(Peer("c"))?.ip == "node.example")
+        #expect(subject.node(Peer("d")) == nil)
     }
 
-    @Test func `in nodes.conf is ignored if it is a host name, until the node connects`() throws {
+    @Test func `may be a host name in the file`() throws {
         let text = """
             6fe4e4c0531b8ebdbf03b09f91b17730772fefed me.example:7000@17000 myself,master - 0 0 1 connected 0-9
-            \(Peer("b").id) slow.example:7000@17000 master - 0 0 2 connected 10-19
-            \(Peer("c").id) 10.0.0.3:7000@17000 master - 0 0 3 connected 20-29
-            vars currentEpoch 3 lastVoteEpoch 0
+            \(Peer("b").id) node.example:7000@17000 master - 0 0 2 connected 10-19
 
             """
         var subject = Subject()
@@ -279,13 +266,21 @@ import Testing
         )
 
         subject.wait(.seconds(1))
-        #expect(subject.opened.map(\.ip) == ["10.0.0.3"])
-        #expect(subject.state.myself.ip == "")
-        #expect(subject.node(Peer("b"))?.slots.count == 10)
 
-        subject.receive(.ping(Heartbeat()), from: Peer("b"), on: subject.accept(from: "10.0.0.2"))
-        subject.wait(.milliseconds(100))
-        #expect(subject.opened.map(\.ip) == ["10.0.0.2"])
+        #expect(subject.opened.map(\.ip) == ["node.example"])
+    }
+
+    @Test func `of a lone node is the one to which the client has connected`() throws {
+        var subject = Subject()
+        try subject.state.addSlots([0], at: subject.now)
+        func address() -> String {
+            subject.state.myself.endpoint.ip(for: subject.state.view(ClientView(), connectedTo: "::1"))
+        }
+        #expect(address() == "::1")
+
+        _ = try subject.join(Peer("b"))
+
+        #expect(address() == "10.0.0.1")
     }
 
     @Test func `is learned again from a PING after it was removed`() throws {

@@ -49,8 +49,13 @@ import Testing
         #expect(subject.opened.map(\.port) == [17000, 7002])
         let link = try #require(subject.opened.first).link
         subject.handle(.linkConnected(link, localIP: "10.0.0.1"))
+        #expect(subject.sent(.ping) == [link])
+        subject.receive(.pong(Heartbeat()), from: Peer("b"), on: link)
+        subject.wait(.milliseconds(700))
+        let next = try #require(subject.opened.last).link
+        subject.handle(.linkConnected(next, localIP: "10.0.0.1"))
 
-        #expect(subject.sent(.meet) == [link])
+        #expect(subject.sent(.meet) == [next])
     }
 
     @Test func `resolves the names of its seeds, and meets the nodes there`() throws {

@@ -91,7 +91,7 @@ struct Subject {
     ///
     /// - Returns: the link that the peer has opened.
     mutating func join(_ peer: Peer) throws -> LinkID {
-        try state.meet(ip: peer.ip, port: "\(peer.header.port)", busPort: nil, at: now)
+        try state.meet(ip: peer.ip, port: "\(peer.header.port)", busPort: nil, isForced: true, at: now)
         wait(.milliseconds(100))
         guard let outbound = opened.last else { throw NothingOpened() }
         handle(.linkConnected(outbound.link, localIP: "10.0.0.1"))

@@ -30,6 +30,7 @@ extension ClusterConfiguration {
         blacklistTime = .seconds(configuration.clusterBlacklistSeconds)
         hasNoFailover = configuration.clusterReplicaNoFailover
         replicaWriteQuorum = configuration.replicaWriteQuorum
+        replicaPingPeriod = .seconds(configuration.replicaPingSeconds)
         replicaValidityFactor = configuration.clusterReplicaValidityFactor
         manualFailoverTimeout = .milliseconds(configuration.clusterManualFailoverTimeoutMilliseconds)
         allowsReplicaMigration = configuration.clusterAllowsReplicaMigration

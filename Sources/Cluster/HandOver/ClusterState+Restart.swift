@@ -1,0 +1,145 @@
+// What a primary does after a restart, so that it wipes no replica that has more data. `ClusterState+Positions` has the
+// stricter rules for a write quorum.
+
+extension ClusterState {
+    /// Whether this node waits to be replaced by a replica. Meanwhile, replicas must not synchronize from this node.
+    public var isYielding: Bool { restartWait != nil }
+
+    /// Whether this node sends no packets so that it is declared dead, because some members do not know offers.
+    var playsDead: Bool { restartWait?.needsReplica == true && !decidesByMajority }
+
+    /// Lets a replica replace this primary after a restart that may have lost changes.
+    ///
+    /// - Parameter trustsFiles: whether the files should have all changes. They are still compared with the replicas,
+    ///   because they may be those of a backup.
+    public mutating func yieldAfterRestart(trustsFiles: Bool = false) {
+        let hasQuorum = configuration.replicaWriteQuorum > 0
+        guard !isYielding, hasQuorum || !configuration.usesClassicMembership, myself.isVotingPrimary,
+            !shardMembers.isEmpty
+        else { return }
+        let rule: RestartWait.Rule = !hasQuorum ? .protectsCopies : trustsFiles ? .comparesFiles : .prefersReplica
+        restartWait = RestartWait(rule: rule, start: now)
+        (deferred.healthCheck, deferred.durableSave) = (true, true)
+        guard rule == .prefersReplica else { return }
+        log(
+            .notice,
+            "The last changes before the restart may be missing here, so a replica should replace this node "
+                + "(replica-write-quorum)"
+        )
+    }
+
+    /// Applies the event `loaded`.
+    mutating func noteLoaded(history: UInt64, offset: UInt64) {
+        replication.noteLoaded(history: history, offset: offset)
+        if let wait = restartWait { restartWait?.isBlank = history == 0 && !wait.hasLoadedKeys }
+    }
+
+    /// Ends the wait for a replacement if this node has the best data. Called at every tick.
+    mutating func endYielding() {
+        guard let wait = restartWait else { return awaitLateCopies() }
+        guard myself.isVotingPrimary else { return stopYielding() }
+        guard decidesByMajority else { return endSilence(wait) }
+        if wait.rule == .protectsCopies { resumeUnlessBehind(wait) } else { resumeIfBest(wait) }
+    }
+
+    mutating func stopYielding() {
+        lateCopies = []
+        guard isYielding else { return }
+        let wasSilent = !takesPart
+        restartWait = nil
+        survey.end()
+        report(obstacle: nil)
+        (deferred.healthCheck, deferred.save, deferred.slotMap) = (true, true, true)
+        if wasSilent, takesPart { closeInboundLinks() }
+    }
+
+    /// With members that do not know offers, the wait ends with a timeout.
+    private mutating func endSilence(_ wait: RestartWait) {
+        if wait.rule == .protectsCopies {
+            guard position.hasData else { return }
+            let mayHaveKeys = { (node: ClusterNode) in
+                node.bytesReceived == nil ? !node.isFailed : node.holdsKeys ?? (node.replicationOffset > 0)
+            }
+            guard shardMembers.contains(where: { mayHaveKeys(nodes[$0]) }) else { return stopYielding() }
+        }
+        guard wait.needsReplica else { return stopYielding() }
+        guard now >= wait.deadline(configuration) else { return }
+        stopYielding()
+        log(.warning, "No replica has replaced this node. It goes on with the data that it has loaded")
+    }
+
+    // MARK: Without a write quorum
+
+    /// Offers the role if a replica has more data. Otherwise goes on when the replicas have answered, or are late.
+    private mutating func resumeUnlessBehind(_ wait: RestartWait) {
+        let (own, members) = (position, shardMembers)
+        ask(members)
+        guard own.hasData else { return }
+        let isLate = now >= wait.deadline(configuration)
+        let better = members.first { index in
+            guard let other = survey.position(of: nodes[index].id), other.hasData else { return false }
+            guard wait.hasLoadedKeys || nodes[index].holdsKeys != false else { return false }
+            return wait.isBlank || other.isAhead(of: own)
+        }
+        if let better, !isLate || !wait.hasLoadedKeys { return offerRole(to: better, isOverdue: isLate) }
+        let silent = members.filter { survey.position(of: nodes[$0].id).map { $0.standing == .loading } ?? true }
+        // A replica that is loading will answer. One that is dead may never.
+        let isAnyLoading = silent.contains { survey.position(of: nodes[$0].id) != nil && !nodes[$0].isFailed }
+        guard !(isAnyLoading && wait.isBlank), isLate || silent.allSatisfy({ nodes[$0].isFailed }) else { return }
+        stopYielding()
+        guard wait.isBlank, !silent.isEmpty else { return }
+        lateCopies = silent.map { nodes[$0].id }
+        log(
+            .warning,
+            "This node goes on without data. A replica that returns with keys before the first write takes over"
+        )
+    }
+
+    private mutating func offerRole(to replica: NodeIndex, isOverdue: Bool) {
+        if isOverdue {
+            report(
+                obstacle:
+                    "This node has restarted without its data, and node \(nodes[replica].id) has them. To choose the "
+                    + "data, send CLUSTER FAILOVER FORCE to that node, or CLUSTER BUMPEPOCH to this one"
+            )
+        }
+        guard offers.roleEpoch == nil else { return }
+        log(.notice, "Node \(nodes[replica].id) has more data than this node has loaded, and should replace it")
+        pauseAndOfferRole()
+        deferred.pongBroadcast = true
+    }
+
+    /// Asks the replicas that were silent after a restart without data, as long as this node has no keys to lose.
+    private mutating func awaitLateCopies() {
+        guard !lateCopies.isEmpty else { return }
+        let members = myself.isVotingPrimary && !keyReport.holdsKeys ? shardMembers : []
+        let late = members.filter { lateCopies.contains(nodes[$0].id) }
+        ask(late)
+        let answered = late.filter { survey.position(of: nodes[$0].id).map { $0.standing != .loading } ?? false }
+        if answered.contains(where: { nodes[$0].holdsKeys != false }) {
+            restartWait = RestartWait(rule: .protectsCopies, start: now, isBlank: true)
+            deferred.healthCheck = true
+        } else if late.count - answered.count < lateCopies.count {
+            lateCopies = late.filter { !answered.contains($0) }.map { nodes[$0].id }
+            deferred.slotMap = true
+        }
+    }
+
+    /// Whether this replica should take the role that its primary offers after a restart.
+    mutating func hasBestCopy(replacing primary: NodeIndex) -> Bool {
+        let (own, others) = (position, shardMembers + [primary])
+        ask(others)
+        let areKeysLoaded = nodes[primary].holdsKeys != false
+        // Without keys, a replica is better only if it has seen the deletion of those that the primary has loaded.
+        guard own.hasData, keyReport.holdsKeys || areKeysLoaded && own.standing == .intact,
+            nodes[primary].isFailed || survey.position(of: nodes[primary].id) != nil
+        else { return false }
+        return others.allSatisfy { index in
+            guard let other = survey.position(of: nodes[index].id) else {
+                return nodes[index].isFailed || !survey.isNew(at: now)
+            }
+            let isCandidate = index == primary || !nodes[index].flags.contains(.noFailover)
+            return !(isCandidate && other.isAhead(of: own) && (areKeysLoaded || nodes[index].holdsKeys != false))
+        }
+    }
+}

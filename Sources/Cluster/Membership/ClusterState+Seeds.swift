@@ -1,0 +1,81 @@
+// `cluster-seeds`: a node that reaches no other node asks its seeds who they are, and repeats that until one answers.
+//
+// A new node then joins the cluster of one of them, without CLUSTER MEET. A member only learns the new addresses of the
+// members of its own cluster, and gossip spreads the others. So seeds never join two clusters.
+
+extension ClusterState {
+    /// Asks the seeds if it is time, or joins those that have answered. Called at every tick.
+    mutating func meetSeeds() {
+        guard !configuration.seeds.isEmpty else { return (seedRetries, seedAnswers) = (SeedRetries(), SeedAnswers()) }
+        let isComplete = !nodes.indices.contains { nodes[$0].handshake.map { $0.expectedNode == nil } ?? false }
+        for seed in seedAnswers.takeChoice(isComplete: isComplete, at: now) where isFree {
+            start(Handshake(purpose: .joining(seed.id)), ip: seed.ip, port: seed.port, busPort: seed.busPort)
+        }
+        guard !reachesAnyMember else { return seedRetries = SeedRetries() }
+        let isNew = !hasOtherMembers
+        guard seedRetries.areDue(after: isNew ? nil : configuration.handshakeTimeout, at: now) else { return }
+        log(
+            seedRetries.isFirst ? .notice : .verbose,
+            isNew ? "This node knows no other node: meeting the seeds" : "No known node answers: meeting the seeds"
+        )
+        for seed in configuration.seeds {
+            if let ip = IPAddress.canonical(seed.host) { probe(seed, at: ip) } else { add(.resolve(seed)) }
+        }
+        seedRetries.scheduleNext(at: now, using: &random)
+    }
+
+    /// Asks a seed at the addresses that the effect `resolve` has found. `addresses` is empty if the lookup failed.
+    mutating func resolved(_ seed: SeedNode, _ addresses: [String]) {
+        guard !reachesAnyMember else { return }
+        if addresses.isEmpty { log(.verbose, "No address was found for the seed \(seed.host)") }
+        for address in addresses {
+            if let ip = IPAddress.canonical(address) { probe(seed, at: ip) }
+        }
+    }
+
+    private mutating func probe(_ seed: SeedNode, at ip: String) {
+        // All members may have the same list of seeds, so this node can be one of them.
+        guard let rank = configuration.seeds.firstIndex(of: seed),
+            ip != myself.ip || seed.busPort != configuration.listeningBusPort
+        else { return }
+        let purpose: Handshake.Purpose =
+            configuration.usesClassicMembership ? .meeting(isForced: true) : .seedProbe(rank: rank)
+        start(Handshake(purpose: purpose, isProbing: true), ip: ip, port: seed.port, busPort: seed.busPort)
+    }
+
+    /// Applies the answer of the seed whose temporary entry is `index`.
+    mutating func noteAnswer(
+        ofSeed index: NodeIndex,
+        rank: Int,
+        with heartbeat: Heartbeat,
+        from header: BusHeader,
+        on id: LinkID
+    ) {
+        if let known = nodes.index(of: header.sender) {
+            if known != .myself { updateAddress(of: known, from: header, on: id) }
+            return
+        }
+        guard !wasRemoved(header) else { return }
+        var seed = gossipEntry(about: index)
+        (seed.id, seed.flags) = (header.sender, header.flags.intersection([.primary, .replica]))
+        // The seed has joined while this node was down, and its gossip has the addresses of the others.
+        if hasOtherMembers, isOfThisCluster(header, heartbeat) { return addNode(gossiped: seed) }
+        let assigned = slotUse(of: header, heartbeat).assigned
+        guard isFree, !assigned.overlaps(slotUse.assigned) else {
+            return report(.otherCluster, of: seed.id, at: "\(seed.ip):\(seed.port)")
+        }
+        let isInCluster = header.membership.map { !$0.flags.contains(.isFree) } ?? !header.seesClusterFailing
+        let standing: SeedAnswers.Standing = isInCluster ? .inCluster : assigned.isEmpty ? .new : .hasSlots
+        seedAnswers.add(seed, rank: rank, standing, at: now)
+    }
+
+    /// Whether a member has sent something in the last two node timeouts.
+    private var reachesAnyMember: Bool {
+        nodes.indices.contains { index in
+            guard index != .myself, !nodes[index].isInHandshake, let heard = nodes[index].bytesReceived else {
+                return false
+            }
+            return now - heard <= configuration.nodeTimeout * 2
+        }
+    }
+}

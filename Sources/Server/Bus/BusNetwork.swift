@@ -1,0 +1,228 @@
+// The sockets of the cluster bus: opens, accepts and closes them, checks `cluster-secret`, and passes the bytes of
+// packets to and from the state machine.
+
+internal import Cluster
+internal import Configuration
+internal import Glibc
+
+/// Thread: the cluster's.
+final class BusNetwork: @unchecked Sendable {
+    /// Smaller tokens are those of listening sockets.
+    private static let firstLinkToken: UInt64 = 1 << 16
+    /// How long the other end may take to show the secret.
+    private static let greetingMilliseconds: Int64 = 5000
+
+    @safe private unowned(unsafe) let node: Node
+    private unowned let context: any ClusterContext
+    private let port: ClusterPort
+    private let resolver: HostResolver
+    private var configuration: Configuration
+    private var secrets: ClusterSecrets
+    private var sockets: [LinkID: BusSocket] = [:] { didSet { port.linkCount = sockets.count } }
+    /// The links whose host name is being looked up.
+    private var unresolved: Set<LinkID> = []
+    /// The addresses that have not answered a greeting. While links without a secret are allowed, the next has none.
+    private var plainAddresses: Set<String> = []
+    /// Whether connections wait for a free descriptor. The poller does not report these connections again.
+    private var isAcceptingLate = false
+    private var received = [UInt8](repeating: 0, count: 64 * 1024)
+
+    init(_ context: any ClusterContext, _ node: Node, _ port: ClusterPort, _ configuration: Configuration) {
+        (self.context, self.node, self.port, self.configuration) = (context, node, port, configuration)
+        (resolver, secrets) = (HostResolver(port), ClusterSecrets(configuration))
+    }
+
+    var hasSecret: Bool { secrets.present != nil }
+
+    func configure(_ configuration: Configuration) {
+        self.configuration = configuration
+        let former = secrets
+        secrets.adopt(configuration, at: Clock.coarseMonotonicMilliseconds())
+        guard secrets != former else { return }
+        closeInvalidLinks()
+        guard secrets.present != former.present else { return }
+        let outdated = sockets.filter { $0.value.provenSecrets.map(secrets.standing) == .former }
+        report(.secretChanged(outdatedLinks: outdated.keys.sorted()))
+    }
+
+    /// Called ten times per second.
+    func tick() {
+        if exchange(&isAcceptingLate, with: false) { node.busListeners?.tokens.forEach(acceptLinks) }
+        port.unsentByteCount = sockets.values.reduce(0) { $0 + $1.allocatedByteCount }
+        resolver.removeUnused()
+        guard !secrets.offered.isEmpty else { return }
+        let (now, former) = (Clock.coarseMonotonicMilliseconds(), secrets)
+        secrets.endChange(at: now) { context.state.membersWithoutSecretCount == 0 }
+        if secrets != former { closeInvalidLinks() }
+        for (link, socket) in sockets where socket.isGreeting && now - socket.openedAt > Self.greetingMilliseconds {
+            drop(link)
+        }
+    }
+
+    func handle(_ token: Poller.Token, _ readiness: Poller.Readiness) {
+        guard token >= Self.firstLinkToken else { return acceptLinks(token) }
+        handle(LinkID(rawValue: token - Self.firstLinkToken), readiness)
+    }
+
+    /// Returns the number of bytes that wait to be sent on a link, and the capacity of their buffer.
+    func sendBuffer(of link: LinkID) -> (used: Int, allocated: Int) {
+        sockets[link].map { ($0.unsentByteCount, $0.allocatedByteCount) } ?? (0, 0)
+    }
+
+    private func report(_ event: ClusterEvent) { context.state.handle(event, at: context.now) }
+
+    // MARK: Opening and closing
+
+    func open(_ link: LinkID, to host: String, port: Int) {
+        unresolved.insert(link)
+        resolver.resolve(host) { [self] address in
+            guard unresolved.remove(link) != nil else { return }
+            do throws(SystemError) {
+                guard let address else { throw SystemError("Name or service not known", code: ENOENT) }
+                let transport = try node.encryption.clusterConnector(configuration).connect(host: address, port: port)
+                add(BusSocket(transport, to: "\(host):\(port)"), as: link)
+            } catch {
+                node.log.debug("Unable to connect to Cluster Node [\(host)]:\(port) -> \(error.reason)")
+                report(.linkClosed(link))
+            }
+        }
+    }
+
+    func close(_ link: LinkID) {
+        unresolved.remove(link)
+        sockets.removeValue(forKey: link)?.close(port.poller)
+    }
+
+    private func add(_ socket: BusSocket, as link: LinkID) {
+        sockets[link] = socket
+        _ = port.poller.watch(socket.transport.file, token: link.rawValue + Self.firstLinkToken)
+    }
+
+    private func acceptLinks(_ token: Poller.Token) {
+        do throws(SystemError) {
+            while let file = try node.busListeners?.accept(token)?.file {
+                if configuration.tls.encryptsCluster {
+                    node.encryption.secureLink(file) { transport in self.port.tell { _ in self.adopt(transport) } }
+                } else {
+                    adopt(Transport(file: file))
+                }
+            }
+        } catch {
+            isAcceptingLate = true
+        }
+    }
+
+    private func adopt(_ transport: Transport) {
+        let file = transport.file
+        guard let peer = Socket.peer(of: file), let local = Socket.local(of: file) else { return transport.close() }
+        Socket.tune(file, keepAlive: max(2, configuration.clusterNodeTimeoutMilliseconds / 500))
+        let link = context.state.acceptLink(peerIP: peer.host, localIP: local.host, at: context.now)
+        add(BusSocket(transport, to: nil), as: link)
+        if transport.tls != nil { handle(link, .readable) }
+    }
+
+    /// Closes a link that is broken.
+    private func drop(_ link: LinkID) {
+        guard let socket = sockets[link] else { return }
+        if let error = socket.transport.tls?.error { node.log.verbose("Cluster bus: \(error)") }
+        if socket.session?.isEstablished == false {
+            // A node without a secret closes the link when it gets the greeting.
+            guard let address = socket.address, secrets.allowsPlainLinks else { return refuse(link) }
+            plainAddresses.insert(address)
+        }
+        close(link)
+        report(.linkClosed(link))
+    }
+
+    private func refuse(_ link: LinkID) {
+        close(link)
+        report(.linkRefused(link))
+    }
+
+    private func closeInvalidLinks() {
+        plainAddresses = []
+        for (link, socket) in sockets where socket.provenSecrets.map(secrets.standing) == .invalid { refuse(link) }
+    }
+
+    // MARK: The secret
+
+    /// Greets the other end of a link that this node has opened, or uses the link without a secret.
+    private func didConnect(_ link: LinkID, _ socket: BusSocket) {
+        let isPlain = socket.address.flatMap { plainAddresses.remove($0) } != nil && secrets.allowsPlainLinks
+        guard !isPlain, !secrets.offered.isEmpty else { return admit(link, socket, proven: []) }
+        let session = SecretSession(.opener, secrets: secrets.offered)
+        socket.session = session
+        if !socket.send(session.greeting) { drop(link) }
+    }
+
+    /// Lets the state machine use a link whose other end has proved these secrets, or refuses the link.
+    private func admit(_ link: LinkID, _ socket: BusSocket, proven: [[UInt8]]) {
+        let standing = secrets.standing(of: proven)
+        guard standing != .invalid else { return refuse(link) }
+        socket.provenSecrets = proven
+        if standing == .former { report(.linkHasFormerSecret(link)) }
+        guard socket.address != nil else { return }
+        report(.linkConnected(link, localIP: Socket.local(of: socket.transport.file)?.host ?? ""))
+    }
+
+    /// Returns the bytes of packets among `bytes`, after their signatures were checked.
+    private func packets(in bytes: ArraySlice<UInt8>, on link: LinkID, _ socket: BusSocket) -> [UInt8] {
+        if socket.session == nil, socket.provenSecrets == nil {
+            if bytes.first == SecretSession.signature.first, !secrets.offered.isEmpty {
+                socket.session = SecretSession(.acceptor, secrets: secrets.offered)
+            } else {
+                admit(link, socket, proven: [])
+            }
+        }
+        guard let session = socket.session else { return Array(bytes) }
+        do throws(SecretSession.Refusal) {
+            let (answer, packets) = try session.receive(bytes)
+            if !answer.isEmpty, !socket.send(answer) { drop(link) }
+            if session.isEstablished, socket.provenSecrets == nil { admit(link, socket, proven: session.provenSecrets) }
+            return packets
+        } catch {
+            refuse(link)
+            return []
+        }
+    }
+
+    // MARK: Receiving and sending
+
+    private func handle(_ link: LinkID, _ readiness: Poller.Readiness) {
+        guard let socket = sockets[link] else { return }
+        if socket.isConnecting {
+            guard readiness.contains(.writable) || readiness.contains(.failed) else { return }
+            guard Socket.pendingError(socket.transport.file) == 0 else { return drop(link) }
+            socket.isConnecting = false
+            didConnect(link, socket)
+            guard sockets[link] === socket else { return }
+        }
+        if readiness.contains(.writable), !socket.flush() { return drop(link) }
+        if readiness.contains(.readable) || readiness.contains(.peerClosed) || readiness.contains(.failed) {
+            receive(link, socket)
+            // Packets may have waited for the end of the TLS handshake.
+            if socket.transport.tls != nil, sockets[link] === socket, !socket.flush() { drop(link) }
+        }
+    }
+
+    private func receive(_ link: LinkID, _ socket: BusSocket) {
+        while sockets[link] === socket {
+            let count = socket.transport.receive(into: &received)
+            if count < 0, errno == EINTR { continue }
+            if count < 0, errno == EAGAIN { return }
+            guard count > 0 else { return drop(link) }
+            let packets = packets(in: received[..<count], on: link, socket)
+            if !packets.isEmpty { report(.received(packets, on: link)) }
+            context.settle()
+        }
+    }
+
+    func send(_ packet: [UInt8], on link: LinkID) {
+        guard let socket = sockets[link] else { return }
+        guard let bytes = try? socket.session.map({ try $0.sign(packet) }) ?? packet, socket.send(bytes) else {
+            return drop(link)
+        }
+        let limit = configuration.clusterLinkSendBufferLimit
+        if limit > 0, socket.unsentByteCount > limit { report(.linkOverflowed(link)) }
+    }
+}

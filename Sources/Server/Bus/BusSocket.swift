@@ -1,0 +1,56 @@
+// The socket of one link of the cluster bus, with its unsent bytes.
+
+internal import Glibc
+internal import Protocol
+
+/// Thread: the cluster's.
+final class BusSocket {
+    let transport: Transport
+    /// The host and port to which this node has connected; nil if it has accepted the connection.
+    let address: String?
+    let openedAt = Clock.coarseMonotonicMilliseconds()
+    var isConnecting: Bool
+    /// Nil on a link without a secret.
+    var session: SecretSession?
+    /// The secrets that the other end has proved; nil until the link may carry packets.
+    var provenSecrets: [[UInt8]]?
+    /// Bytes that the socket did not take at once. The buffer exists only while it is needed.
+    private var pending: ReplyBuffer?
+
+    init(_ transport: Transport, to address: String?) {
+        (self.transport, self.address, isConnecting) = (transport, address, address != nil)
+    }
+
+    /// Whether the other end has yet to show a secret, or that it has none.
+    var isGreeting: Bool { !isConnecting && provenSecrets == nil }
+
+    var unsentByteCount: Int { pending?.count ?? 0 }
+    var allocatedByteCount: Int { pending?.allocatedByteCount ?? 0 }
+
+    /// Sends `bytes` after all earlier ones. Returns false if the connection is broken.
+    func send(_ bytes: [UInt8]) -> Bool {
+        let buffer = pending ?? ReplyBuffer(capacity: max(4096, bytes.count))
+        bytes.withBytes { buffer.append($0) }
+        pending = buffer
+        return isConnecting || flush()
+    }
+
+    func flush() -> Bool {
+        guard let pending else { return true }
+        while !pending.isEmpty {
+            let count = transport.send(pending.unsent)
+            if count < 0 {
+                if errno == EINTR { continue }
+                return errno == EAGAIN
+            }
+            pending.didSend(count)
+        }
+        self.pending = nil
+        return true
+    }
+
+    func close(_ poller: Poller) {
+        poller.unwatch(transport.file)
+        transport.close()
+    }
+}

@@ -1,0 +1,82 @@
+// The secrets that links of the cluster bus may use. While a cluster changes its secret, these include the former ones.
+
+internal import Configuration
+internal import Glibc
+
+struct ClusterSecrets: Equatable, Sendable {
+    /// What the other end of a link has shown.
+    enum Standing { case present, former, invalid }
+
+    /// How long a secret that CONFIG SET has replaced stays valid for members that lack the new one.
+    private static let longestChangeMilliseconds: Int64 = 15 * 60 * 1000
+
+    /// Nil without `cluster-secret`.
+    private(set) var present: [UInt8]?
+    /// The former secrets that the configuration names. Nil stands for links without a secret.
+    private var configured: [[UInt8]?]
+    /// The former secrets that CONFIG SET has replaced, newest first.
+    private var replaced: [[UInt8]?] = []
+    private var changeEnd: Int64 = 0
+
+    init(_ configuration: Configuration) {
+        let lines = configuration.clusterSecretLines
+        present = lines.first ?? (configuration.clusterSecret.isEmpty ? nil : configuration.clusterSecret)
+        configured = (lines.dropFirst() + [configuration.previousClusterSecret]).filter { !$0.isEmpty }
+        if !configuration.requiresClusterSecret { configured.append(nil) }
+    }
+
+    /// The secrets to offer, the present one first.
+    var offered: [[UInt8]] {
+        ([present] + replaced + configured).reduce(into: []) { secrets, secret in
+            if let secret, !secrets.contains(secret) { secrets.append(secret) }
+        }
+    }
+
+    var allowsPlainLinks: Bool { standing(of: []) != .invalid }
+
+    /// - Parameter proven: the secrets that the other end has proved; none for a link without a secret.
+    func standing(of proven: [[UInt8]]) -> Standing {
+        guard let present, !proven.contains(present) else { return .present }
+        let isFormer = (replaced + configured).contains { $0.map(proven.contains) ?? proven.isEmpty }
+        return isFormer ? .former : .invalid
+    }
+
+    /// - Parameter now: a monotonic time in milliseconds.
+    mutating func adopt(_ configuration: Configuration, at now: Int64) {
+        let new = ClusterSecrets(configuration)
+        configured = new.configured
+        guard new.present != present else { return }
+        replaced = Array(([present] + replaced).prefix(SecretSession.secretLimit - 1))
+        (present, changeEnd) = (new.present, now + Self.longestChangeMilliseconds)
+    }
+
+    /// Drops the replaced secrets when all members have the present one, or when the time for that is over.
+    mutating func endChange(at now: Int64, isComplete: () -> Bool) {
+        guard !replaced.isEmpty, now >= changeEnd || present != nil && isComplete() else { return }
+        replaced = []
+    }
+}
+
+extension Configuration {
+    private static let longestSecretFile = 64 << 10
+
+    /// Reads `cluster-secret-file`: the secret, and perhaps the previous one in a second line.
+    mutating func readClusterSecretFile() throws(ApplyError) {
+        func refusal(_ reason: String) -> ApplyError { ApplyError(directive: "cluster-secret-file", reason: reason) }
+        clusterSecretLines = []
+        guard !clusterSecretFile.isEmpty else { return }
+        guard clusterSecret.isEmpty else { throw refusal("cluster-secret and cluster-secret-file are both set") }
+        guard (1...Self.longestSecretFile).contains(Files.size(clusterSecretFile)) else {
+            throw refusal("\(clusterSecretFile) is missing, empty, or larger than 64 KiB")
+        }
+        guard let bytes = Files.read(clusterSecretFile) else { throw refusal("\(SystemError(clusterSecretFile))") }
+        let text = bytes.starts(with: "\u{feff}".utf8) ? bytes.dropFirst(3) : bytes[...]
+        let lines = text.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }
+        guard (1...2).contains(lines.count) else {
+            throw refusal(
+                "\(clusterSecretFile) must have one line with the secret, and may have one with the previous secret"
+            )
+        }
+        clusterSecretLines = lines.map(Array.init)
+    }
+}
