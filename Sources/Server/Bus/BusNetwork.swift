@@ -55,7 +55,9 @@ final class BusNetwork: @unchecked Sendable {
         secrets.endChange(at: now) { context.state.membersWithoutSecretCount == 0 }
         if secrets != former { closeInvalidLinks() }
         for (link, socket) in sockets where socket.isGreeting && now - socket.openedAt > Self.greetingMilliseconds {
-            drop(link)
+            // Silence says nothing about the secret: the other end may hang.
+            close(link)
+            report(.linkClosed(link))
         }
     }
 

@@ -189,16 +189,11 @@ enum ClusterSlotCommands {
     /// Sends CLUSTER SETSLOT to the replicas, and delays the reply until they have it, for at most `timeout`
     /// milliseconds.
     private static func tellReplicas(_ call: Call, _ arguments: [String], timeout: Int64) -> ClusterRequest.FollowUp {
-        let (replication, client) = (call.node.replication, call.session.id)
+        let replication = call.node.replication
         return { executor, answer in
             executor.withPartitions(.only(0)) { replication.announceSetSlot(arguments) }
             executor.wakeReaders()
-            replication.afterOpenSlotsArrive(
-                for: client,
-                until: executor.now + timeout,
-                now: executor.now,
-                then: answer
-            )
+            replication.afterOpenSlotsArrive(until: executor.now + timeout, now: executor.now, then: answer)
         }
     }
 

@@ -9,6 +9,8 @@ internal import Engine
 extension Replication {
     /// A replica that has been silent for longer is not waited for.
     private static let longestLagSeconds: Int64 = 2
+    /// The id of the wait. It is no client's, because the rest of a transaction must run even if its client has left.
+    private static let openSlotsWait: Int64 = -2
 
     /// Sends `CLUSTER SETSLOT` with these arguments. A partition must be locked, so that no snapshot begins meanwhile.
     func announceSetSlot(_ arguments: [String]) {
@@ -24,12 +26,7 @@ extension Replication {
     }
 
     /// Calls `next` when the replicas that follow open slots have all that was sent, or at `deadline`.
-    func afterOpenSlotsArrive(
-        for clientID: Int64,
-        until deadline: Int64,
-        now: Int64,
-        then next: @escaping @Sendable () -> Void
-    ) {
+    func afterOpenSlotsArrive(until deadline: Int64, now: Int64, then next: @escaping @Sendable () -> Void) {
         let offset = storage.changeLog.endOffset
         let haveArrived: @Sendable () -> Bool = { [self] in
             let now = Clock.unixMilliseconds()
@@ -40,7 +37,7 @@ extension Replication {
         }
         guard !haveArrived() else { return next() }
         askForOffsets()
-        storage.confirmationWaits.add(clientID, until: deadline, now: now) { isLate in
+        storage.confirmationWaits.add(Self.openSlotsWait, until: deadline, now: now) { isLate in
             guard isLate || haveArrived() else { return false }
             next()
             return true
