@@ -79,6 +79,7 @@ public struct SafetyWatch {
         if records[number].id != id {
             // The first step, or RESET HARD: a new node.
             records[number] = Record(id: id)
+            contests.removeAll { $0.one == number || $0.other == number }
             names.insert(id)
         }
         let record = records[number]

@@ -148,7 +148,8 @@ def test_keys_are_the_same_as_in_valkey(server, valkey, line):
 PROSE = {b"summary", b"complexity", b"notes"}
 #: Arguments that Valkey does not have: those of Apus, and those of Redis 8.
 OWN_ARGUMENTS = {
-    "cluster|forget": {b"everywhere"}, "xadd": {b"references", b"idempotency"}, "xtrim": {b"references"}, "xreadgroup": {b"min-idle-time"},
+    "cluster|forget": {b"everywhere"}, "cluster|meet": {b"force"},
+    "xadd": {b"references", b"idempotency"}, "xtrim": {b"references"}, "xreadgroup": {b"min-idle-time"},
 }
 #: The versions of the arguments that Valkey does not have.
 OWN_HISTORY = {"xadd": [b"8.2.0", b"8.6.0"], "xtrim": [b"8.2.0"], "xreadgroup": [b"8.4.0"]}
@@ -272,7 +273,7 @@ def test_help_shows_the_arguments_of_each_subcommand(server, container):
 
     assert lines[0].startswith(container)
     if container == "CLUSTER":
-        assert shown["MEET"] == "MEET <ip> <port> [<cluster-bus-port>]"
+        assert shown["MEET"] == "MEET <ip> <port> [<cluster-bus-port>] [FORCE]"
         assert shown["ADDSLOTSRANGE"] == "ADDSLOTSRANGE <start-slot> <end-slot> [<start-slot> <end-slot> ...]"
         assert shown["RESET"] == "RESET [HARD | SOFT]"
         assert shown["SETSLOT"] == "SETSLOT <slot> <IMPORTING <node-id> | MIGRATING <node-id> | NODE <node-id> | STABLE> [TIMEOUT <timeout>]"

@@ -80,6 +80,71 @@ def test_a_meet_that_would_delete_keys_needs_force(nodes, kind):
     wait_for_cluster([ours, theirs], slots=False)
 
 
+def assert_refused(node, *others):
+    wait_for(lambda: node.info()["cluster_meet_refusals"] != "0")
+    assert "may hold keys" in node.info()["cluster_meet_last_refusal"]
+    assert [len(other.nodes()) for other in others] == [1] * len(others)
+
+
+def test_a_key_that_was_just_written_prevents_a_meet(nodes):
+    full, empty = nodes(2)
+    for node in full, empty:
+        form([node])
+
+    with full.wire() as wire:
+        assert wire.pipeline([("SET", "key", 1), ("CLUSTER", "MEET", empty.host, empty.port)]) == ["OK", "OK"]
+
+    assert_refused(empty, empty)
+
+
+def test_a_node_that_is_loading_its_keys_refuses_a_meet(nodes):
+    full, empty = nodes(2, "--key-load-delay", 30_000)
+    for node in full, empty:
+        form([node])
+    fill(full, "a")
+    full.call("SAVE")
+    full.stop()
+    full.launch()
+    wait_for(lambda: full.log().count("Server initialized") == 2)
+
+    empty.meet(full)
+
+    full.wait_for_log("may hold keys")
+    wait_for(lambda: size(full) == KEY_COUNT)
+
+
+def test_the_parts_of_a_split_cluster_keep_their_keys(nodes):
+    first, second = parts = nodes(2)
+    form(parts)
+    first.call("CLUSTER", "FORGET", second.id)
+    second.call("CLUSTER", "FORGET", first.id)
+    first.add_slots(8192, 16383)
+    second.add_slots(0, 8191)
+    wait_for(lambda: all(node.info()["cluster_state"] == "ok" for node in parts))
+    fill(first, "a")
+
+    first.meet(second)
+
+    assert_refused(second, second)
+    assert size(first) == KEY_COUNT
+
+
+@pytest.mark.parametrize("kind", ["redis", "valkey"])
+def test_an_empty_node_takes_no_slots_from_a_peer(nodes, kind):
+    (ours,), (theirs,) = nodes(1), nodes(1, kind=kind)
+    for node, epoch in (theirs, 1), (ours, 2):
+        node.call("CLUSTER", "SET-CONFIG-EPOCH", epoch)
+        node.add_slots(0, 16383)
+    wait_for(lambda: theirs.info()["cluster_state"] == "ok")
+    fill(theirs, "a")
+
+    theirs.meet(ours)
+
+    assert_refused(ours, ours)
+    time.sleep(1)
+    assert size(theirs) == KEY_COUNT
+
+
 @pytest.mark.parametrize("closes", [0, 1])
 def test_a_meet_succeeds_although_its_first_packets_are_lost(nodes, closes):
     one, other = nodes(2, "--cluster-node-timeout", 4000)

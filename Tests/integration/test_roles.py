@@ -22,9 +22,9 @@ def is_rewriting(node):
 
 @pytest.fixture
 def cluster(start, workers):
-    def cluster(*options, kinds=("apus", "apus"), primary_count=3):
+    def cluster(*options, kinds=("apus", "apus"), primary_count=3, others="apus"):
         """Returns the primaries, and the replica of the first one, which has keys."""
-        kinds = [kinds[0], *["apus"] * (primary_count - 1), kinds[1]]
+        kinds = [kinds[0], *[others] * (primary_count - 1), kinds[1]]
         *primaries, replica = [start(kind, *options, cluster=True, workers=workers) for kind in kinds]
         form(primaries, [replica])
         fill(primaries[0], "b", 1)
@@ -58,9 +58,39 @@ class TestRestart:
         wait_for_promotion(replica)
         assert size(replica) == 2 * KEY_COUNT
 
-    @pytest.mark.slow
-    def test_a_replica_that_returns_late_still_takes_over(self, cluster):
+    def test_a_replica_that_has_missed_a_restart_does_not_replace_the_primary(self, cluster):
         (primary, *_), replica = cluster("--appendonly", "yes", "--cluster-node-timeout", 1000)
+        replica.call("CONFIG", "SET", "masterauth", "wrong", "masteruser", "nobody")
+        primary.restart()
+        wait_for(lambda: primary.info()["cluster_state"] == "ok")
+        fill(primary, "f")
+
+        primary.restart()
+        wait_for(lambda: primary.info()["cluster_state"] == "ok")
+        replica.call("CONFIG", "SET", "masterauth", "", "masteruser", "")
+
+        wait_for_value(2 * KEY_COUNT, lambda: size(replica), 20)
+        assert (is_primary(primary), size(primary)) == (True, 2 * KEY_COUNT)
+
+    @pytest.mark.slow
+    def test_a_replica_that_was_too_stale_is_not_elected_after_a_restart(self, cluster):
+        (primary, *_), replica = cluster("--cluster-node-timeout", 1000)
+        stamp = replica.folder / "nodes.conf.contact"
+        wait_for(stamp.exists)
+        replica.call("SAVE")
+        replica.kill()
+        primary.kill()
+        os.utime(stamp, (time.time() - 3600,) * 2)
+
+        replica.start()
+
+        replica.wait_for_log("too old")
+        assert not is_primary(replica)
+
+    @pytest.mark.slow
+    @pytest.mark.parametrize("others", ["apus", "valkey"])
+    def test_a_replica_that_returns_late_still_takes_over(self, cluster, others):
+        (primary, *_), replica = cluster("--appendonly", "yes", "--cluster-node-timeout", 1000, others=others)
         replica.stop()
         primary.kill()
         shutil.rmtree(primary.folder / "appendonlydir")

@@ -71,6 +71,25 @@ def test_it_is_not_elected(start, workers):
     replica.wait_for_log("no complete copy")
     assert not is_primary(replica)
 
+    replica.call("SAVE")
+    count = replica.log().count("no complete copy")
+    replica.restart()
+
+    wait_for(lambda: replica.log().count("no complete copy") > count, 20)
+    assert not is_primary(replica)
+
+
+def test_a_stand_alone_replica_ignores_the_open_slots_of_its_primary(start, workers):
+    primaries = [start("apus", cluster=True, workers=workers) for _ in range(2)]
+    form(primaries)
+    replica = start("apus", "--replicaof", primaries[0].host, primaries[0].port)
+    replica.wait_for_link()
+
+    assert primaries[0].call("CLUSTER", "SETSLOT", 5, "MIGRATING", primaries[1].id) == "OK"
+    fill(primaries[0], "b", 1)
+
+    assert (failures(replica), info(replica)["replica_diverged"]) == (0, "0")
+
 
 def test_a_file_with_a_failed_change_does_not_continue_its_history(start):
     primary, replica = connected_nodes(start, 1, "--appendonly", "yes")

@@ -28,6 +28,8 @@ struct Replication: Sendable {
     var history: UInt64 = 0
     /// The position when this node last had the data of a primary, or had loaded its files.
     private var last = DataPosition(standing: .empty)
+    /// Whether the node has started, and has not yet loaded its files.
+    private(set) var isLoadingFiles = false
     /// The slots that the primary has lost, until its deletion of their keys must have arrived.
     private var lostSlots: (slots: SlotSet, deletedBy: Instant?)?
 
@@ -71,7 +73,7 @@ struct Replication: Sendable {
     mutating func takeLostSlots() -> SlotSet { lostSlots.take()?.slots ?? SlotSet() }
 
     /// Records that the node has started, and loads its files.
-    mutating func noteStart() { last = DataPosition(standing: .loading) }
+    mutating func noteStart() { (last, isLoadingFiles) = (DataPosition(standing: .loading), true) }
 
     /// Records that the data are deleted for a snapshot.
     mutating func noteRemoval() {
@@ -83,6 +85,7 @@ struct Replication: Sendable {
     mutating func noteFiles(savedAt time: Instant?) { if last.standing == .loading { upToDateAt = time } }
 
     mutating func noteLoaded(history: UInt64, offset: UInt64) {
+        isLoadingFiles = false
         if last.standing == .loading { last = DataPosition(standing: .restarted, history: history, offset: offset) }
     }
 

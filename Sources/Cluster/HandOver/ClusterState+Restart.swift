@@ -57,15 +57,27 @@ extension ClusterState {
     private mutating func endSilence(_ wait: RestartWait) {
         if wait.rule == .protectsCopies {
             guard position.hasData else { return }
-            let mayHaveKeys = { (node: ClusterNode) in
-                node.bytesReceived == nil ? !node.isFailed : node.holdsKeys ?? (node.replicationOffset > 0)
-            }
-            guard shardMembers.contains(where: { mayHaveKeys(nodes[$0]) }) else { return stopYielding() }
+            let isAwaited = { (node: ClusterNode) in node.bytesReceived == nil ? !node.isFailed : node.mayHaveKeys }
+            guard shardMembers.contains(where: { isAwaited(nodes[$0]) }) else { return goOn(after: wait) }
         }
         guard wait.needsReplica else { return stopYielding() }
         guard now >= wait.deadline(configuration) else { return }
-        stopYielding()
         log(.warning, "No replica has replaced this node. It goes on with the data that it has loaded")
+        goOn(after: wait)
+    }
+
+    /// Ends the wait, and remembers the replicas that may still bring the only copy.
+    ///
+    /// - Parameter silent: the replicas that have not answered; nil means those that have sent no packet.
+    private mutating func goOn(after wait: RestartWait, without silent: [NodeIndex]? = nil) {
+        let silent = silent ?? shardMembers.filter { nodes[$0].bytesReceived == nil }
+        stopYielding()
+        guard wait.rule == .protectsCopies, wait.isBlank, !silent.isEmpty else { return }
+        lateCopies = silent.map { nodes[$0].id }
+        log(
+            .warning,
+            "This node goes on without data. A replica that returns with keys before the first write takes over"
+        )
     }
 
     // MARK: Without a write quorum
@@ -79,20 +91,14 @@ extension ClusterState {
         let better = members.first { index in
             guard let other = survey.position(of: nodes[index].id), other.hasData else { return false }
             guard wait.hasLoadedKeys || nodes[index].holdsKeys != false else { return false }
-            return wait.isBlank || other.isAhead(of: own)
+            return wait.isBlank || other.hasMore(than: own)
         }
         if let better, !isLate || !wait.hasLoadedKeys { return offerRole(to: better, isOverdue: isLate) }
         let silent = members.filter { survey.position(of: nodes[$0].id).map { $0.standing == .loading } ?? true }
         // A replica that is loading will answer. One that is dead may never.
         let isAnyLoading = silent.contains { survey.position(of: nodes[$0].id) != nil && !nodes[$0].isFailed }
         guard !(isAnyLoading && wait.isBlank), isLate || silent.allSatisfy({ nodes[$0].isFailed }) else { return }
-        stopYielding()
-        guard wait.isBlank, !silent.isEmpty else { return }
-        lateCopies = silent.map { nodes[$0].id }
-        log(
-            .warning,
-            "This node goes on without data. A replica that returns with keys before the first write takes over"
-        )
+        goOn(after: wait, without: silent)
     }
 
     private mutating func offerRole(to replica: NodeIndex, isOverdue: Bool) {
@@ -114,9 +120,12 @@ extension ClusterState {
         guard !lateCopies.isEmpty else { return }
         let members = myself.isVotingPrimary && !keyReport.holdsKeys ? shardMembers : []
         let late = members.filter { lateCopies.contains(nodes[$0].id) }
-        ask(late)
-        let answered = late.filter { survey.position(of: nodes[$0].id).map { $0.standing != .loading } ?? false }
-        if answered.contains(where: { nodes[$0].holdsKeys != false }) {
+        if decidesByMajority { ask(late) }
+        let answered = late.filter { index in
+            guard decidesByMajority else { return nodes[index].bytesReceived != nil && !nodes[index].isFailed }
+            return survey.position(of: nodes[index].id).map { $0.standing != .loading } ?? false
+        }
+        if answered.contains(where: { decidesByMajority ? nodes[$0].holdsKeys != false : nodes[$0].mayHaveKeys }) {
             restartWait = RestartWait(rule: .protectsCopies, start: now, isBlank: true)
             deferred.healthCheck = true
         } else if late.count - answered.count < lateCopies.count {
@@ -139,7 +148,12 @@ extension ClusterState {
                 return nodes[index].isFailed || !survey.isNew(at: now)
             }
             let isCandidate = index == primary || !nodes[index].flags.contains(.noFailover)
-            return !(isCandidate && other.isAhead(of: own) && (areKeysLoaded || nodes[index].holdsKeys != false))
+            return !(isCandidate && other.hasMore(than: own) && (areKeysLoaded || nodes[index].holdsKeys != false))
         }
     }
+}
+
+extension ClusterNode {
+    /// Redis and Valkey do not tell whether they have keys, but they tell their offset.
+    fileprivate var mayHaveKeys: Bool { holdsKeys ?? (replicationOffset > 0) }
 }

@@ -34,4 +34,13 @@ struct DataPosition: Equatable, Sendable {
         if standing != other.standing { return standing == .intact }
         return (epoch, offset) > (other.epoch, other.offset)
     }
+
+    /// Whether this node has more changes than the node at `other`, if none needs a confirmation.
+    ///
+    /// A primary then goes on alone, so an intact replica may have missed whole histories. Each history continues the
+    /// offsets of the one before.
+    func hasMore(than other: DataPosition) -> Bool {
+        let areComparable = hasData && other.hasData && history != 0 && other.history != 0
+        return areComparable && standing != other.standing ? offset > other.offset : isAhead(of: other)
+    }
 }

@@ -46,9 +46,13 @@ extension ClusterState {
         let isExpected = admissions.expectsRepeatedMeet(after: configuration.handshakeTimeout, at: now)
         // Valkey repeats its MEET for ever, also to the members of a cluster that has forgotten it.
         if isAutomatic, header.membership == nil, hasOtherMembers, !isExpected { return .wasRemoved }
-        guard !isOfThisCluster(header, heartbeat) else { return nil }
-        let (own, other) = (slotUse, slotUse(of: header, heartbeat))
-        if isAutomatic, !isExpected {
+        let own = slotUse
+        var other = slotUse(of: header, heartbeat)
+        if isOfThisCluster(header, heartbeat) {
+            // The parts of a cluster that CLUSTER FORGET has split keep its id, and may have taken each other's slots.
+            guard !isAutomatic, !namesKnownNode(header, heartbeat) else { return nil }
+            other = SlotUse(assigned: header.slots, withKeys: other.withKeys.intersection(header.slots))
+        } else if isAutomatic, !isExpected {
             let isEitherFree = isFree || header.membership?.flags.contains(.isFree) == true
             return isEitherFree && !own.assigned.overlaps(other.assigned) ? nil : .otherCluster
         }
@@ -62,11 +66,11 @@ extension ClusterState {
     }
 
     /// The slots of a stranger's cluster. Without the extension of Apus, only its own are known, and whether its
-    /// cluster is up. Such a cluster has all slots, if it is configured like this one.
+    /// cluster is up. Such a cluster has all slots, if it is configured like this one. It may have keys.
     func slotUse(of header: BusHeader, _ heartbeat: Heartbeat) -> SlotUse {
         if let use = SlotUse(in: heartbeat) { return use }
         let isComplete = !header.seesClusterFailing && (configuration.requiresFullCoverage || header.slots.isEmpty)
-        return SlotUse(assigned: isComplete ? SlotSet(0..<slotCount) : header.slots)
+        return SlotUse(assigned: isComplete ? SlotSet(0..<slotCount) : header.slots, withKeys: header.slots)
     }
 
     mutating func report(_ refusal: MeetRefusal, of node: NodeID, at address: String) {

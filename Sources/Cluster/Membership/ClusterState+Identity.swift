@@ -15,7 +15,7 @@ extension ClusterState {
         guard !configuration.usesClassicMembership else { return nil }
         var mark = MembershipMark(cluster: identity.cluster)
         if isFree { mark.flags.insert(.isFree) }
-        if keyReport.holdsKeys || restartWait?.hasLoadedKeys == true { mark.flags.insert(.holdsKeys) }
+        if mayHoldKeys { mark.flags.insert(.holdsKeys) }
         return mark
     }
 
@@ -54,7 +54,11 @@ extension ClusterState {
     /// send no cluster id, but their gossip names the nodes that they know.
     func isOfThisCluster(_ header: BusHeader, _ heartbeat: Heartbeat) -> Bool {
         if let mark = header.membership { return mark.cluster != nil && mark.cluster == identity.cluster }
-        return ([header.sender, header.replicaOf ?? header.sender] + heartbeat.gossip.map(\.id)).contains {
+        return namesKnownNode(header, heartbeat)
+    }
+
+    func namesKnownNode(_ header: BusHeader, _ heartbeat: Heartbeat) -> Bool {
+        ([header.sender, header.replicaOf ?? header.sender] + heartbeat.gossip.map(\.id)).contains {
             nodes.index(of: $0) != nil
         }
     }
@@ -86,6 +90,11 @@ extension ClusterState {
 
     // MARK: Keys
 
+    /// Whether this node has keys, or is loading files that may have some.
+    private var mayHoldKeys: Bool {
+        keyReport.holdsKeys || restartWait?.hasLoadedKeys == true || replication.isLoadingFiles
+    }
+
     /// Tells the members when this primary gets its first key, or has lost its last one. Called at every tick.
     mutating func announceKeys() {
         guard myself.isVotingPrimary, keyReport.takeAnnouncement(at: now) else { return }
@@ -98,7 +107,7 @@ extension ClusterState {
     var slotUse: SlotUse {
         nodes.indices.reduce(into: SlotUse()) { use, index in
             use.assigned.formUnion(nodes[index].slots)
-            let holdsKeys = index == .myself ? keyReport.holdsKeys : nodes[index].holdsKeys ?? true
+            let holdsKeys = index == .myself ? mayHoldKeys : nodes[index].holdsKeys ?? true
             if holdsKeys { use.withKeys.formUnion(nodes[index].slots) }
         }
     }

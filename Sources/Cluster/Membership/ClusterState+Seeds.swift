@@ -55,9 +55,9 @@ extension ClusterState {
             if known != .myself { updateAddress(of: known, from: header, on: id) }
             return
         }
-        guard !wasRemoved(header) else { return }
         var seed = gossipEntry(about: index)
         (seed.id, seed.flags) = (header.sender, header.flags.intersection([.primary, .replica]))
+        guard !wasRemoved(header) else { return report(.wasRemoved, of: seed.id, at: "\(seed.ip):\(seed.port)") }
         // The seed has joined while this node was down, and its gossip has the addresses of the others.
         if hasOtherMembers, isOfThisCluster(header, heartbeat) { return addNode(gossiped: seed) }
         let assigned = slotUse(of: header, heartbeat).assigned

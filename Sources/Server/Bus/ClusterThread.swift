@@ -114,8 +114,16 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         }
         network.tick()
         tickCount += 1
-        if tickCount % 20 == 0, source != nil, node.replication.status.isUpToDate { node.storage.noteFilesAreCurrent() }
+        if tickCount % 20 == 0, source != nil { noteContact() }
         state.handle(.tick, at: now)
+    }
+
+    /// Records on the disk how current the data of this replica are, for an election after a restart.
+    private func noteContact() {
+        let status = node.replication.status
+        if status.isUpToDate { node.storage.noteFilesAreCurrent() }
+        guard status.upToDateAt != nil || status.divergence.intactOffset != nil else { return }
+        ContactStamp(node.configuration.current).store(status.upToDateAt)
     }
 
     /// 0 while the node has no usable data, so that CLUSTER SLOTS sends no clients here. With `replica-write-quorum`, the
@@ -236,10 +244,11 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
 
     /// Resolves a host name on another thread, because the resolver may block.
     private func resolve(_ seed: SeedNode) {
-        Thread.start("resolver") { [port] in
+        let isStarted = Thread.tryStart("resolver") { [port] in
             let addresses = Socket.addresses(of: seed.host)
             port.tell { $0.state.handle(.resolved(seed, addresses), at: $0.now) }
         }
+        if !isStarted { port.tell { $0.state.handle(.resolved(seed, []), at: $0.now) } }
     }
 
     // MARK: For requests

@@ -23,7 +23,7 @@ enum ClusterAdministrationCommands {
         group: .cluster,
         since: "3.0.0",
         history: ["4.0.0": "Takes `cluster-bus-port`."],
-        scope: .nothing,
+        scope: .everything,
         syntax: "<ip> <port:integer> [<cluster-bus-port:integer@4.0.0>] [FORCE]"
     ) { call throws(CommandError) in
         let arguments = call.arguments
@@ -32,7 +32,10 @@ enum ClusterAdministrationCommands {
         guard count <= 5 else { return call.replySubcommandSyntax() }
         let (ip, port) = (arguments[2].text, arguments[3].text)
         let busPort = count == 5 ? arguments[4].text : nil
+        call.executor.updateOccupancy()  // A key that was just written counts, too.
+        let occupancy = call.node.core.occupancy
         try call.administer { (context) throws(ClusterError) in
+            context.state.handle(.holdsKeys(occupancy.hasKeys), at: context.now)
             try context.state.meet(ip: ip, port: port, busPort: busPort, isForced: isForced, at: context.now)
         }
     }

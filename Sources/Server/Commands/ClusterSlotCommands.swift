@@ -157,6 +157,8 @@ enum ClusterSlotCommands {
             <node=node-id> | STABLE) [TIMEOUT <timeout:integer@8.0.0>]
             """
     ) { call throws(CommandError) in
+        // A stand-alone replica of a cluster node has no use for the open slots of its primary.
+        if call.executor.isReplaying, !call.node.core.isClusterEnabled { return call.reply.ok() }
         try call.requireCluster()
         let slot: Int
         let migrations = call.node.slotMigrations

@@ -61,7 +61,9 @@ extension Worker {
         guard let delay else { return }
         // With another replication ID, neither this process nor its files can continue the history of the primary.
         node.storage.changeLog.renameHistory()
+        let stamp = ContactStamp(configuration)
         node.cluster?.tell { context in
+            stamp.store(nil)
             context.state.handle(.upToDate(nil), at: context.now)
             context.state.handle(.loaded(history: 0, offset: 0), at: context.now)
         }

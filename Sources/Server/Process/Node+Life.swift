@@ -41,7 +41,7 @@ extension Node {
 
     /// Loads the files, and then serves their data. Thread: `loading`.
     private func load(_ configuration: Configuration) {
-        let savedAt = storage.timeOfFiles(configuration)
+        let savedAt = storage.timeOfFiles(configuration).flatMap(ContactStamp(configuration).limit)
         storage.loadAtStart(configuration)
         reportLoadedSlots(savedAt: savedAt)
         reportLoadedPosition()
