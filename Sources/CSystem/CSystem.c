@@ -3,14 +3,17 @@
 #define _GNU_SOURCE
 #include "CSystem.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <sched.h>
 #include <stdbool.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <syslog.h>
 #include <unistd.h>
 
@@ -26,6 +29,25 @@ bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds) {
         uint64_t runtime, deadline, period;
     } attributes = {.size = sizeof attributes, .policy = SCHED_BATCH, .nice = nice, .runtime = slice_nanoseconds};
     return syscall(SYS_sched_setattr, 0, &attributes, 0) == 0;
+}
+
+bool apus_survives_scheduling(void) {
+    if (prctl(PR_GET_SECCOMP) <= 0) return true;
+    pid_t child = fork();
+    if (child == 0) {
+        prctl(PR_SET_DUMPABLE, 0);  // No core file
+        cpu_set_t none;
+        CPU_ZERO(&none);
+        sched_setaffinity(0, sizeof none, &none);
+        apus_schedule_as_batch(10, 0);
+        setpriority(PRIO_PROCESS, 0, 10);
+        _exit(0);
+    }
+    int status = 0;
+    while (child > 0 && waitpid(child, &status, 0) < 0) {
+        if (errno != EINTR) return false;
+    }
+    return child > 0 && WIFEXITED(status);
 }
 
 void apus_start_writeback(int file) { sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WRITE); }

@@ -1,41 +1,5 @@
 // Loads the configuration at start: the lines of a file, of its included files, and of the command line.
 
-/// The reason why the server cannot start with a configuration.
-public enum LoadingError: Error, Equatable {
-    /// A line is invalid. Its number counts from 1 in an included file, or else in the text given to `load`.
-    case line(number: Int, text: [UInt8], reason: String)
-    /// The values contradict each other.
-    case contradiction(String)
-    /// A configuration file could not be read.
-    case unreadable(path: String, reason: String)
-
-    /// Returns the text for standard error.
-    ///
-    /// - Parameter product: the name and version of the server.
-    public func text(product: String) -> String {
-        switch self {
-        case .line(let number, let text, let reason):
-            """
-
-            *** FATAL CONFIG FILE ERROR (\(product)) ***
-            Reading the configuration file, at line \(number)
-            >>> '\(String(decoding: text, as: UTF8.self))'
-            \(reason)
-
-            """
-        case .contradiction(let reason):
-            """
-
-            *** FATAL CONFIG FILE ERROR (\(product)) ***
-            \(reason)
-
-            """
-        case .unreadable(let path, let reason):
-            "Fatal error, can't open config file '\(path)': \(reason)\n"
-        }
-    }
-}
-
 /// The functions that loading needs from its caller, since this target cannot read files and does not know the
 /// commands.
 public struct LoadingEnvironment {
@@ -48,28 +12,32 @@ public struct LoadingEnvironment {
     public var enterDirectory: (_ path: String) throws(Refusal) -> String
     /// Whether the server has a command with this lowercase name.
     public var isCommand: (_ name: String) -> Bool
+    /// The number of workers that `shards 0` means.
+    public var processorCount: Int
 
     public init(
         read: @escaping (_ path: String) throws(Refusal) -> [UInt8],
         expand: @escaping (_ pattern: String) -> [String],
         enterDirectory: @escaping (_ path: String) throws(Refusal) -> String,
-        isCommand: @escaping (_ name: String) -> Bool
+        isCommand: @escaping (_ name: String) -> Bool,
+        processorCount: Int = 1
     ) {
         self.read = read
         self.expand = expand
         self.enterDirectory = enterDirectory
         self.isCommand = isCommand
+        self.processorCount = processorCount
     }
 }
 
 extension Configuration {
-    /// Parses the configuration in `text`. Also returns warnings for the log.
+    /// Parses the configuration in `parts`, like one file. Also returns warnings for the log.
     public static func load(
-        _ text: [UInt8],
+        _ parts: [(origin: Origin, text: [UInt8])],
         in environment: LoadingEnvironment
     ) throws(LoadingError) -> (configuration: Configuration, warnings: [String]) {
         var loader = Loader(environment: environment)
-        try loader.load(text)
+        for (origin, text) in parts { try loader.load(text, from: origin) }
         if loader.configuration.isClusterEnabled, loader.configuration.primary != nil {
             throw .contradiction("replicaof directive not allowed in cluster mode")
         }
@@ -82,6 +50,8 @@ private struct Loader {
     var configuration = Configuration()
     private var withoutEffect: [String] = []
     private var usesOldName = false
+    /// The warnings about lines that are valid, but probably not meant as they are written.
+    private var doubts: [String] = []
     private var seen: Set<String> = []
     private var includeDepth = 0
 
@@ -91,36 +61,55 @@ private struct Loader {
     init(environment: LoadingEnvironment) { self.environment = environment }
 
     var warnings: [String] {
-        var warnings: [String] = []
+        var warnings = doubts
         if usesOldName { warnings.append("The directive 'shards' is now called 'io-threads'; please use the new name") }
         return warnings + withoutEffect.map(Directive.warning(withoutEffect:))
     }
 
-    mutating func load(_ text: [UInt8]) throws(LoadingError) {
-        let lines = text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        for (index, line) in lines.enumerated() {
-            let line = trimmed(line)
-            guard let first = line.first, first != UInt8(ascii: "#") else { continue }
-            guard let arguments = splitArguments(line) else {
-                throw .line(number: index + 1, text: line, reason: "Unbalanced quotes in configuration line")
+    mutating func load(_ text: [UInt8], from origin: Origin) throws(LoadingError) {
+        var isGenerated = false
+        for (number, line) in zip(1..., SavedText.lines(of: text, hasQuotes: true).map(trimmed)) {
+            if line == Configuration.rewritingSignature { isGenerated = true }
+            guard !SavedText.isComment(line) else { continue }
+            func error(_ reason: String) -> LoadingError {
+                .line(number: number, of: origin, text: line, reason: reason)
             }
-            guard let name = arguments.first.map(lowercased) else { continue }
-            if name == "include", arguments.count == 2 {
-                try include(String(decoding: arguments[1], as: UTF8.self), number: index + 1, line: line)
+            guard let words = splitArguments(line) else { throw error("Unbalanced quotes in configuration line") }
+            guard let name = words.first.map(lowercased) else { continue }
+            let arguments = Array(words.dropFirst())
+            if name == "include", arguments.count == 1 {
+                guard includeDepth < Self.maximumIncludeDepth else {
+                    throw error("Files include each other too deeply")
+                }
+                try include(String(decoding: arguments[0], as: UTF8.self))
                 continue
             }
-            do throws(Refusal) {
-                try apply(name, Array(arguments.dropFirst()))
-            } catch {
-                throw .line(number: index + 1, text: line, reason: error.reason)
+            if name == "user", let user = arguments.first { noteOrigin(ofUser: user, replaces: isGenerated) }
+            do throws(Refusal) { try apply(name, arguments) } catch let refusal { throw error(refusal.reason) }
+            if let doubt = Self.doubt(about: line, name, arguments) {
+                doubts.append("Check \(origin.place(ofLine: number)) ('\(name)'). \(doubt)")
             }
         }
     }
 
-    private mutating func include(_ path: String, number: Int, line: [UInt8]) throws(LoadingError) {
-        guard includeDepth < Self.maximumIncludeDepth else {
-            throw .line(number: number, text: line, reason: "Files include each other too deeply")
-        }
+    /// Returns why a valid line may not do what its author expects.
+    private static func doubt(about line: [UInt8], _ name: String, _ arguments: [[UInt8]]) -> String? {
+        if arguments.count > 1, name != "user" { return SavedText.likelyCauseOfRefusal(line) }
+        if let mistake = SavedText.likelyMistake(in: line) { return mistake }
+        guard let directive = Directive.named(name), !directive.traits.contains(.sensitive),
+            let value = arguments.first, value.first.map({ $0 > UInt8(ascii: "9") }) == true, memorySize(value) == 0,
+            directive.shown(.standard).first.map({ $0 <= UInt8(ascii: "9") }) == true
+        else { return nil }
+        return "The size has a unit but no number, so it is 0."
+    }
+
+    /// CONFIG REWRITE cannot change included files. So the lines that it writes replace the users of those files.
+    private mutating func noteOrigin(ofUser name: [UInt8], replaces: Bool) {
+        guard includeDepth == 0 else { return configuration.included.users.append(name) }
+        if replaces, configuration.included.users.contains(name) { configuration.users.removeAll { $0[0] == name } }
+    }
+
+    private mutating func include(_ path: String) throws(LoadingError) {
         let isPattern = path.contains { "*?[".contains($0) }
         includeDepth += 1
         for path in isPattern ? environment.expand(path) : [path] {
@@ -130,15 +119,18 @@ private struct Loader {
             } catch {
                 throw .unreadable(path: path, reason: error.reason)
             }
-            try load(text)
+            try load(text, from: .file(path))
         }
         includeDepth -= 1
     }
 
     private mutating func apply(_ name: String, _ arguments: [[UInt8]]) throws(Refusal) {
         if let directive = Directive.named(name) {
-            if name == "shards" { usesOldName = true }
-            return try apply(directive, arguments)
+            if includeDepth > 0 { configuration.included.directives.insert(directive.name) }
+            guard name == "shards" else { return try apply(directive, arguments) }
+            usesOldName = true
+            let automatic = Array(String(min(environment.processorCount, 64)).utf8)
+            return try apply(directive, arguments == [Array("0".utf8)] ? [automatic] : arguments)
         }
         switch (name, arguments.count) {
         case ("rename-command", 2):

@@ -21,6 +21,7 @@ extension Directive {
         case "enable-module-command", "loadmodule": "Apus cannot load modules"
         case "events-per-io-thread", "io-threads-always-active", "io-threads-do-reads":
             "each worker always reads, runs and answers the commands of its clients"
+        case "wakeup-gathering-usec": "a request is always served as soon as it arrives"
         case "extended-redis-compatibility": "replies always name Redis where clients expect it"
         case "ignore-warnings": "Apus does not fork, so no check of the kernel prevents its start"
         case "list-max-ziplist-entries", "list-max-ziplist-value", "lua-replicate-commands": "Redis has removed it, too"

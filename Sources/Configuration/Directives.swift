@@ -43,6 +43,7 @@ extension Directive {
         Directive("hz", \.hz, .integer(int32, stored: { min(max($0, 1), 500) })),
         Directive("io-threads", \.workerCount, .integer(1...128), aliases: ["shards"], .immutable),
         Directive("supervised", \.supervision, .choice, .immutable),
+        .ignored("wakeup-gathering-usec", .integer(0...1000), 30, .hidden),
         .ignored("dynamic-hz", .boolean, true),
         .ignored("io-threads-do-reads", .boolean, false, .immutable),
         .ignored("prefetch-batch-max-size", .integer(0...128), 16),

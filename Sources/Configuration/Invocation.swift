@@ -13,12 +13,9 @@ public enum Invocation: Equatable, Sendable {
         /// The options of the command line, converted to lines of a file.
         public var options: [UInt8]
 
-        /// Joins all sources to one text. Its line numbers match those in Redis's error messages, where an empty line
-        /// precedes the options.
-        public func text(file: [UInt8], standardInput: [UInt8]) -> [UInt8] {
-            let newline = [UInt8(ascii: "\n")]
-            let joint = file.isEmpty || standardInput.isEmpty || file.last == UInt8(ascii: "\n") ? [] : newline
-            return file + joint + standardInput + (options.isEmpty ? [] : newline + options)
+        /// Returns the texts of all sources for `Configuration.load`.
+        public func parts(file text: [UInt8], standardInput: [UInt8]) -> [(origin: Origin, text: [UInt8])] {
+            [(.file(file ?? ""), text), (.standardInput, standardInput), (.commandLine, options)]
         }
     }
 

@@ -59,6 +59,7 @@ public final class Core: @unchecked Sendable {
         isClusterEnabled: Bool,
         seed: UInt64,
         hugePages: Bool = false,
+        readClock: @escaping @Sendable () -> Int64 = { .max },
         wakeups: [@Sendable () -> Void]
     ) {
         self.table = table
@@ -79,6 +80,7 @@ public final class Core: @unchecked Sendable {
         )
         observers = (0..<partitions.count).map { KeyObservers(partition: $0) }
         let hold = partitions.take(partitions.all, at: 0)
+        for keyspace in hold.all { keyspace.readClock = readClock }
         for (observers, keyspace) in zip(observers, hold.all) { observers.listen(to: keyspace, of: self) }
     }
 

@@ -32,6 +32,8 @@ public final class Keyspace {
     public var now: Int64 = 0 {
         didSet { clock = UInt64(truncatingIfNeeded: now / 1000) & 0xFF_FFFF }
     }
+    /// Reads the system's clock, in Unix milliseconds. Without one, `advance` never goes back.
+    public var readClock: @Sendable () -> Int64 = { .max }
     /// The access clock: seconds, modulo 2²⁴.
     private(set) var clock: UInt64 = 0
     /// The kind of access information that is written into entries.

@@ -8,6 +8,7 @@ enum Apus {
         Usage: apus server [arguments as for redis-server]    runs a server
                apus check rdb|aof [arguments]                 checks or repairs a file, as redis-check-rdb and
                                                               redis-check-aof do
+               apus --version                                 shows the version
                apus --help                                    shows this text
 
         A link to this program whose name ends in "-server", "-check-rdb" or "-check-aof" runs that tool.
@@ -15,6 +16,8 @@ enum Apus {
 
     static func main() {
         let arguments = CommandLine.arguments
+        // Swift's runtime reads the arguments from /proc.
+        if arguments.isEmpty { Launch.fail("Apus cannot read its arguments, because /proc is not mounted.\n") }
         let name = arguments.first?.split(separator: "/").last ?? ""
         let rest = Array(arguments.dropFirst())
         if name.hasSuffix("-server") { Launch.server(rest) }
@@ -24,6 +27,7 @@ enum Apus {
         case ("server", _): Launch.server(Array(rest.dropFirst()))
         case ("check", "rdb"): CheckTool.checkDump(Array(rest.dropFirst(2)))
         case ("check", "aof"): CheckTool.checkLog(Array(rest.dropFirst(2)))
+        case ("--version", _), ("-v", _), ("version", _): Launch.server(["--version"])
         case ("--help", _), ("-h", _), ("help", _): print(usage)
         default: Launch.fail(usage + "\n")
         }

@@ -65,23 +65,24 @@ import Testing
         _ = try sources(of: ["--version", "x"])
     }
 
-    /// The line numbers are those in the error messages of Redis 7.0.
     @Test(arguments: [
-        ("", "", 2), ("a\n", "", 3), ("a\n\nb", "", 4), ("timeout 5\n", "hz 3\n", 4),
+        ("hz 1\nhz x", "", "file, at line 2 of a.conf"), ("hz 1", "hz x", "file, at line 1 of standard input"),
+        ("hz 1", "hz 2", "configuration, at option 2 of the command line"),
     ])
-    func `has line numbers after those of the files`(file: String, input: String, number: Int) throws {
-        let whole = try sources(of: ["--timeout", "x"]).text(file: bytes(file), standardInput: bytes(input))
+    func `has errors that name their place`(file: String, input: String, place: String) throws {
+        let parts = try sources(of: ["a.conf", "--hz", "3", "--timeout", "x"])
+            .parts(file: bytes(file), standardInput: bytes(input))
 
-        #expect(
-            text(whole).split(separator: "\n", omittingEmptySubsequences: false)[number - 1].trimmed == #"timeout "x""#
-        )
+        let error = #expect(throws: LoadingError.self) { try Configuration.load(parts, in: environment()) }
+
+        #expect(error?.text(product: "").split(separator: "\n")[1].hasSuffix(place) == true)
     }
 
     @Test func `overrides the file, but adds to its save lines`() throws {
         let sources = try sources(of: ["--timeout", "5", "--save", "300", "10"])
-        let whole = sources.text(file: bytes("timeout 7\nsave 900 1\n"), standardInput: [])
+        let parts = sources.parts(file: bytes("timeout 7\nsave 900 1\n"), standardInput: [])
 
-        let configuration = try load(text(whole))
+        let configuration = try Configuration.load(parts, in: environment()).configuration
 
         #expect(configuration.timeoutSeconds == 5)
         #expect(shown("save", in: configuration) == "900 1 300 10")

@@ -187,7 +187,7 @@ import Testing
         let expected = """
 
             *** FATAL CONFIG FILE ERROR (Apus 1.2.3) ***
-            Reading the configuration file, at line 4
+            Reading the configuration file, at line 4 of standard input
             >>> 'port   a'
             argument couldn't be parsed into an integer
 
@@ -244,6 +244,7 @@ import Testing
         #expect(
             throws: LoadingError.line(
                 number: 3,
+                of: .file("/a.conf"),
                 text: bytes("port x"),
                 reason: "argument couldn't be parsed into an integer"
             )
@@ -263,6 +264,7 @@ import Testing
         #expect(
             throws: LoadingError.line(
                 number: 1,
+                of: .file("/a"),
                 text: bytes("include /a"),
                 reason: "Files include each other too deeply"
             )

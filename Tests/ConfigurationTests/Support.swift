@@ -25,6 +25,15 @@ func environment(files: [String: String] = [:]) -> LoadingEnvironment {
     )
 }
 
+extension Configuration {
+    static func load(
+        _ text: [UInt8],
+        in environment: LoadingEnvironment
+    ) throws(LoadingError) -> (configuration: Configuration, warnings: [String]) {
+        try load([(.standardInput, text)], in: environment)
+    }
+}
+
 func load(_ file: String, files: [String: String] = [:]) throws(LoadingError) -> Configuration {
     try Configuration.load(bytes(file), in: environment(files: files)).configuration
 }

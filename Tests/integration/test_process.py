@@ -139,8 +139,13 @@ class TestCommandLine:
 
 
 def after_title(errors):
-    """Returns the text of a fatal message after its title, which contains the server's name."""
-    lines = errors.strip().splitlines()
+    """Returns the text of a fatal message after its title, which contains the server's name.
+
+    Apus adds hints and the name of the file, and does not take options for lines of a file.
+    """
+    errors = re.sub(r"(?m)(at line \d+) of .*$", r"\1", errors)
+    errors = re.sub(r"configuration, at option (\d+) .*", lambda m: f"configuration file, at line {int(m[1]) + 1}", errors)
+    lines = [line for line in errors.strip().splitlines() if not line.startswith("Hint: ")]
     title = next(i for i, line in enumerate(lines) if "FATAL CONFIG FILE ERROR" in line)
     return lines[title + 1 :]
 

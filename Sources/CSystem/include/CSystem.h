@@ -52,6 +52,10 @@ int apus_accept(int listener);
 /// Names the calling thread. The name may have at most 15 bytes.
 void apus_name_thread(const char *name);
 
+/// Whether `sched_setattr`, `setpriority` and `sched_setaffinity` return. Under a filter of system calls, a child
+/// process tries them.
+bool apus_survives_scheduling(void);
+
 /// Gives the calling thread the policy SCHED_BATCH, a nice value and a time slice. Returns false if the system refuses.
 bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds);
 

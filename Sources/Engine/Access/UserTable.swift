@@ -81,16 +81,23 @@ public struct UserTable: Sendable {
 
     private static func users(in file: [UInt8], _ context: RuleContext) throws(Refusal) -> [[UInt8]: User] {
         var (users, errors) = ([[UInt8]: User](), "")
-        for (line, number) in zip(file.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false), 1...) {
-            let (words, place) = (trimmed(line).words, "\(context.configuration.usersFile):\(number)")
-            guard let first = words.first, first.first != UInt8(ascii: "#") else { continue }
+        for (line, number) in zip(SavedText.lines(of: file, hasQuotes: false), 1...) {
+            let words = line.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }.map { Rule($0) }
+            guard let first = words.first, !SavedText.isComment(line) else { continue }
+            let place = "\(context.configuration.usersFile):\(number)"
+            var hint: String { SavedText.likelyCauseOfRefusal(line).map { "Hint: \($0) " } ?? "" }
             if first != Rule(word: "user") || words.count < 2 {
-                errors += "\(place) should start with user keyword followed by the username. "
+                errors += "\(place) should start with user keyword followed by the username. \(hint)"
             } else if users[words[1]] != nil {
                 errors += "WARNING: Duplicate user '\(words[1].shown)' found on line \(number). "
             } else {
                 do { users[words[1]] = try user(declaredBy: Array(words.dropFirst()), context) } catch {
-                    errors += "\(place): \(error.reason). "
+                    // Other rules than those for commands may contain a password.
+                    let rule = error.rule.flatMap {
+                        [UInt8(ascii: "+"), UInt8(ascii: "-")].contains($0.first) ? $0 : nil
+                    }
+                    let culprit = rule.map { " ('\($0.shown)')" } ?? ""
+                    errors += "\(place): \(error.reason)\(culprit). \(hint)"
                 }
             }
         }

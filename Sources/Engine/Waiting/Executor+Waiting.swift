@@ -77,7 +77,7 @@ extension Executor {
     func refreshTime() {
         now = max(now, host.unixMicroseconds / 1000)
         call.now = now
-        for keyspace in call.hold.all { keyspace.now = max(keyspace.now, now) }
+        for keyspace in call.hold.all { keyspace.advance(to: now) }
     }
 
     // MARK: Serving

@@ -44,7 +44,7 @@ public struct Hold: ~Copyable {
         guard locks.tryLock(index, spins: true) else { return false }
         set = .only(index)
         isObserved = locks.isObserved(index)
-        unsafe keyspaces[index]._withUnsafeGuaranteedRef { if $0.now < now { $0.now = now } }
+        unsafe keyspaces[index]._withUnsafeGuaranteedRef { $0.advance(to: now) }
         return true
     }
 
@@ -54,7 +54,7 @@ public struct Hold: ~Copyable {
         guard locks.tryLock(added, spins: true) else { return false }
         set.formUnion(added)
         isObserved = locks.isAnyObserved(of: set)
-        added.forEach { withKeyspace(ofSlot: $0) { $0.now = max($0.now, now) } }
+        added.forEach { withKeyspace(ofSlot: $0) { $0.advance(to: now) } }
         return true
     }
 

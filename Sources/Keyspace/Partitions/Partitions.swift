@@ -118,8 +118,7 @@ public final class Partitions: @unchecked Sendable {
 
     @inline(__always)
     private func hold(_ set: PartitionSet, at now: Int64) -> Hold {
-        // Threads read the clock at different moments. Time must not go back for a key.
-        set.forEach { index in unsafe keyspaces[index]._withUnsafeGuaranteedRef { if $0.now < now { $0.now = now } } }
+        set.forEach { index in unsafe keyspaces[index]._withUnsafeGuaranteedRef { $0.advance(to: now) } }
         return unsafe Hold(set, keyspaces: keyspaces, locks: locks, partitionMask: count - 1)
     }
 

@@ -130,6 +130,9 @@ extension Node {
                 log.notice("No cluster configuration found, I'm \(state.myself.id)")
             }
             return ClusterThread(node: self, port: port, file: file, state: state, clockOffset: offset, configuration)
+        } catch let error as SystemError {
+            log.warning("Cannot use the cluster config file \(path): \(error)")
+            exit(1)
         } catch {
             let reason = (error as? NodesConfigurationError)?.text ?? "\(error)"
             log.warning("Unrecoverable error: corrupted or unreadable cluster config file \(path): \(reason)")

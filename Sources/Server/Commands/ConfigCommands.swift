@@ -174,6 +174,10 @@ extension Node {
     ) throws(ApplyError) {
         for name in changed {
             switch name {
+            case "appendonly":
+                guard !new.isAppendOnly || storage.appendOnlyFile.startDiskThread() else {
+                    throw ApplyError(directive: name, reason: Thread.refusalReason)
+                }
             case "dir":
                 // When a refused change is undone, `old` has the refused directory, which the process is not in.
                 let present = Files.workingDirectory() ?? old.directory

@@ -73,13 +73,9 @@ extension DebugCommands {
         _ body: @escaping @Sendable (Storage) throws(LoadingFailure) -> Void
     ) {
         let (node, ticket) = (call.node, call.leaveGap(pausesTransaction: true))
-        call.executor.abortSnapshot()
-        node.storage.beginLoading(call.executor)
-        if flushes {
-            for keyspace in call.keyspaces { keyspace.flushAll(lazily: false) }
-            node.core.scripts.removeLibraries()
-        }
-        Thread.start("loading") {
+        let isPrepared = Semaphore()
+        let isStarted = Thread.tryStart("loading") {
+            isPrepared.wait()
             var reply = "+OK\r\n"
             do throws(LoadingFailure) {
                 try body(node.storage)
@@ -90,6 +86,16 @@ extension DebugCommands {
             node.storage.endLoading()
             node.core.post(.answer(ticket, Array(reply.utf8)), to: ticket.worker)
         }
+        guard isStarted else {
+            return node.core.post(.answer(ticket, Array("-ERR \(Thread.refusalReason)\r\n".utf8)), to: ticket.worker)
+        }
+        call.executor.abortSnapshot()
+        node.storage.beginLoading(call.executor)
+        if flushes {
+            for keyspace in call.keyspaces { keyspace.flushAll(lazily: false) }
+            node.core.scripts.removeLibraries()
+        }
+        isPrepared.signal()
     }
 
     static let skipChecksums = Command(

@@ -128,7 +128,7 @@ struct InfoReport {
             wantsAll || (wantsDefault && section.isDefault) || names.contains(section.name.lowercased())
         }
         return chosen.map { section in
-            "# \(section.name)\r\n" + section.fields(self).map { "\($0.name):\($0.value)\r\n" }.joined()
+            "# \(section.name)\r\n" + section.fields(self).map { "\($0.name):\($0.value.inOneLine)\r\n" }.joined()
         }.joined(separator: "\r\n")
     }
 
@@ -154,6 +154,7 @@ struct InfoReport {
             ("configured_hz", "\(configuration.hz)"), ("lru_clock", "\((now / 1000) & 0xFF_FFFF)"),
             ("executable", Files.executable()),
             ("config_file", node.configurationPath ?? ""), ("io_threads_active", "\(node.workers.count > 1 ? 1 : 0)"),
+            ("shards", "\(node.workers.count)"), ("availability_zone", configuration.availabilityZone),
         ] + shutdownFields
     }
 
@@ -381,7 +382,12 @@ struct InfoReport {
     }
 
     private func errors() -> Fields {
-        statistics.errors.sorted { $0.key < $1.key }.map { ("errorstat_\($0.key)", "count=\($0.value)") }
+        // A script chooses the name of its error.
+        func harmless(_ name: String) -> String {
+            name.utf8.map { $0 < 32 || "#:".utf8.contains($0) ? UInt8(ascii: "_") : $0 }.text
+        }
+        return Dictionary(statistics.errors.map { (harmless($0.key), $0.value) }, uniquingKeysWith: +)
+            .sorted { $0.key < $1.key }.map { ("errorstat_\($0.key)", "count=\($0.value)") }
     }
 
     private func latencies() -> Fields {

@@ -311,6 +311,10 @@ enum ReplicationCommands {
         if option.isWord("listening-port") {
             replica().port = try call.integer(index + 1, in: 0...65535, orThrow: .notAnInteger)
         } else if option.isWord("ip-address") {
+            // These bytes have a meaning in INFO.
+            guard !value.text.utf8.contains(where: { $0 <= 32 || ",=".utf8.contains($0) }) else {
+                throw .text("ERR REPLCONF ip-address provided by replica instance is no address or host name")
+            }
             replica().announcedHost = value.text
         } else if option.isWord("capa") {
             if value.isWord("eof") { replica().understandsEndMark = true }

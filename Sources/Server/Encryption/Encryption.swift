@@ -27,15 +27,17 @@ final class Encryption: Sendable {
             log.warning(error.description)
             return false
         }
-        handshakeThreads.withLock { threads in
-            if settings.port != 0, threads.clients.isEmpty {
-                threads.clients = (0..<core.workerCount).map { _ in HandshakeThread(credentials, log: log) }
+        let areStarted = handshakeThreads.withLock { threads in
+            while settings.port != 0, threads.clients.count < core.workerCount {
+                guard let thread = HandshakeThread(credentials, log: log) else { return false }
+                threads.clients.append(thread)
             }
-            if settings.encryptsCluster, core.isClusterEnabled, threads.bus == nil {
-                threads.bus = HandshakeThread(credentials, log: log)
-            }
+            guard settings.encryptsCluster, core.isClusterEnabled, threads.bus == nil else { return true }
+            threads.bus = HandshakeThread(credentials, log: log)
+            return threads.bus != nil
         }
-        return true
+        if !areStarted { log.warning("Cannot start TLS: \(Thread.refusalReason)") }
+        return areStarted
     }
 
     // MARK: Incoming connections

@@ -31,12 +31,12 @@ final class HandshakeThread: @unchecked Sendable {
     /// The most handshakes that may be incomplete.
     private var limit = 0
 
-    /// Starts the thread.
-    init(_ credentials: CredentialStore, log: Log) {
+    /// Starts the thread. Returns nil if the system refuses.
+    init?(_ credentials: CredentialStore, log: Log) {
         (self.credentials, self.log) = (credentials, log)
         let poller = poller
         mailbox = Mailbox { poller.wake() }
-        Thread.start("tls-handshake") { [self] in run() }
+        guard Thread.tryStart("tls-handshake", { [self] in run() }) else { return nil }
     }
 
     /// Calls `done` on the handshake thread after a successful handshake, and closes `file` otherwise. The receiver

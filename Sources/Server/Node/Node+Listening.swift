@@ -89,11 +89,11 @@ extension Node {
         return false
     }
 
-    /// The number of clients that the current limit of open files allows.
+    /// The number of clients that the current limit of open files allows. It may be negative.
     var mostClients: Int {
         var limit = rlimit()
         unsafe getrlimit(__rlimit_resource_t(7), &limit)
-        return max(1, Int(clamping: limit.rlim_cur) - Self.reservedFiles)
+        return Int(clamping: limit.rlim_cur) - Self.reservedFiles
     }
 }
 

@@ -24,6 +24,11 @@ extension Node {
             throw Refusal("Error loading ACLs, opening file '\(path)': \(reason)")
         }
         try users.withLock { users throws(Refusal) in try users.load(file, context) }
+        for (line, number) in zip(SavedText.lines(of: file, hasQuotes: false), 1...) where !SavedText.isComment(line) {
+            if let doubt = SavedText.likelyMistake(in: line) {
+                log.warning("Check line \(number) of \(path). \(doubt)")
+            }
+        }
     }
 
     func saveUsers(to path: String) throws(SystemError) {

@@ -89,6 +89,7 @@ final class Node: @unchecked Sendable {
             seed: configuration.hashSeed.isEmpty
                 ? .random(in: 0 ... .max) : configuration.hashSeed.withBytes { CRC64.checksum(of: $0) },
             hugePages: !configuration.avoidsHugePages,
+            readClock: { Clock.unixMilliseconds() },
             wakeups: pollers.map { poller in { poller.wake() } }
         )
         encryption = Encryption(core, log)

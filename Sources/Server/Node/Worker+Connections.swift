@@ -108,6 +108,7 @@ extension Worker {
         if client.mayGetPushes { handleMessages() }
         guard !client.isClosed else { return }
         if readiness.contains(.peerClosed) || readiness.contains(.failed) { client.isPeerClosed = true }
+        if readiness.contains(.urgent) { client.hasSentUrgentData = true }
         if readiness.contains(.readable) || client.isPeerClosed { client.isReadable = true }
         if readiness.contains(.writable) { client.replica?.isSocketFull = false }
         if readiness.contains(.writable), client.hasOutput {
@@ -167,8 +168,8 @@ extension Worker {
 
     @inline(__always)
     private func received(_ client: Client, _ count: Int, wanted: Int) {
-        // A short read has emptied the socket. The end of the stream may still follow.
-        client.isReadable = count == wanted || client.isPeerClosed
+        // A short read has emptied the socket. The end of the stream may still follow, and a read stops at urgent data.
+        client.isReadable = count == wanted || client.isPeerClosed || client.hasSentUrgentData
         client.receivedByteCount &+= Int64(count)
         counters.receivedBytes &+= Int64(count)
         client.lastInteraction = executor.now

@@ -66,8 +66,8 @@ extension Worker {
                 node.replication.tick(executor, configuration)
             }
         }
-        // A worker with few partitions does more slices for each.
-        for _ in 0..<max(2, 8 / housekeeping.partitions.count) {
+        // A worker with few partitions does more slices for each. It has none if there are more workers than partitions.
+        for _ in 0..<max(2, 8 / max(1, housekeeping.partitions.count)) {
             housekeeping.partitions.forEach { maintain($0) }
         }
         if executor.now / 1000 != housekeeping.lastSecond {

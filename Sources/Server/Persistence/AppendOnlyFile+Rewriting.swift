@@ -12,7 +12,7 @@ extension AppendOnlyFile {
     ///
     /// - Returns: false if another snapshot is running, or the last rewrite has not ended.
     func startRewrite(_ configuration: Configuration) -> Bool {
-        guard storage.reserveSnapshot() else { return false }
+        guard startDiskThread(), storage.reserveSnapshot() else { return false }
         let startsLog = status.withLock { $0.needsFirstBase }
         let isFree = status.withLock { status in
             // The disk thread may not have added the file of the last rewrite to the manifest yet.
@@ -25,7 +25,6 @@ extension AppendOnlyFile {
             storage.releaseSnapshot()
             return false
         }
-        startDiskThread()
         if startsLog || !status.withLock({ $0.isOn }) { moveFolder(configuration) }
         let base = manifest.withLock { $0.nextBase(for: fileName, isRDB: configuration.hasRDBBase) }
         storage.log.notice("Background append only file rewriting started by pid \(getpid())")

@@ -213,14 +213,15 @@ final class AppendOnlyFile: @unchecked Sendable {
         pending.steps.append(.write(pending.encoder.take(), logOffset: pending.logOffset))
     }
 
-    /// Starts the disk thread, unless it is running.
-    func startDiskThread() {
-        if !isDiskThreadStarted.exchange(true, ordering: .relaxed) {
-            Thread.start("disk") { [self] in
-                Thread.bind(to: storage.configuration.withLock { $0.diskProcessors }, storage.log)
-                run()
-            }
+    /// Starts the disk thread, unless it is running. Returns false if the system refuses.
+    func startDiskThread() -> Bool {
+        guard !isDiskThreadStarted.exchange(true, ordering: .relaxed) else { return true }
+        let isStarted = Thread.tryStart("disk") { [self] in
+            Thread.bind(to: storage.configuration.withLock { $0.diskProcessors }, storage.log)
+            run()
         }
+        isDiskThreadStarted.store(isStarted, ordering: .relaxed)
+        return isStarted
     }
 
     // MARK: For the disk thread

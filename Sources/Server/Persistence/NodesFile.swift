@@ -90,15 +90,16 @@ final class NodesFile: Sendable {
         }
     }
 
-    /// Like `sync`, but on a thread that ends when nothing is left to sync.
+    /// Like `sync`, but on a thread that ends when nothing is left to sync. If no thread can start, the caller syncs.
     func syncInBackground() {
         guard !draft.withLock({ exchange(&$0.hasThread, with: true) }) else { return }
-        Thread.start("nodes.conf") { [self] in
+        let isStarted = Thread.tryStart("nodes.conf") { [self] in
             while keepsThread() {
                 sync()
                 usleep(50_000)
             }
         }
+        while !isStarted, keepsThread() { sync() }
     }
 
     private func keepsThread() -> Bool {

@@ -34,7 +34,7 @@ extension Storage {
         recordToFile()
         log.status.withLock { ($0.isOn, $0.hasBase) = (true, true) }
         log.updateHoldsReplies()
-        log.startDiskThread()
+        if !log.startDiskThread() { Thread.endProcess(lacking: "disk") }
     }
 
     private var manifestPath: String { "\(appendOnlyFile.folder)/\(AOFManifest.name(for: appendOnlyFile.fileName))" }

@@ -8,7 +8,9 @@ internal import Protocol
 public enum CheckTool {
     /// Checks an RDB file and exits. `arguments` are the words after the tool's name.
     public static func checkDump(_ arguments: [String]) -> Never {
-        guard arguments.count == 1 else { Launch.fail("Usage: redis-check-rdb <rdb-file-name>\n") }
+        let usage = "Usage: \(name(of: "rdb")) <rdb-file-name>\n"
+        answerQuestion(arguments, usage: usage)
+        guard arguments.count == 1 else { Launch.fail(usage) }
         let file = contents(arguments[0])
         let check = file.withBytes { RDBCheck($0, name: arguments[0], now: Clock.unixMilliseconds()) }
         check.lines.forEach { print($0) }
@@ -17,9 +19,9 @@ public enum CheckTool {
 
     /// Checks or truncates an append-only file, and exits. `arguments` are the words after the tool's name.
     public static func checkLog(_ arguments: [String]) -> Never {
-        guard let (goal, path) = parse(arguments) else {
-            Launch.fail("Usage: redis-check-aof [--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>\n")
-        }
+        let usage = "Usage: \(name(of: "aof")) [--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>\n"
+        answerQuestion(arguments, usage: usage)
+        guard let (goal, path) = parse(arguments) else { Launch.fail(usage) }
         let isManifest = path.hasSuffix(".manifest")
         var check = AOFCheck(goal, isSingle: !isManifest, now: Clock.unixMilliseconds())
         let parts = isManifest ? parts(of: path) : [(path, AOFCheck.Part.single)]
@@ -33,6 +35,22 @@ public enum CheckTool {
         if !check.hasFailed { check.finish() }
         show(&check)
         exit(check.hasFailed ? 1 : 0)
+    }
+
+    /// Returns the words with which the tool for this format was started.
+    private static func name(of format: String) -> String {
+        let program = CommandLine.arguments[0].split(separator: "/").last ?? ""
+        return program.hasSuffix("-check-\(format)") ? String(program) : "\(program) check \(format)"
+    }
+
+    /// Answers `--help` and `--version`, and then exits.
+    private static func answerQuestion(_ arguments: [String], usage: String) {
+        switch arguments {
+        case ["--help"], ["-h"]: print(usage, terminator: "")
+        case ["--version"], ["-v"]: print("\(Product.name) \(Product.version)")
+        default: return
+        }
+        exit(0)
     }
 
     private static func parse(_ arguments: [String]) -> (AOFCheck.Goal, path: String)? {

@@ -39,8 +39,12 @@ public enum Launch {
         checkPageSize()
         let path = sources.file.map(absolute)
         do throws(LoadingError) {
-            let text = try text(of: sources)
-            var (configuration, warnings) = try Configuration.load(text, in: environment)
+            var (configuration, warnings) = try Configuration.load(parts(of: sources), in: environment)
+            if !CallFilter.allowsScheduling {
+                warnings.append(
+                    "A filter of system calls forbids changing priorities, so saves and long commands compete with the workers"
+                )
+            }
             if configuration.directory.isEmpty { configuration.directory = Files.workingDirectory() ?? "." }
             do throws(ApplyError) { try configuration.readClusterSecretFile() } catch {
                 fail("\(error.directive): \(error.reason)\n")
@@ -88,7 +92,8 @@ public enum Launch {
         path.hasPrefix("/") ? path : "\(Files.workingDirectory() ?? ".")/\(path)"
     }
 
-    private static func text(of sources: Invocation.Sources) throws(LoadingError) -> [UInt8] {
+    private static func parts(of sources: Invocation.Sources) throws(LoadingError) -> [(origin: Origin, text: [UInt8])]
+    {
         var file: [UInt8] = []
         if let path = sources.file {
             guard let bytes = Files.read(path) else {
@@ -97,7 +102,7 @@ public enum Launch {
             file = bytes
         }
         let input = sources.readsStandardInput ? Files.readAll(STDIN_FILENO) ?? [] : []
-        return sources.text(file: file, standardInput: input)
+        return sources.parts(file: file, standardInput: input)
     }
 
     private static var environment: LoadingEnvironment {
@@ -114,7 +119,8 @@ public enum Launch {
                 }
                 return directory
             },
-            isCommand: { names.contains($0) }
+            isCommand: { names.contains($0) },
+            processorCount: max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
         )
     }
 

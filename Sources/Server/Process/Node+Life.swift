@@ -111,6 +111,13 @@ extension Node {
     private func adjustFileLimit(_ configuration: inout Configuration) {
         guard !raiseFileLimit(for: configuration.maxClients) else { return }
         let most = mostClients
+        guard most > 0 else {
+            log.warning(
+                "Your current 'ulimit -n' of \(most + Self.reservedFiles) is not enough for the server to start. "
+                    + "Please increase your open file limit to at least \(Self.reservedFiles + 1). Exiting."
+            )
+            exit(1)
+        }
         log.warning(
             "You requested maxclients of \(configuration.maxClients) requiring at least "
                 + "\(configuration.maxClients + Self.reservedFiles) max file descriptors. Server can't set maximum open "
@@ -148,6 +155,10 @@ extension Node {
             listeners.add(files, kind: kind)
         }
         if !configuration.unixSocket.isEmpty { listenOnUnixSocket(configuration) }
+        if listeners.tokens.isEmpty, !configuration.clientPorts.isEmpty {
+            log.warning("Configured to not listen anywhere, exiting. This machine has none of the addresses of 'bind'.")
+            exit(1)
+        }
         if let cluster {
             let thread = makeClusterThread(cluster, configuration)
             let bus = configuration.busPort
@@ -170,7 +181,8 @@ extension Node {
     func writePIDFile(_ configuration: Configuration) {
         guard !configuration.pidFilePath.isEmpty else { return }
         do throws(SystemError) {
-            try Files.replace(configuration.pidFilePath, with: Array("\(getpid())\n".utf8), syncing: false)
+            let (path, text) = (configuration.pidFilePath, Array("\(getpid())\n".utf8))
+            if (try? Files.replace(path, with: text, syncing: false)) == nil { try Files.overwrite(path, with: text) }
             isPIDFileWritten.store(true, ordering: .relaxed)
         } catch {
             log.warning("Failed to write PID file: \(error.reason)")

@@ -74,13 +74,27 @@ final class PrimaryLink: Sendable {
     /// Whether a worker has the connection.
     private let isHandedOver = Atomic<Bool>(false)
     private let poller = Poller()
+    private let threadStart = Mutex(Start.due)
+
+    private enum Start { case due, refused, started }
 
     init(to address: SocketAddress, nodeID: NodeID?, _ replication: Replication, asksForPromotion: Bool) {
         (self.address, self.nodeID) = (address, nodeID)
         (self.replication, self.asksForPromotion) = (replication, asksForPromotion)
     }
 
-    func start() { Thread.start("replication") { [self] in run() } }
+    /// Starts the link's thread unless it runs.
+    func start() {
+        threadStart.withLock { start in
+            guard start != .started else { return }
+            if Thread.tryStart("replication", { [self] in run() }) { return start = .started }
+            if start == .due { log.warning("Replication is delayed: \(Thread.refusalReason)") }
+            start = .refused
+        }
+    }
+
+    /// Starts the thread if the system has refused it before.
+    func retryStart() { if threadStart.withLock({ $0 == .refused }) { start() } }
 
     func stop() {
         isStopped.store(true, ordering: .sequentiallyConsistent)

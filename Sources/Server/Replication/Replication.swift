@@ -228,6 +228,7 @@ final class Replication: Sendable {
             state.rates.received.note(Int64(receivedBytes.load(ordering: .relaxed)), at: now)
             state.rates.sent.note(Int64(sentBytes.load(ordering: .relaxed)), at: now)
         }
+        state.withLock { $0.link }?.retryStart()
         serveReceivers(configuration, now: now)
         continueFailover(executor)
         slowDownWrites(executor)

@@ -50,6 +50,14 @@ enum Files {
         if syncing { try syncFolder(of: path) }
     }
 
+    /// Writes `bytes` into the file at `path` itself. Unlike `replace`, this works in a read-only folder.
+    static func overwrite(_ path: String, with bytes: [UInt8]) throws(SystemError) {
+        let file = unsafe open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
+        guard file >= 0 else { throw SystemError("open \(path)") }
+        defer { close(file) }
+        try bytes.withBytes { (bytes) throws(SystemError) in try write(bytes, to: file) }
+    }
+
     /// Writes all of `bytes`. After an error, some of them may be in the file.
     static func write(_ bytes: Bytes, to file: Int32) throws(SystemError) {
         var offset = 0
@@ -108,7 +116,8 @@ enum Files {
         let file = unsafe open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard file >= 0 else { throw SystemError("open \(folder)") }
         defer { close(file) }
-        guard fsync(file) == 0 else { throw SystemError("fsync \(folder)") }
+        // Some file systems cannot sync a folder.
+        guard fsync(file) == 0 || [EINVAL, EBADF, ENOTSUP].contains(errno) else { throw SystemError("fsync \(folder)") }
     }
 
     /// Creates a folder unless it exists. Syncs the parent folder, so that the new folder survives a crash.

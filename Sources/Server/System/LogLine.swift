@@ -13,7 +13,7 @@ struct LogLine {
     func text(_ format: LogFormat, _ timeFormat: LogTimeFormat) -> String {
         let (time, roleName) = (timestamp(timeFormat), role == "M" ? "primary" : "replica")
         switch format {
-        case .legacy: return "\(getpid()):\(role) \(time) \(mark) \(message)"
+        case .legacy: return "\(getpid()):\(role) \(time) \(mark) \(message.inOneLine)"
         case .logfmt:
             return #"pid=\#(getpid()) role=\#(roleName) timestamp="\#(time)" level=\#(levelName) "#
                 + #"message="\#(messageForLogfmt)""#
@@ -57,5 +57,14 @@ struct LogLine {
         let minutes = unsafe parts.tm_gmtoff / 60
         let zone = "\(minutes < 0 ? "-" : "+")\(padded(abs(minutes) / 60, 2)):\(padded(abs(minutes) % 60, 2))"
         return "\(year)-\(padded(month + 1, 2))-\(day)T\(time)\(zone)"
+    }
+}
+
+extension String {
+    /// The text with spaces in place of its line ends, so that it cannot forge a line of the log or of INFO.
+    var inOneLine: String {
+        let ends = "\r\n".utf8
+        guard utf8.contains(where: ends.contains) else { return self }
+        return String(decoding: utf8.map { ends.contains($0) ? UInt8(ascii: " ") : $0 }, as: UTF8.self)
     }
 }

@@ -16,6 +16,8 @@ final class Poller: @unchecked Sendable {
         static let writable = Readiness(rawValue: EPOLLOUT.rawValue)
         /// The peer will send no more data.
         static let peerClosed = Readiness(rawValue: EPOLLRDHUP.rawValue)
+        /// The peer has sent urgent data.
+        static let urgent = Readiness(rawValue: EPOLLPRI.rawValue)
         static let failed = Readiness(rawValue: EPOLLERR.rawValue | EPOLLHUP.rawValue)
     }
 
@@ -45,7 +47,9 @@ final class Poller: @unchecked Sendable {
     /// remember if it has left data unread.
     ///
     /// - Returns: false if the kernel refuses to watch the descriptor.
-    func watch(_ file: Int32, token: Token, for interest: Readiness = [.readable, .writable, .peerClosed]) -> Bool {
+    func watch(_ file: Int32, token: Token, for interest: Readiness = [.readable, .writable, .peerClosed, .urgent])
+        -> Bool
+    {
         var event = unsafe epoll_event()
         unsafe event.events = interest.rawValue | EPOLLET.rawValue
         unsafe event.data.u64 = token

@@ -240,7 +240,10 @@ enum Socket {
             throw SystemError("Name or service not known", code: ENOENT)
         }
         defer { unsafe freeaddrinfo(first) }
-        let info = unsafe first.pointee
+        var info = unsafe first.pointee
+        // A server listens on the IPv4 address of a name that has both kinds.
+        while passive, unsafe info.ai_family != AF_INET, let next = unsafe info.ai_next { unsafe info = next.pointee }
+        if unsafe info.ai_family != AF_INET { unsafe info = first.pointee }
         var storage = sockaddr_storage()
         unsafe withUnsafeMutableBytes(of: &storage) { room in
             unsafe room.copyMemory(from: UnsafeRawBufferPointer(start: info.ai_addr, count: Int(info.ai_addrlen)))

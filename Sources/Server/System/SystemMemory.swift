@@ -11,8 +11,21 @@ enum SystemMemory {
     /// `Int.max` if the kernel tells neither.
     static var availableByteCount: Int {
         let machine = number(in: "/proc/meminfo", after: "MemAvailable:").map { min($0, .max >> 10) << 10 }
-        let limit = number(in: "/sys/fs/cgroup/memory.max") ?? number(in: "/sys/fs/cgroup/memory/memory.limit_in_bytes")
+        let limit = limitFiles.compactMap { number(in: $0) }.min()
         return min(machine ?? .max, limit.map { $0 - residentByteCount } ?? .max)
+    }
+
+    /// The files with the limits of the process's control group and of those above it, for both versions of cgroups.
+    private static var limitFiles: [String] {
+        // Each line is `number:controllers:path`. Version 2 names no controllers.
+        let groups = (Files.read("/proc/self/cgroup")?.text ?? "").split(separator: "\n")
+            .map { $0.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false) }.filter { $0.count == 3 }
+        func files(_ name: String, under root: String, controllers: Substring) -> [String] {
+            let folders = groups.first { $0[1] == controllers }?[2].split(separator: "/").map(String.init) ?? []
+            return (0...folders.count).map { ([root] + folders.prefix($0) + [name]).joined(separator: "/") }
+        }
+        return files("memory.max", under: "/sys/fs/cgroup", controllers: "")
+            + files("memory.limit_in_bytes", under: "/sys/fs/cgroup/memory", controllers: "memory")
     }
 
     /// Returns the word with this index in a file, if it is a number. With `label`, the words after the label count.

@@ -8,6 +8,9 @@ extension Thread {
     /// - Parameter list: numbers, ranges and ranges with a step, such as `0-7:2,9`. An empty list changes nothing.
     static func bind(to list: String, _ log: Log) {
         guard !list.isEmpty else { return }
+        guard CallFilter.allowsScheduling else {
+            return log.warning("The CPU list '\(list)' is ignored: a filter of system calls forbids it")
+        }
         let ranges = list.split(separator: ",").map(processors)
         let numbers = ranges.flatMap { $0 }
         if !ranges.contains([]), unsafe apus_bind_thread(numbers, numbers.count) { return }

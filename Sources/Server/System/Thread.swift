@@ -14,10 +14,20 @@ enum Thread {
         }
     }
 
+    /// The reason for messages when a thread cannot start.
+    static let refusalReason = "the system allows no further thread (see ulimit -u, TasksMax and pids.max)"
+
     /// Runs `body` on a new thread. Only the first 15 bytes of `name` are kept. The thread inherits the caller's signal
-    /// mask. Traps if the system cannot start the thread.
+    /// mask. Ends the process if the system cannot start the thread, so it is only for the start of the server.
     static func start(_ name: String, stackByteCount: Int = 8 << 20, _ body: @escaping @Sendable () -> Void) {
-        precondition(tryStart(name, stackByteCount: stackByteCount, body), "the system cannot start another thread")
+        if !tryStart(name, stackByteCount: stackByteCount, body) { endProcess(lacking: name) }
+    }
+
+    /// Ends the process, because a thread that it needs cannot start.
+    static func endProcess(lacking name: String) -> Never {
+        let text = "Cannot start the thread '\(name)': \(refusalReason).\n"
+        unsafe write(STDERR_FILENO, text, text.utf8.count)
+        _exit(1)
     }
 
     /// Like `start`, but returns false if the system cannot start another thread.
@@ -52,7 +62,9 @@ enum Thread {
     /// The thread also gets a longer time slice than the default. Since Linux 6.12, a worker that wakes up can then
     /// interrupt it at once.
     static func yieldToWorkers() {
-        if !apus_schedule_as_batch(10, 4_000_000) { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10) }
+        if CallFilter.allowsScheduling, !apus_schedule_as_batch(10, 4_000_000) {
+            setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, 10)
+        }
         sched_yield()  // A new thread may have interrupted the worker that has started it.
     }
 }

@@ -1,0 +1,75 @@
+// The errors that prevent the start with a configuration, and their texts.
+
+/// Where lines of the configuration come from.
+public enum Origin: Equatable, Sendable {
+    case file(String)
+    case standardInput
+    case commandLine
+
+    /// Returns the words for the place of a line, such as `line 3 of redis.conf`.
+    func place(ofLine number: Int) -> String {
+        switch self {
+        case .file(let path): "line \(number) of \(path)"
+        case .standardInput: "line \(number) of standard input"
+        case .commandLine: "option \(number) of the command line"
+        }
+    }
+}
+
+/// The reason why the server cannot start with a configuration.
+public enum LoadingError: Error, Equatable {
+    /// A line is invalid. Its number counts from 1.
+    case line(number: Int, of: Origin = .standardInput, text: [UInt8], reason: String)
+    /// The values contradict each other.
+    case contradiction(String)
+    /// A configuration file could not be read.
+    case unreadable(path: String, reason: String)
+
+    /// Returns the text for standard error.
+    ///
+    /// - Parameter product: the name and version of the server.
+    public func text(product: String) -> String {
+        let lines: [String?]
+        switch self {
+        case .line(let number, let origin, let text, let reason):
+            lines = [
+                "Reading the configuration\(origin == .commandLine ? "" : " file"), at \(origin.place(ofLine: number))",
+                ">>> '\(String(decoding: text, as: UTF8.self))'", reason, Self.hint(for: text).map { "Hint: \($0)" },
+            ]
+        case .contradiction(let reason): lines = [reason]
+        case .unreadable(let path, let reason): return "Fatal error, can't open config file '\(path)': \(reason)\n"
+        }
+        return "\n*** FATAL CONFIG FILE ERROR (\(product)) ***\n" + lines.compactMap { $0.map { $0 + "\n" } }.joined()
+    }
+
+    private static func hint(for line: [UInt8]) -> String? {
+        if let cause = SavedText.likelyCauseOfRefusal(line) { return cause }
+        guard let name = splitArguments(line)?.first.map(lowercased) else { return nil }
+        return nearestName(to: name).map { "Did you mean '\($0)'?" }
+    }
+
+    /// Returns the directive that differs least from `name`; nil if that is `name` itself, or all differ too much.
+    private static func nearestName(to name: String) -> String? {
+        guard name.utf8.count <= 100 else { return nil }
+        let names =
+            Directive.all.flatMap { [$0.name] + $0.aliases } + ["include", "rename-command", "user", "loadmodule"]
+        let nearest = names.map { (name: $0, distance: distance(Array(name.utf8), Array($0.utf8))) }
+            .min { $0.distance < $1.distance }
+        return nearest.flatMap { (1...max(1, name.utf8.count / 3)).contains($0.distance) ? $0.name : nil }
+    }
+
+    /// Returns how many bytes must be inserted, removed, replaced or swapped with a neighbour to get `b` from `a`.
+    private static func distance(_ a: [UInt8], _ b: [UInt8]) -> Int {
+        var rows = [Array(0...b.count)]
+        for i in a.indices {
+            var row = [i + 1]
+            for j in b.indices {
+                var least = min(rows[i][j + 1] + 1, row[j] + 1, rows[i][j] + (a[i] == b[j] ? 0 : 1))
+                if i > 0, j > 0, a[i] == b[j - 1], a[i - 1] == b[j] { least = min(least, rows[i - 1][j - 1] + 1) }
+                row.append(least)
+            }
+            rows.append(row)
+        }
+        return rows[a.count][b.count]
+    }
+}
