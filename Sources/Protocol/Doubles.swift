@@ -19,11 +19,14 @@ private let longestText = 5 * 1024
 /// also "1.", ".5" and "inf". Leading white space, NaN, hexadecimal numbers and numbers outside the range of the type
 /// are invalid.
 ///
-/// - Parameter isSaturating: whether numbers that are too large become infinite, and numbers that are too small become
-///   zero.
-public func parseDouble(_ text: Bytes, isSaturating: Bool = false) -> Double? {
+/// - Parameters:
+///   - isSaturating: whether numbers that are too large become infinite, and numbers that are too small become zero.
+///   - allowsHexadecimal: whether hexadecimal numbers are valid. Redis accepts them, and sends them to its replicas.
+public func parseDouble(_ text: Bytes, isSaturating: Bool = false, allowsHexadecimal: @autoclosure () -> Bool = false)
+    -> Double?
+{
     if let number = parseShortDecimal(text) { return number }
-    for index in 0..<text.count where text[index] | 0x20 == UInt8(ascii: "x") { return nil }
+    for index in 0..<text.count where text[index] | 0x20 == UInt8(ascii: "x") && !allowsHexadecimal() { return nil }
     return unsafe parse(text, isSaturating: isSaturating) { start, end in unsafe strtod(start, end) }
 }
 

@@ -1,10 +1,11 @@
 """Random commands run on one server. Its replica and the reader of its append-only file are of another kind, and must
 end with the same data.
 
-The peers rewrite many commands for their replicas, into forms that no client may send. DIFFERENTIAL_SEED=… repeats a
-run.
+The peers rewrite many commands for their replicas, into forms that no client may send. REPLICATION_SEED=… runs
+other commands.
 """
 
+import os
 import shutil
 
 import pytest
@@ -18,6 +19,7 @@ from wire import Error
 pytestmark = pytest.mark.apus_only
 WORKERS = [2]
 OPTIONS = ("--repl-diskless-sync-delay", 0, "--proto-max-bulk-len", 1 << 20, "--stream-node-max-entries", 4)
+SEED = int(os.environ.get("REPLICATION_SEED", "3202545293"))
 FAR = 4_000_000_000_000
 #: Streams need keys of their own. Other commands would replace them before a group has read anything.
 STREAMS = ["stream:1", "stream:2"]
@@ -70,8 +72,15 @@ NEWER = [
 
 
 def avoid(words, has_redis):
-    if has_redis and "BYPOLYGON" in map(str.upper, words):
+    name, *options = map(str.upper, words)
+    if has_redis and "BYPOLYGON" in options:
         return True  # Only Valkey and Apus have this option.
+    if name in ("XADD", "XTRIM") and "ACKED" in options and {"MAXLEN", "~"} & set(options):
+        return True  # Redis stops at the end of a block. docs/compatibility.md has this limit.
+    if name == "BITFIELD" and "FAIL" in options:
+        return True  # The peers may lengthen the string without telling their replicas.
+    if name == "HSETEX" and options and options[0] in ("NX", "XX", "FNX", "FXX"):
+        return True  # Valkey 9.1 removes a key with such a name from the replicated command.
     return words[0].upper() not in ("XADD", "SPOP") and test_all_types.avoid(words)
 
 
@@ -137,8 +146,8 @@ def test_a_replica_and_a_reader_of_the_file_get_the_same_data(start, workers, wr
     has_redis = "redis8" in (writer, reader)
     special = REWRITTEN + (NEWER if has_redis else [])
     makers = [test_all_types.of_any_family] * 3 + [lambda g: g.random.choice(special)(g)]
-    generator = differential.Generator(differential.SEED, makers, test_all_types.KEYS, lambda w: avoid(w, has_redis))
-    seed = f"seed {differential.SEED}"
+    generator = differential.Generator(SEED, makers, test_all_types.KEYS, lambda w: avoid(w, has_redis))
+    seed = f"seed {SEED}"
 
     with primary.wire() as wire:
         for _ in range(differential.ROUNDS * 2):
@@ -167,3 +176,29 @@ def test_a_replica_and_a_reader_of_the_file_get_the_same_data(start, workers, wr
 )
 def test_clients_cannot_send_the_rewritten_forms(server, words):
     assert isinstance(server.call(*words), Error)
+
+
+def test_hexadecimal_numbers_from_redis_are_accepted(start):
+    primary = start("redis", *OPTIONS)
+    replica = start("apus", "--replicaof", *primary.address)
+    wait_for_replica(replica, primary)
+    lines = [
+        "ZADD z 0x10 a 1 b 2 c",
+        "ZINCRBY z 0x2 a",
+        "ZUNIONSTORE weighted 1 z WEIGHTS 0x3",
+        "ZRANGESTORE part z 0x2 0x20 BYSCORE",
+        "ZREMRANGEBYSCORE z 0 (0x2",
+        "GEOADD places 0x1 0x2 here",
+        "GEOSEARCHSTORE near places FROMLONLAT 0x1 0x2 BYRADIUS 0x10 km",
+        "RPUSH list 0x10 2",
+        "SORT list STORE sorted",
+    ]
+
+    with primary.wire() as wire:
+        assert not [reply for reply in wire.pipeline([line.split() for line in lines]) if isinstance(reply, Error)]
+        assert wire.call("WAIT", 1, 5000) == 1
+
+    assert not failed_changes(replica)
+    for key in "z", "weighted", "part", "near":
+        assert replica.call("ZRANGE", key, 0, -1, "WITHSCORES") == primary.call("ZRANGE", key, 0, -1, "WITHSCORES")
+    assert replica.call("LRANGE", "sorted", 0, -1) == [b"2", b"0x10"]

@@ -99,15 +99,15 @@ struct GeoSearch {
     // MARK: Parsing
 
     private mutating func readRadius(_ call: Call, at index: Int) throws(CommandError) {
-        guard let radius = parseDouble(call.arguments[index]) else { throw .text("ERR need numeric radius") }
+        guard let radius = call.double(index) else { throw .text("ERR need numeric radius") }
         guard radius >= 0 else { throw .text("ERR radius cannot be negative") }
         unit = try GeoUnit(call.arguments[index + 1]).metres
         outline = .circle(radius: radius * unit)
     }
 
     private mutating func readBox(_ call: Call, at index: Int) throws(CommandError) {
-        guard let width = parseDouble(call.arguments[index]) else { throw .text("ERR need numeric width") }
-        guard let height = parseDouble(call.arguments[index + 1]) else { throw .text("ERR need numeric height") }
+        guard let width = call.double(index) else { throw .text("ERR need numeric width") }
+        guard let height = call.double(index + 1) else { throw .text("ERR need numeric height") }
         guard width >= 0, height >= 0 else { throw .text("ERR height or width cannot be negative") }
         unit = try GeoUnit(call.arguments[index + 2]).metres
         outline = .box(width: width * unit, height: height * unit)

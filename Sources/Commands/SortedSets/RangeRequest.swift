@@ -124,7 +124,9 @@ extension Call {
         let start = isExcluded ? 1 : 0
         let text = argument[start..<max(start, argument.firstIndex(of: 0) ?? argument.count)]
         guard !text.isEmpty else { return (0, !isExcluded) }
-        guard let score = parseDouble(text, isSaturating: true) else { throw .minimumOrMaximumNotAFloat }
+        guard let score = parseDouble(text, isSaturating: true, allowsHexadecimal: host.isReplaying) else {
+            throw .minimumOrMaximumNotAFloat
+        }
         return (score, !isExcluded)
     }
 

@@ -145,7 +145,7 @@ struct SortedSetCombination {
             let weighs = operation != .difference && purpose != .count
             if weighs, word.isWord("WEIGHTS"), left >= sources.count {
                 for source in sources.indices {
-                    guard let weight = parseDouble(call.arguments[index + 1 + source]) else {
+                    guard let weight = call.double(index + 1 + source) else {
                         throw .text("ERR weight value is not a float")
                     }
                     sources[source].weight = weight

@@ -226,7 +226,10 @@ extension Call {
     /// Returns the argument at `index` as a score.
     @inline(__always)
     func score(_ index: Int) throws(CommandError) -> Double {
-        guard let score = parseDouble(arguments[index]) else { throw .notAFloat }
+        guard let score = double(index) else { throw .notAFloat }
         return score
     }
+
+    /// Returns the argument at `index` as a number; nil if it is none.
+    func double(_ index: Int) -> Double? { parseDouble(arguments[index], allowsHexadecimal: host.isReplaying) }
 }

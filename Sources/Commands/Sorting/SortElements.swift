@@ -117,7 +117,7 @@ struct SortElements {
         let isEveryNumber = bytes.withBytes { bytes in
             for place in items.indices {
                 let weight = weights.isEmpty ? elements[items[place].index] : weights[items[place].index]
-                guard let rank = Self.rank(of: weight, isAlphabetic, in: bytes) else { return false }
+                guard let rank = Self.rank(of: weight, isAlphabetic, in: bytes, call) else { return false }
                 items[place].rank = isDescending ? ~rank : rank
             }
             return true
@@ -126,10 +126,12 @@ struct SortElements {
     }
 
     /// Returns the sort key for `weight`; nil if the sort is numeric and the weight is not a number.
-    private static func rank(of weight: Text?, _ isAlphabetic: Bool, in bytes: Bytes) -> UInt64? {
+    private static func rank(of weight: Text?, _ isAlphabetic: Bool, in bytes: Bytes, _ call: Call) -> UInt64? {
         guard let weight else { return isAlphabetic ? 0 : 0.0.rank }
         if case .integer(let number) = weight, !isAlphabetic { return Double(number).rank }
-        return withText(weight, in: bytes) { $0.withBytes { isAlphabetic ? $0.rank : parseDouble($0)?.rank } }
+        return withText(weight, in: bytes) {
+            $0.withBytes { isAlphabetic ? $0.rank : parseDouble($0, allowsHexadecimal: call.host.isReplaying)?.rank }
+        }
     }
 
     private mutating func fetchWeight(of index: Int, _ call: Call, _ request: inout SortRequest) -> Text? {
