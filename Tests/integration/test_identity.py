@@ -130,15 +130,17 @@ def test_the_parts_of_a_split_cluster_keep_their_keys(nodes):
 
 
 @pytest.mark.parametrize("kind", ["redis", "valkey"])
-def test_an_empty_node_takes_no_slots_from_a_peer(nodes, kind):
+@pytest.mark.parametrize("begins", [True, False])
+def test_an_empty_node_takes_no_slots_from_a_peer(nodes, kind, begins):
     (ours,), (theirs,) = nodes(1), nodes(1, kind=kind)
     for node, epoch in (theirs, 1), (ours, 2):
         node.call("CLUSTER", "SET-CONFIG-EPOCH", epoch)
         node.add_slots(0, 16383)
     wait_for(lambda: theirs.info()["cluster_state"] == "ok")
     fill(theirs, "a")
+    sender, receiver = (ours, theirs) if begins else (theirs, ours)
 
-    theirs.meet(ours)
+    sender.meet(receiver)
 
     assert_refused(ours, ours)
     time.sleep(1)

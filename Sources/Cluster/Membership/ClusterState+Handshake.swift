@@ -4,7 +4,7 @@
 // adds this one in the same way, answers with PONG, connects back and sends PING. Each node learns the other's id
 // from the PONG on the link that it opened.
 //
-// Redis and Valkey accept every MEET. So a node whose cluster has keys first asks who has the address.
+// Redis and Valkey accept every MEET. So a node whose cluster has slots first asks who has the address.
 
 extension ClusterState {
     /// The maximum number of nodes in handshake at a time. Each MEET from an unknown address can add one, which costs a
@@ -50,7 +50,7 @@ extension ClusterState {
         let isProbing =
             switch purpose {
             case .meeting(let isForced):
-                !isForced && !configuration.usesClassicMembership && !slotUse.withKeys.isEmpty
+                !isForced && !configuration.usesClassicMembership && slots.assignedCount > 0
             case .seedProbe: true
             case .joining, .answering: false
             }

@@ -1,5 +1,6 @@
 // File system operations, such as reading and replacing whole files, syncing folders, and looking up paths and sizes.
 
+internal import CSystem
 internal import Glibc
 internal import Protocol
 
