@@ -40,12 +40,22 @@ def mixed(lasting, workers):
             wire.call("SUBSCRIBE", "ready")
         for number, node in enumerate(nodes):
             wait_for(lambda: all(hears(wire, node, number) for wire in wires), 30, what=f"all nodes get messages of {node}")
+        # A shard message goes only to the nodes that the sender already knows as members of its shard.
+        shard = [primaries[0], *replicas]
+        wires = [stack.enter_context(node.wire()) for node in shard]
+        for wire in wires:
+            wire.call("SSUBSCRIBE", f"{{{CHANNEL}}}ready")
+        for number, node in enumerate(shard):
+            wait_for(
+                lambda: all(hears(wire, node, number, "SPUBLISH", f"{{{CHANNEL}}}ready") for wire in wires), 30,
+                what=f"the shard gets messages of {node}",
+            )
     return primaries, replicas
 
 
-def hears(wire, node, number):
+def hears(wire, node, number, verb="PUBLISH", channel="ready"):
     """Publishes a message, and returns whether it arrives."""
-    node.call("PUBLISH", "ready", number)
+    node.call(verb, channel, number)
     wire.socket.settimeout(0.5)
     try:
         while wire.read()[2] != str(number).encode():

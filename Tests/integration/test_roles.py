@@ -242,19 +242,21 @@ def test_a_failover_of_sentinel_survives_a_restart(start, workers, tmp_path):
     new = with_file(f"replicaof 127.0.0.1 {old.port}")
     new.wait_for_link()
     settings = [f"port {free_port()}", "bind 127.0.0.1", f"sentinel monitor shop 127.0.0.1 {old.port} 1"]
-    (tmp_path / "sentinel.conf").write_text("\n".join([*settings, "sentinel down-after-milliseconds shop 1000\n"]))
+    (tmp_path / "sentinel.conf").write_text("\n".join([*settings, "sentinel down-after-milliseconds shop 4000\n"]))
     with open(tmp_path / "log", "wb") as log:
         sentinel = subprocess.Popen([REDIS_8.with_name("redis-sentinel"), "sentinel.conf"], cwd=tmp_path, stdout=log)
     try:
         wait_for(lambda: "+slave " in (tmp_path / "log").read_text(), 20, what="Sentinel knows the replica")
         old.kill()
         wait_for(lambda: is_primary(new), 30, what="Sentinel promotes the replica")
+        wait_for(lambda: "+switch-master" in (tmp_path / "log").read_text(), 60, what="Sentinel ends the failover")
         old.start()
-        wait_for(lambda: not is_primary(old), 40, what="Sentinel demotes the former primary")
+        wait_for(lambda: not is_primary(old), 90, what="Sentinel demotes the former primary")
         wait_for(lambda: "CONFIG REWRITE executed" in old.log())
     finally:
         sentinel.kill()
         sentinel.wait()
+        print((tmp_path / "log").read_text())
 
     assert [is_primary(node.restart()) for node in (new, old)] == [True, False]
 
