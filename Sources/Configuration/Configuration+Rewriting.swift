@@ -11,7 +11,7 @@ extension Configuration {
     /// case. Comments, `include`, `rename-command` and `loadmodule` are kept. A line with an unknown name or invalid
     /// quotes becomes a comment. A second rewrite changes nothing.
     ///
-    /// What an included file has set is written after the last `include`, so that it wins. A user of such a file that
+    /// Directives of included files are written after the last `include`, so that they win. A user of such a file that
     /// was deleted is written as one without rights.
     ///
     /// - Parameter users: the texts after `user` in the lines for all users; nil keeps the existing lines.

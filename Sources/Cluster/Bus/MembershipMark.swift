@@ -1,4 +1,4 @@
-// What Apus adds to packets so that a node knows whom it has met. Redis and Valkey ignore it.
+// Apus adds these fields to packets, so that a node can tell members from strangers. Redis and Valkey ignore them.
 
 /// The part of a header that lies in its reserved bytes.
 struct MembershipMark: Equatable, Sendable {

@@ -1,4 +1,4 @@
-// What a primary does after a restart, so that it wipes no replica that has more data. `ClusterState+Positions` has the
+// A primary waits after a restart, so that it wipes no replica that has more data. `ClusterState+Positions` has the
 // stricter rules for a write quorum.
 
 extension ClusterState {

@@ -19,6 +19,7 @@ final class Client: Session {
 
     var isReadable = false
     var isPeerClosed = false
+    /// Whether a short read may leave bytes in the socket, because a read stops at TCP urgent data.
     var hasSentUrgentData = false
     /// Whether the client is in the worker's list of clients with more to do.
     var isReady = false

@@ -4,7 +4,7 @@ internal import Configuration
 internal import Glibc
 
 struct ClusterSecrets: Equatable, Sendable {
-    /// What the other end of a link has shown.
+    /// The kind of secret that the other end of a link has shown.
     enum Standing { case present, former, invalid }
 
     /// How long a secret that CONFIG SET has replaced stays valid for members that lack the new one.

@@ -134,7 +134,7 @@ public struct MembershipRun {
         }
     }
 
-    /// What an operator or a client would complain of now; nil if all is well.
+    /// The fault that an operator or a client would notice now; nil if all is well.
     private var complaint: String? {
         for (home, numbers) in members.enumerated() {
             guard isServing(numbers) else {
