@@ -97,7 +97,7 @@ class Wire:
 
     def read(self):
         """Reads one RESP2 or RESP3 reply."""
-        line = self._line()
+        line = self._line().lstrip(b"\n")  # A primary sends empty lines to a replica that waits for its snapshot.
         if line in NULL:
             return Null(NULL[line])
         kind, rest = line[:1], line[1:]
