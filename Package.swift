@@ -105,10 +105,11 @@ let package = Package(
         tests(of: "Protocol"),
         tests(of: "Keyspace", with: "Protocol"),
         tests(of: "Cluster", with: "Protocol", "Simulator"),
+        tests(of: "Scripting", with: "Protocol"),
         tests(of: "Persistence", with: "Protocol", "Keyspace"),
         tests(of: "Configuration", with: "Protocol"),
         tests(of: "Commands", with: "Protocol", "Keyspace"),
         tests(of: "Engine", with: "NodeSimulator", "Simulator", "Commands", "Configuration", "Keyspace", "Protocol"),
-        tests(of: "Server", with: "Configuration", "Engine", "Keyspace", "Protocol"),
+        tests(of: "Server", with: "Cluster", "Configuration", "Engine", "Keyspace", "Protocol"),
     ]
 )

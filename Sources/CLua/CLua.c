@@ -6,6 +6,7 @@
 
 #include <luajit-2.1/luajit.h>
 #include <luajit-2.1/lualib.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,18 +29,19 @@ static apus_lua_context *context_of(lua_State *state) {
     return context;
 }
 
+static void *allocate_with_malloc(void *block, size_t size) {
+    if (size > 0) return block ? realloc(block, size) : malloc(size);
+    free(block);
+    return NULL;
+}
+
 static void *allocate(void *pointer, void *block, size_t old_size, size_t size) {
     apus_lua_context *context = pointer;
     size_t used_bytes = context->used_bytes - old_size + size;
-    if (size == 0) {
-        free(block);
-        block = NULL;
-    } else {
-        if (used_bytes > context->byte_limit && size > old_size && context->is_limited) return NULL;
-        block = block ? realloc(block, size) : malloc(size);
-        if (!block) return NULL;
-    }
-    context->used_bytes = used_bytes;
+    if (used_bytes > context->byte_limit && size > old_size && context->is_limited) return NULL;
+    block = context->own_allocator ? context->own_allocator(context->own_heap, block, old_size, size)
+                                   : allocate_with_malloc(block, size);
+    if (block || size == 0) context->used_bytes = used_bytes;
     return block;
 }
 
@@ -144,8 +146,26 @@ bool apus_lua_has_room(lua_State *state) {
 
 // MARK: States
 
-lua_State *apus_lua_open(apus_lua_context *context) {
-    lua_State *state = lua_newstate(allocate, context);
+bool apus_lua_needs_own_heap(void) { return (uintptr_t)__builtin_frame_address(0) >> 47 != 0; }
+
+static lua_State *open_with_own_heap(apus_lua_context *context) {
+    lua_State *state = luaL_newstate();
+    if (!state) return NULL;
+    context->own_allocator = lua_getallocf(state, &context->own_heap);
+    context->used_bytes = (size_t)lua_gc(state, LUA_GCCOUNT, 0) * 1024 + (size_t)lua_gc(state, LUA_GCCOUNTB, 0);
+    lua_setallocf(state, allocate, context);
+    return state;
+}
+
+void apus_lua_close(lua_State *state) {
+    apus_lua_context *context = context_of(state);
+    // LuaJIT unmaps its heap only if it finds its own allocator.
+    if (context->own_allocator) lua_setallocf(state, context->own_allocator, context->own_heap);
+    lua_close(state);
+}
+
+lua_State *apus_lua_open(apus_lua_context *context, bool has_own_heap) {
+    lua_State *state = has_own_heap ? open_with_own_heap(context) : lua_newstate(allocate, context);
     if (!state) return NULL;
     luaJIT_setmode(state, 0, LUAJIT_MODE_ENGINE | LUAJIT_MODE_OFF);
     const lua_CFunction libraries[] = {luaopen_base, luaopen_table, luaopen_string, luaopen_math, luaopen_bit};
@@ -162,6 +182,16 @@ lua_State *apus_lua_open(apus_lua_context *context) {
 
 int apus_lua_format(char *text, double number, int digit_count) {
     return snprintf(text, 32, "%.*g", digit_count, number);
+}
+
+int apus_lua_convert(char *text, const char *format, char conversion, double number) {
+    // These are the results of C's conversions on x86-64, also for numbers that do not fit.
+    long whole = number > -0x1p63 && number < 0x1p63 ? (long)number : INT64_MIN;
+    unsigned long bits = number >= 0x1p64 ? 0 : number >= 0x1p63 ? (unsigned long)number : (unsigned long)whole;
+    if (conversion == 'c') return snprintf(text, APUS_LUA_CONVERSION_CAPACITY, format, (int)whole);
+    if (strchr("di", conversion)) return snprintf(text, APUS_LUA_CONVERSION_CAPACITY, format, whole);
+    if (strchr("ouxX", conversion)) return snprintf(text, APUS_LUA_CONVERSION_CAPACITY, format, bits);
+    return snprintf(text, APUS_LUA_CONVERSION_CAPACITY, format, number);
 }
 
 long apus_lua_search(const void *text, size_t count, const void *part, size_t part_count) {

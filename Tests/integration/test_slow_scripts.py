@@ -43,6 +43,7 @@ def test_no_script_survives_script_kill(node):
         "table.insert({}, -2^31, 1)", "table.insert({}, 2^31, 1)",
         f"{EMPTY_TABLES} return many", f"{EMPTY_TABLES} cjson.encode(many)", f"{EMPTY_TABLES} cmsgpack.pack(many)",
         "local a = ('x'):rep(1e6) local b, t = a .. 'y', {} for i = 1, 1e5 do t[i] = i % 2 == 0 and a or b end table.sort(t)",
+        "local p = ('a'):rep(2e7) local q, t = p .. 'b', {'a', 'z', 1} for i = 4, 2001 do t[i] = q end t[1001] = p table.sort(t)",
     ]:
         kill(node, make_busy(node, "EVAL", script))
 

@@ -25,6 +25,9 @@ typedef struct {
     int (*_Nullable call)(void *_Nonnull owner, lua_State *_Nonnull state, int number);
     /// Called regularly while Lua code runs. It may set `is_aborted`.
     void (*_Nullable poll)(void *_Nonnull owner);
+    /// LuaJIT's own allocator and its heap; NULL if the memory comes from `malloc`.
+    lua_Alloc _Nullable own_allocator;
+    void *_Nullable own_heap;
     size_t used_bytes;
     size_t byte_limit;
     /// Whether allocations above the limit fail. It is true only while Lua code runs or is compiled.
@@ -37,8 +40,14 @@ typedef struct {
     int error_line;
 } apus_lua_context;
 
+/// Whether `malloc` may return addresses from 2⁴⁷ on, as on arm64. LuaJIT cannot use them. Its own allocator asks the
+/// kernel for lower ones.
+bool apus_lua_needs_own_heap(void);
+
 /// Creates a state with the libraries base, table, string, math and bit. The JIT compiler is off.
-lua_State *_Nullable apus_lua_open(apus_lua_context *_Nonnull context);
+lua_State *_Nullable apus_lua_open(apus_lua_context *_Nonnull context, bool has_own_heap);
+
+void apus_lua_close(lua_State *_Nonnull state);
 
 /// Pushes the Swift function with this number. Its second upvalue is taken from the top of the stack.
 void apus_lua_push_function(lua_State *_Nonnull state, int number);
@@ -57,6 +66,14 @@ bool apus_lua_has_room(lua_State *_Nonnull state);
 
 /// Writes a number to `text`, which must have 32 bytes. `digit_count` is at most 17. Returns the length.
 int apus_lua_format(char *_Nonnull text, double number, int digit_count);
+
+/// Holds the largest double with 99 digits after the point.
+enum { APUS_LUA_CONVERSION_CAPACITY = 512 };
+
+/// Like `snprintf` for one number. Returns the length.
+///
+/// `format` ends with `conversion`, after an `l` for integers. Its width and precision have at most two digits.
+int apus_lua_convert(char *_Nonnull text, const char *_Nonnull format, char conversion, double number);
 
 /// Returns the offset of `part` in `text`, or -1. Swift does not import `memmem`.
 long apus_lua_search(const void *_Nonnull text, size_t count, const void *_Nonnull part, size_t part_count);

@@ -32,8 +32,18 @@ enum Sandbox {
             return result, metatable
         end
 
+        -- `SourceTranslator` inserts calls of these functions.
+        local select, list = select, swift.list
+        local inserted = {__results = function(...) return ... end, __list = list}
+        function inserted.__arg(...)
+            local arg = list(...)
+            arg.n = select('#', ...)
+            return arg
+        end
+
         local function strict(content)
             return setmetatable(content, {__index = function(_, name)
+                if inserted[name] then return inserted[name] end
                 error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
             end})
         end
@@ -45,7 +55,7 @@ enum Sandbox {
             end
         end
 
-        local base = pick(_G, 'assert error gcinfo getmetatable ipairs rawequal select tonumber type unpack _VERSION', {})
+        local base = pick(_G, 'assert error gcinfo getmetatable ipairs rawequal select type unpack _VERSION', {})
         base.rawset, base.setmetatable = refusing_views(rawset), refusing_views(setmetatable)
         function base.rawget(target, key) return rawget(contents[target] or target, key) end
         function base.next(target, key) return next(contents[target] or target, key) end
@@ -74,7 +84,14 @@ enum Sandbox {
 
         -- The hook sees only Lua code. So every loop and every recursion must pass through some.
 
-        function base.tostring(value) return tostring(value) end
+        local format, find, to_number, tonumber = swift.numbers.format, string.find, swift.numbers.tonumber, tonumber
+        function base.tostring(...)
+            local value = ...
+            if type(value) == 'number' and (value % 1 ~= 0 or value * value >= 1e28) then
+                return format('%.14g', value)
+            end
+            return tostring(...)
+        end
 
         local coroutines = pick(coroutine, 'resume running status yield', {})
         for name, create in pairs{create = coroutine.create, wrap = coroutine.wrap} do
@@ -85,7 +102,7 @@ enum Sandbox {
         end
 
         local tables = pick(table, 'concat foreach foreachi getn maxn remove', {})
-        local sort, select, tonumber, modf, tobit = table.sort, select, tonumber, math.modf, bit.tobit
+        local sort, modf, tobit = table.sort, math.modf, bit.tobit
 
         -- Comparing long strings takes long, and so must be done in Lua code.
         local function is_less(left, right) return left < right end
@@ -95,8 +112,7 @@ enum Sandbox {
             if type(first) ~= 'string' then return sort(...) end
             for index = 1, #list do
                 local element = rawget(list, index)
-                if type(element) ~= 'string' then break end
-                if #element > 1000 then return sort(list, is_less) end
+                if type(element) == 'string' and #element > 1000 then return sort(list, is_less) end
             end
             return sort(...)
         end
@@ -133,8 +149,42 @@ enum Sandbox {
 
         -- Libraries
 
-        local strings = pick(string, 'byte char dump format len lower rep reverse sub upper', {})
-        strings.find, strings.match = patterns.find, patterns.match
+        function base.tonumber(...)
+            local value, radix = ...
+            if type(value) ~= 'string' then return tonumber(...) end
+            local number = radix == nil and tonumber(value)
+            if number and not find(value, '[bB]') then return number end
+            return to_number(...)
+        end
+
+        local strings = pick(string, 'char dump len lower reverse upper', {})
+        strings.find, strings.match, strings.format = patterns.find, patterns.match, format
+
+        -- LuaJIT would use a third argument as a separator, and a second one as the base of the logarithm.
+        local rep, log = string.rep, math.log
+        function strings.rep(...)
+            if select('#', ...) <= 2 then return rep(...) end
+            local text, count = ...
+            return rep(text, count)
+        end
+        function math.log(...)
+            if select('#', ...) <= 1 then return log(...) end
+            return log((...))
+        end
+
+        -- Positions have 32 bits in LuaJIT. In Lua 5.1 they have 64, and larger numbers become the lowest one.
+        local function narrow(position)
+            local number = tonumber(position)
+            if not number or number < 2^31 and number > -2^31 then return position end
+            return number > 0 and number < 2^63 and 2^31 - 1 or 1 - 2^31
+        end
+        for name, cut in pairs{byte = string.byte, sub = string.sub} do
+            strings[name] = function(...)
+                local text, first, last = ...
+                if first == nil and last == nil then return cut(...) end
+                return cut(text, first and narrow(first), last and narrow(last))
+            end
+        end
 
         function strings.gsub(text, pattern, replacement, limit)
             if type(replacement) ~= 'table' then return patterns.gsub(text, pattern, replacement, limit) end
@@ -150,6 +200,13 @@ enum Sandbox {
             return function() return advance(patterns.next_match(text, pattern, offset)) end
         end
         strings.gfind = strings.gmatch
+
+        local tohex, min, max = bit.tohex, math.min, math.max
+        function bit.tohex(...)
+            local value, count = ...
+            if type(count) ~= 'number' then return tohex(...) end
+            return tohex(value, max(-8, min(8, count)))
+        end
 
         math.random, math.randomseed, math.mod = swift.random.random, swift.random.randomseed, math.fmod
 

@@ -58,12 +58,13 @@ public final class ScriptEnvironment {
         _ json: JSONLibrary
     ) -> Globals {
         let stack = machine.stack
-        let isCompiled = Array(Sandbox.source.utf8).withBytes { machine.compile($0, name: "=sandbox", on: stack) }
-        machine.pushLibrary(["loadstring": loadString, "clock": processorSeconds])
+        let isCompiled = machine.compile(forLuaJIT: Array(Sandbox.source.utf8), name: "=sandbox", on: stack)
+        machine.pushLibrary(["loadstring": loadString, "clock": processorSeconds, "list": makeList])
         let parts: KeyValuePairs<StaticString, (LuaMachine) -> Void> = [
             "abort": { $0.pushAbortValue() }, "cjson": { json.push(on: $0.stack) },
             "cmsgpack": MessagePackLibrary.push, "struct": StructLibrary.push, "patterns": PatternLibrary.push,
-            "random": RandomLibrary.push, "redis": server.push, "loader": { server.push(with: loader, on: $0) },
+            "random": RandomLibrary.push, "numbers": FormatLibrary.push, "redis": server.push,
+            "loader": { server.push(with: loader, on: $0) },
         ]
         for (name, push) in parts {
             push(machine)
@@ -96,6 +97,17 @@ public final class ScriptEnvironment {
         stack.pushNil()
         stack.insert(at: -2)
         return 2
+    }
+
+    /// Returns a table with room for exactly the arguments, so that its length includes those that are nil.
+    private static func makeList(_: LuaMachine, _ stack: LuaStack) -> Int {
+        let count = stack.count
+        stack.pushTable(elementCount: count)
+        for position in stride(from: 1, through: count, by: 1) {
+            stack.pushCopy(of: position)
+            stack.setElement(position)
+        }
+        return 1
     }
 
     private static func processorSeconds(_: LuaMachine, _ stack: LuaStack) -> Int {
@@ -132,7 +144,7 @@ public final class ScriptEnvironment {
     public func compile(_ source: Bytes) throws(ScriptError) -> LuaReference {
         defer { endRun() }
         guard machine.compile(ScriptHeader.body(of: source), name: kind.chunkName, on: stack) else {
-            throw ScriptError("Error compiling script (new function): \(popText())")
+            throw ScriptError("Error compiling script (new function): \(popCompilerError())")
         }
         // A script without assignments to globals needs no read-only view of them, which is slow to read through. It
         // cannot get hold of the table itself: `_G` is still the view, and the sandbox has no `getfenv`.
@@ -147,7 +159,7 @@ public final class ScriptEnvironment {
     public func loadLibrary(_ source: Bytes) throws(ScriptError) -> [RegisteredFunction] {
         defer { endRun() }
         guard machine.compile(ScriptHeader.body(of: source), name: kind.chunkName, on: stack) else {
-            throw ScriptError("Error compiling function: \(popText())")
+            throw ScriptError("Error compiling function: \(popCompilerError())")
         }
         selectGlobals(globals.whileLoading)
         loader.begin()
@@ -170,9 +182,12 @@ public final class ScriptEnvironment {
         stack.pop()
     }
 
-    private func popText() -> String {
+    private func popCompilerError() -> String {
         defer { stack.pop() }
-        return stack.bytes(at: -1)?.text ?? ""
+        guard let text = stack.bytes(at: -1) else { return "" }
+        let limits: [StaticString] = [": control structure too long", " has more than 65536 constants"]
+        let isTooLarge = (0..<text.count).contains { offset in limits.contains { text.has($0, at: offset) } }
+        return text.text + (isTooLarge ? ". This is a limit of LuaJIT: pass data as arguments, or split the code" : "")
     }
 
     // MARK: Running

@@ -21,7 +21,7 @@ enum MessagePackLibrary {
     private static func pack(_ machine: LuaMachine, _ stack: LuaStack) throws(LuaError) -> Int {
         guard stack.count > 0 else { throw .argument(0, "MessagePack pack needs input.") }
         try machine.pushString(on: stack) { output throws(LuaError) in
-            let writer = Writer(machine: machine, stack: stack, output: output)
+            var writer = Writer(machine: machine, stack: stack, output: output)
             for position in 1...stack.count { try writer.write(position, depth: 0) }
         }
         return 1
@@ -55,18 +55,39 @@ private struct Writer {
     let machine: LuaMachine
     let stack: LuaStack
     let output: ReplyBuffer
+    /// The tables that are being written.
+    private var ancestors: [Int] = []
+    /// The number of tables that are being written inside themselves.
+    private var openCycleCount = 0
+    /// The work for such tables: a unit for each byte of a string, and `valueCost` for each value.
+    private var cycleCost = 0
 
     /// Deeper tables are written as nil, so a table may contain itself.
     private static let depthLimit = 16
+    /// A table that contains itself twice is written 2¹⁶ times, and fits. With more copies, the work explodes.
+    private static let cycleCostLimit = 16 << 20
+    private static let valueCost = 32
 
-    func write(_ position: Int, depth: Int) throws(LuaError) {
+    init(machine: LuaMachine, stack: LuaStack, output: ReplyBuffer) {
+        (self.machine, self.stack, self.output) = (machine, stack, output)
+    }
+
+    private mutating func charge(_ cost: Int) throws(LuaError) {
+        guard openCycleCount > 0 else { return }
+        cycleCost += cost
+        if cycleCost > Self.cycleCostLimit { throw .text("Cannot pack a table that contains itself so often") }
+    }
+
+    mutating func write(_ position: Int, depth: Int) throws(LuaError) {
         try machine.step()
+        try charge(Self.valueCost)
         switch stack.kind(at: position) {
         case .boolean: output.append(byte: stack.isTrue(at: position) ? 0xc3 : 0xc2)
         case .number: write(try stack.numberArgument(position))
         case .string:
             let text = try stack.stringArgument(position)
             try machine.step(text.count)
+            try charge(text.count)
             if text.count < 32 { output.append(byte: 0xa0 | UInt8(text.count)) } else { write(text.count, as: 0xd9) }
             output.append(text)
         case .table where depth < Self.depthLimit: try writeTable(position, depth: depth + 1)
@@ -74,9 +95,17 @@ private struct Writer {
         }
     }
 
-    private func writeTable(_ table: Int, depth: Int) throws(LuaError) {
+    private mutating func writeTable(_ table: Int, depth: Int) throws(LuaError) {
         guard stack.hasRoom else { throw .stackOverflow }
         try machine.stepIntoTable()
+        let address = stack.address(at: table)
+        let cycleCount = ancestors.contains(address) ? 1 : 0
+        ancestors.append(address)
+        openCycleCount += cycleCount
+        defer {
+            ancestors.removeLast()
+            openCycleCount -= cycleCount
+        }
         if let (count, lastIndex) = try stack.arrayShape(of: table), count == lastIndex {
             if count < 16 { output.append(byte: 0x90 | UInt8(count)) } else { write(count, as: 0xdc, byteCount: 2) }
             for index in 0..<count {

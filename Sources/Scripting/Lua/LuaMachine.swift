@@ -28,9 +28,11 @@ final class LuaMachine {
     static let longestSource = 16 << 20
     private static let stepsPerPoll = 20_000
 
-    init() {
+    init(hasOwnHeap: Bool = apus_lua_needs_own_heap()) {
         unsafe context.initialize(to: apus_lua_context())
-        guard let state = unsafe apus_lua_open(context) else { preconditionFailure("there is no memory for Lua") }
+        guard let state = unsafe apus_lua_open(context, hasOwnHeap) else {
+            preconditionFailure("there is no memory for Lua")
+        }
         stack = unsafe LuaStack(state: state)
         byteLimit = .max
         unsafe context.pointee.owner = Unmanaged.passUnretained(self).toOpaque()
@@ -43,7 +45,7 @@ final class LuaMachine {
     }
 
     deinit {
-        unsafe lua_close(stack.state)
+        unsafe apus_lua_close(stack.state)
         unsafe context.deallocate()
     }
 
@@ -68,9 +70,14 @@ final class LuaMachine {
             stack.push("the source is longer than \(Self.longestSource) bytes")
             return false
         }
+        return compile(forLuaJIT: SourceTranslator.translate(source), name: name, on: stack)
+    }
+
+    /// Like `compile`, for source text that needs no translation.
+    func compile(forLuaJIT source: [UInt8], name: String, on stack: LuaStack) -> Bool {
         unsafe context.pointee.is_limited = true
         defer { unsafe context.pointee.is_limited = false }
-        return SourceTranslator.translate(source).withBytes { text in
+        return source.withBytes { text in
             // The mode "t" refuses bytecode, which LuaJIT would not verify.
             unsafe luaL_loadbufferx(stack.state, text.base.assumingMemoryBound(to: CChar.self), text.count, name, "t")
                 == 0

@@ -38,6 +38,8 @@ struct LuaStack {
         unsafe String(cString: lua_typename(state, kind(at: position).rawValue))
     }
 
+    /// Identifies a table.
+    func address(at position: Int) -> Int { unsafe Int(bitPattern: lua_topointer(state, Int32(position))) }
     func isNil(at position: Int) -> Bool { kind(at: position).rawValue <= Kind.nil.rawValue }
     func isTrue(at position: Int) -> Bool { unsafe lua_toboolean(state, Int32(position)) != 0 }
 
