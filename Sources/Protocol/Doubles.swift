@@ -3,17 +3,8 @@
 
 internal import Glibc
 
-#if arch(x86_64)
-    /// The type with which INCRBYFLOAT calculates. Redis uses C's `long double`, which has 80 bits here.
-    public typealias LongDouble = Float80
-#else
-    /// The type with which INCRBYFLOAT calculates. Swift has no larger one on this processor, so 0.1 + 0.2 gives
-    /// 0.30000000000000004. The result of Redis is 0.3, since its `long double` has 128 bits here.
-    public typealias LongDouble = Double
-#endif
-
 /// The text of a `LongDouble` must have fewer bytes than this. Redis has the same limit.
-private let longestText = 5 * 1024
+let longestNumberText = 5 * 1024
 
 /// Parses all of `text` as a number, as Valkey reads scores. Valid are decimal numbers with or without an exponent, and
 /// also "1.", ".5" and "inf". Leading white space, NaN, hexadecimal numbers and numbers outside the range of the type
@@ -57,46 +48,27 @@ private let powersOfTen: [Double] = [
     1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
 ]
 
-/// Parses all of `text` as a number, like C's `strtold`. It also accepts "inf", hexadecimal numbers, "1." and ".5".
-/// Leading white space, NaN and numbers outside the range of the type are invalid.
-public func parseLongDouble(_ text: Bytes) -> LongDouble? {
-    guard text.count < longestText else { return nil }
-    #if arch(x86_64)
-        return unsafe parse(text) { start, end in unsafe strtold(start, end) }
-    #else
-        return unsafe parse(text) { start, end in unsafe strtod(start, end) }
-    #endif
-}
-
 /// Lends the text of `number` with up to 17 significant digits (C's "%.17g"), as Redis 7.0 writes doubles.
 public func withLongText<Result>(_ number: Double, _ body: (Bytes) -> Result) -> Result {
-    withText(capacity: 32, format: "%.17g", number) { text, _ in body(text) }
+    withText(capacity: 32, format: "%.17g", number, body)
 }
 
 /// Lends the text of `number` with `digits` decimal places (C's "%.*f").
 public func withFixedText<Result>(_ number: Double, digitsAfterPoint digits: Int, _ body: (Bytes) -> Result) -> Result {
-    withText(capacity: longestText, format: "%.\(digits)f", number) { text, _ in body(text) }
+    withText(capacity: longestNumberText, format: "%.\(digits)f", number, body)
 }
 
-/// Lends the text that INCRBYFLOAT stores and replies: up to 17 digits after the point, no trailing zeros, no exponent.
-public func withLongDoubleText<Result>(_ number: LongDouble, _ body: (Bytes) -> Result) -> Result {
-    #if arch(x86_64)
-        let format = "%.17Lf"
-    #else
-        let format = "%.17f"
-    #endif
-    return withText(capacity: longestText, format: format, number) { text, hasPoint in
-        guard hasPoint else { return body(text) }
-        var count = text.count
-        while text[count - 1] == UInt8(ascii: "0") { count -= 1 }
-        if text[count - 1] == UInt8(ascii: ".") { count -= 1 }
-        let isNegativeZero = count == 2 && text[0] == UInt8(ascii: "-") && text[1] == UInt8(ascii: "0")
-        return body(text[(isNegativeZero ? 1 : 0)..<count])
-    }
+/// A result of `strtod` or `strtold`.
+protocol ParsedNumber {
+    var isNaN: Bool { get }
+    var isFinite: Bool { get }
+    var isZero: Bool { get }
 }
+
+extension Double: ParsedNumber {}
 
 /// Parses all of `text` with `read`, which is `strtod` or `strtold`. The text is copied to add a terminating zero byte.
-private func parse<Number: BinaryFloatingPoint>(
+func parse<Number: ParsedNumber>(
     _ text: Bytes,
     isSaturating: Bool = false,
     _ read: (UnsafePointer<CChar>, UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>) -> Number
@@ -112,16 +84,16 @@ private func parse<Number: BinaryFloatingPoint>(
         let number = unsafe read(start, &end)
         guard unsafe end == start + text.count, !number.isNaN else { return nil }
         // C reports a range error for subnormal numbers, but they are valid.
-        return !isSaturating && errno == ERANGE && (number.isInfinite || number.isZero) ? nil : number
+        return !isSaturating && errno == ERANGE && (!number.isFinite || number.isZero) ? nil : number
     }
 }
 
-/// Lends the text that C's `printf` writes for `number`, and whether it contains a point.
+/// Lends the text that C's `printf` writes for `number`.
 private func withText<Result>(
     capacity: Int,
     format: String,
     _ number: any CVarArg,
-    _ body: (Bytes, _ hasPoint: Bool) -> Result
+    _ body: (Bytes) -> Result
 ) -> Result {
     unsafe withUnsafeTemporaryAllocation(byteCount: capacity, alignment: 1) { buffer in
         let base = unsafe buffer.baseAddress.unsafelyUnwrapped
@@ -129,7 +101,6 @@ private func withText<Result>(
             unsafe vsnprintf(base.assumingMemoryBound(to: CChar.self), capacity, format, arguments)
         }
         precondition(count > 0 && count < capacity, "the text of the number does not fit into the buffer")
-        let hasPoint = unsafe memchr(base, Int32(UInt8(ascii: ".")), Int(count)) != nil
-        return unsafe body(Bytes(base: base, count: Int(count)), hasPoint)
+        return unsafe body(Bytes(base: base, count: Int(count)))
     }
 }

@@ -74,9 +74,9 @@ private func parseLong(_ text: String) -> LongDouble? { Array(text.utf8).withByt
         @Test(arguments: ["", " 1", "1 ", "nan", "e5", "1_000", "1e5000", "1e-5000"])
         func `are not read from texts that Redis refuses`(text: String) { #expect(parseLong(text) == nil) }
 
-        @Test func `can be written even if they are the largest`() {
-            let largest = LongDouble.greatestFiniteMagnitude
-            #expect(withLongDoubleText(-largest) { $0.count } == 4934)
+        @Test func `can be written even if they are the largest`() throws {
+            let lowest = try #require(parseLong("-1.18973149535723176502e4932"))
+            #expect(withLongDoubleText(lowest) { $0.count } == 4934)
         }
     }
 #endif

@@ -106,3 +106,20 @@ void apus_purge_allocator(void);
 /// thread that frees memory returns the pages, which delayed clients by 10 to 27 ms while millions of keys were
 /// removed. A forked child must call this function again.
 void apus_allocate_in_background(bool wanted);
+
+/// The bytes of a `long double`. Swift cannot import that type on arm64.
+typedef struct {
+    uint64_t first, second;
+} apus_long_double;
+
+apus_long_double apus_long_double_of(double number);
+/// Like `strtold`.
+apus_long_double apus_long_double_parse(const char *text, char **end);
+/// Like `snprintf` with 17 digits after the point.
+int apus_long_double_format(char *text, size_t capacity, apus_long_double number);
+apus_long_double apus_long_double_sum(apus_long_double left, apus_long_double right);
+bool apus_long_double_is_finite(apus_long_double number);
+bool apus_long_double_is_nan(apus_long_double number);
+bool apus_long_double_is_zero(apus_long_double number);
+/// Stores a thousand times the number, rounded up, and at least `INT64_MIN`. Returns false if that is too large.
+bool apus_long_double_thousandfold(apus_long_double number, int64_t *result);

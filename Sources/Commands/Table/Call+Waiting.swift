@@ -55,10 +55,9 @@ extension Call {
         guard let seconds = parseLongDouble(arguments[index]) else {
             throw .text("ERR timeout is not a float or out of range")
         }
-        let milliseconds = (seconds * 1000).rounded(.up)
-        guard milliseconds <= LongDouble(Int64.max) else { throw .text("ERR timeout is out of range") }
+        guard let milliseconds = seconds.thousandfold else { throw .text("ERR timeout is out of range") }
         guard milliseconds >= 0 else { throw .text("ERR timeout is negative") }
-        return try deadline(in: Int64(exactly: milliseconds) ?? .max)
+        return try deadline(in: milliseconds)
     }
 
     /// Returns the deadline for the timeout in milliseconds at `index`, in Unix milliseconds; nil for 0, which means no
