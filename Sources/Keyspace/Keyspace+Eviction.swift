@@ -61,8 +61,10 @@ extension Keyspace {
     public var evictsByUse: Bool { evictionPolicy?.order == .idleTime || evictionPolicy?.order == .frequency }
 
     private func hasCandidates(_ policy: EvictionPolicy) -> Bool {
-        for database in 0..<databaseCount {
-            if policy.isVolatileOnly ? self[database].volatileCount > 0 : self[database].keyCount > 0 { return true }
+        var start = 0
+        while let database = firstDatabase(from: start, isVolatileOnly: policy.isVolatileOnly) {
+            if self[database].keyCount > 0 { return true }
+            start = database + 1  // All its keys are hidden.
         }
         return false
     }
@@ -85,8 +87,9 @@ extension Keyspace {
             if let slot = nextSlot(policy) {
                 sampleKeys(slot: slot, policy, &sampling)
             } else {
-                evictionPosition = EvictionPosition(database: (evictionPosition.database + 1) % databaseCount)
-                if evictionPosition.database == 0 { roundsLeft -= 1 }
+                let next = firstDatabase(from: evictionPosition.database + 1, isVolatileOnly: policy.isVolatileOnly)
+                evictionPosition = EvictionPosition(database: next ?? 0)
+                if next == nil { roundsLeft -= 1 }
             }
         }
     }

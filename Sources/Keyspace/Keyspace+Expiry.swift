@@ -70,7 +70,7 @@ extension Keyspace {
         let hadExpiry = previous.hasExpiry
         previous.freeEntryOnly(to: memory)
         self[database][key.slot].replace(at: place, with: entry, hadExpiry: hadExpiry)
-        self[database].adjust(slot: key.slot, keys: 0, volatile: (expiry != nil ? 1 : 0) - (hadExpiry ? 1 : 0))
+        adjust(database, slot: key.slot, keys: 0, volatile: (expiry != nil ? 1 : 0) - (hadExpiry ? 1 : 0))
     }
 }
 
@@ -136,15 +136,16 @@ extension Keyspace {
     public func expireSlice(budget: Int, tolerating percent: Int = 10) -> Bool {
         guard isActiveExpiryEnabled, lazyExpiry == .remove else { return false }
         var left = min(budget, .max / Cost.examinedBucket) * Cost.examinedBucket
-        for _ in 0..<databaseCount {
-            let database = expiryDatabase
-            if self[database].volatileCount > 0 {
-                expire(in: database, budget: &left)
-                if left <= 0, self[database].recentExpiries.exceeds(percent: percent) { return true }
-            }
-            expiryDatabase = (database + 1) % databaseCount
+        for _ in databasesWithExpiries.members.indices {
+            let next = databasesWithExpiries.next(from: expiryDatabase) { self[$0].volatileCount > 0 }
+            guard let database = next else { break }
+            expiryDatabase = database
+            expire(in: database, budget: &left)
+            if left <= 0, self[database].recentExpiries.exceeds(percent: percent) { return true }
+            expiryDatabase = database + 1
             guard left > 0 else { break }
         }
+        if databasesWithExpiries.members.isEmpty { expiredShare = 0 }
         return false
     }
 
@@ -171,6 +172,7 @@ extension Keyspace {
             budget -= Cost.table
             tally.add(expire(inSlot: slot, of: database, budget: &budget))
         }
+        if tally.examined > 0 { expiredShare += (Double(tally.expired) / Double(tally.examined) - expiredShare) / 20 }
         self[database].recentExpiries.add(tally)
         self[database].recentExpiries.halve()
         // Each pass begins with new counts. Otherwise, old counts would keep a database with few expiries busy.

@@ -52,6 +52,7 @@ extension Keyspace {
             let element = Element(field: key.bytes, value: key.bytes[0..<0], expiry: time)
             list.insert(element, hash: key.hash, in: environment)
             listedHashCount += 1
+            if list.count == 1 { noteContent(of: database) }
         }
         fields.listedExpiry = time
     }
@@ -115,10 +116,13 @@ extension Keyspace {
     public func expireFieldsSlice(budget: Int) -> Bool {
         guard listedHashCount > 0, isActiveExpiryEnabled, lazyExpiry == .remove else { return false }
         var left = budget
-        for _ in 0..<databaseCount {
-            expireFields(in: fieldExpiryDatabase, budget: &left)
+        for _ in databasesWithVolatileHashes.members.indices {
+            let next = databasesWithVolatileHashes.next(from: fieldExpiryDatabase) { self[$0].volatileHashes != nil }
+            guard let database = next else { break }
+            fieldExpiryDatabase = database
+            expireFields(in: database, budget: &left)
             guard left > 0 else { return true }
-            fieldExpiryDatabase = (fieldExpiryDatabase + 1) % databaseCount
+            fieldExpiryDatabase = database + 1
         }
         return false
     }
@@ -126,7 +130,7 @@ extension Keyspace {
     private func expireFields(in database: Int, budget: inout Int) {
         guard !self[database].fieldSweepPause.contains(now) else { return }
         while let list = self[database].volatileHashes {
-            guard let place = list.findExpired(before: now, budget: &budget) else {
+            guard let place = list.findExpired(before: now, budget: &budget, memory: memory) else {
                 if budget > 0 { self[database].fieldSweepPause = now..<now + list.sweepPause }
                 return
             }

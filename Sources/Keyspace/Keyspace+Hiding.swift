@@ -8,7 +8,7 @@ extension Keyspace {
     public func isHidden(_ slot: Int) -> Bool { self[0][slot].isHidden }
 
     /// The number of keys in hidden slots.
-    public var hiddenCount: Int { (0..<databaseCount).reduce(0) { $0 + self[$1].hiddenKeyCount } }
+    public var hiddenCount: Int { usedDatabases.reduce(0) { $0 + self[$1].hiddenKeyCount } }
 
     /// Hides the present and future keys of a slot.
     public func hide(_ slot: Int) {
@@ -45,9 +45,9 @@ extension Keyspace {
     private func setHidden(_ isHidden: Bool, _ slot: Int) {
         for database in 0..<databaseCount {
             let (count, volatileCount) = (self[database][slot].count, self[database][slot].volatileCount)
-            self[database].adjust(slot: slot, keys: -count, volatile: -volatileCount)
+            adjust(database, slot: slot, keys: -count, volatile: -volatileCount)
             self[database][slot].isHidden = isHidden
-            self[database].adjust(slot: slot, keys: count, volatile: volatileCount)
+            adjust(database, slot: slot, keys: count, volatile: volatileCount)
         }
     }
 }

@@ -19,7 +19,7 @@ extension Keyspace {
         placeholder.access = lent.access
         placeholder.header |= Header.isLent
         self[database][key.slot].replace(at: place, with: placeholder, hadExpiry: lent.hasExpiry)
-        self[database].adjust(slot: key.slot, keys: 0, volatile: lent.hasExpiry ? -1 : 0)
+        adjust(database, slot: key.slot, keys: 0, volatile: lent.hasExpiry ? -1 : 0)
         borrower.attach(DetachedEntry(lent, memory: memory), as: key, in: database)
         return true
     }

@@ -26,6 +26,9 @@ public final class Keyspace {
     public let databaseCount: Int
     /// The number of databases, including the staged and the retired ones.
     let totalDatabaseCount: Int
+    var databasesWithKeys = DatabaseList()
+    var databasesWithExpiries = DatabaseList()
+    var databasesWithVolatileHashes = DatabaseList()
 
     /// The current time in Unix milliseconds. It is advanced when the partition is locked, and the holder of the lock
     /// may advance it again.
@@ -56,6 +59,8 @@ public final class Keyspace {
     public var onExpired: ((_ database: Int, _ key: Bytes) -> Void)?
     /// The database at which `expireSlice` continues.
     var expiryDatabase = 0
+    /// The share of expired keys among those that `expireSlice` has recently examined, from 0 to 1.
+    public internal(set) var expiredShare = 0.0
     /// The number of hash fields that `expireFieldsSlice` has removed.
     public internal(set) var expiredFieldCount = 0
     /// Called with the database, the key and the field before `expireFieldsSlice` removes a field. It must not change
@@ -281,7 +286,7 @@ public final class Keyspace {
     func takeOut(_ place: Table.EntryPosition, slot: Int, in database: Int, shrinking: Bool = true) -> Entry {
         let entry = self[database][slot].remove(at: place, in: environment)
         if entry.type == .hash { unlist(entry, in: database) }
-        self[database].adjust(slot: slot, keys: -1, volatile: entry.hasExpiry ? -1 : 0)
+        adjust(database, slot: slot, keys: -1, volatile: entry.hasExpiry ? -1 : 0)
         if shrinking {
             self[database][slot].shrinkIfSparse(in: environment)
             listIfResizing(slot: slot, in: database)
@@ -319,14 +324,14 @@ public final class Keyspace {
         }
         entry.access = access
         self[database][key.slot].replace(at: place, with: entry, hadExpiry: hadExpiry)
-        self[database].adjust(slot: key.slot, keys: 0, volatile: (expiry != nil ? 1 : 0) - (hadExpiry ? 1 : 0))
+        adjust(database, slot: key.slot, keys: 0, volatile: (expiry != nil ? 1 : 0) - (hadExpiry ? 1 : 0))
         return entry
     }
 
     /// Inserts `entry` and becomes its owner. The key must not exist yet.
     func insert(_ entry: Entry, _ key: Key, in database: Int) {
         self[database][key.slot].insert(entry, hash: key.hash, in: environment)
-        self[database].adjust(slot: key.slot, keys: 1, volatile: entry.hasExpiry ? 1 : 0)
+        adjust(database, slot: key.slot, keys: 1, volatile: entry.hasExpiry ? 1 : 0)
         if entry.type == .hash { listIfVolatile(entry, key, in: database) }
         listIfResizing(slot: key.slot, in: database)
     }
@@ -334,11 +339,11 @@ public final class Keyspace {
     // MARK: Counting
 
     /// The number of visible keys in all databases.
-    public var totalCount: Int { (0..<databaseCount).reduce(0) { $0 + self[$1].keyCount } }
+    public var totalCount: Int { usedDatabases.reduce(0) { $0 + self[$1].keyCount } }
 
     /// Resets the counters for CONFIG RESETSTAT.
     public func resetStatistics() {
-        (expiredCount, expiredFieldCount, evictedCount) = (0, 0, 0)
+        (expiredCount, expiredFieldCount, evictedCount, expiredShare) = (0, 0, 0, 0)
         defragmentedKeys = DefragmentationTally()
         memory.evacuationCounts = (0, 0)
         lazyFreeList.freedCount = 0
@@ -355,6 +360,9 @@ public final class Keyspace {
         self[database].slots.reduce(0) { $0 + self[database][$1].buckets.count * Bucket.width }
     }
 
+    /// The memory of a database's buckets, without chained ones, in bytes.
+    public func bucketByteCount(of database: Int) -> Int { capacity(of: database) / Bucket.width * Bucket.byteCount }
+
     /// The number of keys in a hash slot. Each slot must have its own table.
     public func count(inSlot slot: Int, of database: Int) -> Int {
         precondition(usesHashSlots, "the keyspace does not have one table per slot")
@@ -362,12 +370,12 @@ public final class Keyspace {
     }
 
     /// The number of keys of a slot in all databases.
-    public func count(inSlot slot: Int) -> Int { (0..<databaseCount).reduce(0) { $0 + count(inSlot: slot, of: $1) } }
+    public func count(inSlot slot: Int) -> Int { usedDatabases.reduce(0) { $0 + count(inSlot: slot, of: $1) } }
 
     /// The slots that have keys in any database. This includes hidden slots.
     public var slotsWithKeys: Set<Int> {
         var slots: Set<Int> = []
-        for database in 0..<databaseCount {
+        for database in usedDatabases {
             var start = 0
             while let slot = self[database].slotWithKeys(from: start, includingHidden: true) {
                 slots.insert(slot)
@@ -385,6 +393,8 @@ public final class Keyspace {
         let database = self[first]
         self[first] = self[second]
         self[second] = database
+        noteContent(of: first)
+        noteContent(of: second)
         snapshotWalk?.originals.swapAt(first, second)
         for index in resizing.indices {
             if resizing[index].database == first {
@@ -420,7 +430,9 @@ public final class Keyspace {
     /// Removes all keys of all databases. Returns the number of removed keys that were visible.
     @discardableResult
     public func flushAll(lazily: Bool) -> Int {
-        (0..<databaseCount).reduce(0) { $0 + flush($1, lazily: lazily) }
+        let databases = Set(usedDatabases + resizing.map(\.database).filter { $0 < databaseCount })
+        defer { databasesWithKeys = DatabaseList() }
+        return databases.sorted().reduce(0) { $0 + flush($1, lazily: lazily) }
     }
 
     /// Removes all keys of a slot, for example when the slot has moved to another node. Returns their number.
@@ -436,7 +448,7 @@ public final class Keyspace {
         empty.isListedForResize = table.isListedForResize  // `resizing` keeps its record of this slot.
         empty.isHidden = table.isHidden
         self[database][slot] = empty
-        self[database].adjust(slot: slot, keys: -count, volatile: -table.volatileCount)
+        adjust(database, slot: slot, keys: -count, volatile: -table.volatileCount)
         if preserving, snapshotWalk?.retire(table, ofSlot: slot, in: database) == true {
             hasRetiredKeys = true
         } else if lazily {

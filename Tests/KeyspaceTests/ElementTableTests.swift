@@ -208,3 +208,46 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(owned.table.usedBytes < 100_000 * 15)
     }
 }
+
+@Suite struct `The search for expired elements` {
+    @Test func `reads little of a large table in which few elements are due`() {
+        let owned = OwnedTable(holdingValues: false)
+        for number in 0..<50_000 { owned.set(Array("\(number)".utf8), expiry: number < 100 ? Int64(number) : 1000) }
+        func cost(at now: Int64) -> Int {
+            var budget = 1 << 30
+            #expect(owned.table.removeExpired(before: now, budget: &budget, in: owned.environment) { _ in } == 5)
+            return 1 << 30 - budget
+        }
+
+        let (first, second) = (cost(at: 5), cost(at: 10))
+
+        #expect(second < first / 20)
+        owned.checkInvariants()
+    }
+
+    @Test(arguments: 0..<4 as Range<UInt64>)
+    func `misses none while the table grows, shrinks and changes`(seed: UInt64) {
+        let owned = OwnedTable(holdingValues: false)
+        var (random, model) = (SplitMix(state: seed), [[UInt8]: Int64]())
+        func search(at now: Int64, budget: Int) {
+            var budget = budget
+            _ = owned.table.removeExpired(before: now, budget: &budget, in: owned.environment) { field in
+                #expect(model.removeValue(forKey: field.array) ?? .max < now)
+            }
+        }
+
+        for now in 0..<600 as Range<Int64> {
+            // The table is large and nearly empty in turns.
+            for _ in 0..<(now % 300 < 100 ? 100 : 2) {
+                let (field, expiry) = (Array("\(random.next() % 20_000)".utf8), now + Int64(random.next() % 150))
+                owned.set(field, expiry: expiry)
+                model[field] = expiry
+            }
+            search(at: now, budget: Int(random.next() % 2000))
+            guard now % 25 == 0 else { continue }
+            owned.checkInvariants()
+            for _ in 0..<2 { search(at: now, budget: .max) }
+            #expect(model.values.allSatisfy { $0 >= now } && model.count == owned.table.count)
+        }
+    }
+}

@@ -388,7 +388,7 @@ private struct Run {
         }
         stream { value, group in
             value.trim(to: .greatestCount(3), isApproximate: false, limit: 0)
-            #expect(value.lag(of: group) == 5)
+            #expect(value.lag(of: group) == 3)  // As in Redis 8. Valkey also counts the trimmed entries.
         }
     }
 

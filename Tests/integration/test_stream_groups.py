@@ -2,6 +2,7 @@
 
 import contextlib
 import random
+import re
 import time
 
 import pytest
@@ -139,8 +140,27 @@ def hangs_on_time(words):
 @pytest.mark.parametrize("version", [2, 3])
 def test_random_commands_have_the_same_replies_as_in_valkey(pair, version):
     differential.compare(
-        *pair, COMMANDS, KEYS, version=version, same=same, avoid=hangs_on_time,
+        *pair, COMMANDS, KEYS, version=version, same=same_without_lag, avoid=hangs_on_time,
         epilogue=lambda key: [["XINFO", "STREAM", key, "FULL", "COUNT", "0"], ["XINFO", "GROUPS", key]],
+    )
+
+
+#: Valkey's lag includes entries that were trimmed before the group has read them, so Redis 8 is the yardstick for it.
+LAG = re.compile(rb"\$3\r\nlag\r\n[^\r]*\r\n")
+
+
+def same_without_lag(words, ours, theirs):
+    return same(words, LAG.sub(b"", ours), LAG.sub(b"", theirs))
+
+
+def test_random_commands_leave_the_same_lag_as_in_redis_8(server, start):
+    def is_unsuitable(words):
+        """Redis 8 reduces an ENTRIESREAD that exceeds the entries of the stream. Valkey and Apus keep it."""
+        return hangs_on_time(words) or "ENTRIESREAD" in map(str.upper, words)
+
+    differential.compare(
+        server, start("redis8"), COMMANDS, KEYS, avoid=is_unsuitable,
+        same=lambda words, ours, theirs: LAG.findall(ours) == LAG.findall(theirs),
     )
 
 

@@ -46,8 +46,8 @@ enum Pages {
 
     @unsafe
     static func unmap(_ pages: UnsafeMutableRawPointer, _ byteCount: Int) {
-        let result = unsafe munmap(pages, byteCount)
-        precondition(result == 0, "munmap failed for pages that belong to this process")
+        // The kernel refuses to divide a mapping at `vm.max_map_count`. Only the addresses stay in use then.
+        if unsafe munmap(pages, byteCount) != 0 { unsafe release(pages, byteCount) }
     }
 
     /// Returns the pages to the kernel but keeps their addresses. The pages are zero when they are touched again.

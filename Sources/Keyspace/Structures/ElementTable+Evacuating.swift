@@ -9,7 +9,10 @@ extension ElementTable {
     func evacuateSlice(from index: inout Int, budget: inout Int, memory: Memory) -> Bool {
         while index < bucketCount {
             guard budget > 0 else { return false }
-            if index == 0 { evacuateDirectory(in: memory) }
+            if index == 0 {
+                evacuateDirectory(in: memory)
+                evacuateLanes(in: memory)
+            }
             if index % Self.pageSlots == 0, bucketCount > Self.pageSlots {
                 evacuatePage(index / Self.pageSlots, in: memory)
             }

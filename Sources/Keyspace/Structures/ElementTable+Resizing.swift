@@ -235,11 +235,7 @@ extension ElementTable {
             }
             unsafe truncate(source, to: Self.bucketHeadByteCount, memory: memory)
         }
-        // The search for expired elements may have passed the parent already, and would miss the elements that are
-        // moved there.
-        if unsafe head.pointee.sweepIndex > 0 {
-            unsafe head.pointee.sweepEarliest = min(head.pointee.sweepEarliest, head.pointee.earliestExpiry)
-        }
+        didMerge(index, memory: memory)
         dropSlot(memory: memory)
     }
 
@@ -299,6 +295,7 @@ extension ElementTable {
             budget -= 1
             if bucketCount > 1 { dropSlot(memory: memory) }
         }
+        freeLanes(memory: memory)
         freeDirectory(memory: memory)
         unsafe memory.free(base, byteCount: MemoryLayout<Head>.size)
         return true

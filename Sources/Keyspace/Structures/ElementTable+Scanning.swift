@@ -1,5 +1,5 @@
-// Iterates over a table of elements: all at once, with a cursor while the table changes, or at random. Also finds and
-// removes expired elements, and checks the invariants.
+// Iterates over a table of elements: all at once, with a cursor while the table changes, or at random. Also checks the
+// invariants.
 
 internal import Protocol
 
@@ -57,86 +57,20 @@ extension ElementTable {
         precondition(count > 0, "an empty table has no elements")
         let drawn = 3 * count / bucketCount + 4
         for _ in 0..<500 {
-            let slot = unsafe slot(at: Int.random(in: 0..<bucketCount, using: &random))
+            let index = Int.random(in: 0..<bucketCount, using: &random)
+            let slot = unsafe slot(at: index)
             guard let bucket = unsafe Bucket(slot) else { continue }
             let count = bucket.count(holdsValue: holdsValues)
             let rank = Int.random(in: 0..<max(drawn, count), using: &random)
             if rank < count {
-                return unsafe ElementPosition(slot: slot, offset: bucket.offset(of: rank, holdsValue: holdsValues))
+                let offset = bucket.offset(of: rank, holdsValue: holdsValues)
+                return unsafe ElementPosition(slot: slot, offset: offset, lowBits: index)
             }
         }
         // All attempts have failed, so most buckets are probably empty. Falls back to the next bucket with elements.
         var index = Int.random(in: 0..<bucketCount, using: &random)
         while unsafe slot(at: index).pointee == 0 { index = (index + 1) % bucketCount }
-        return unsafe ElementPosition(slot: slot(at: index), offset: Self.bucketHeadByteCount)
-    }
-
-    // MARK: Expired elements
-
-    /// The time between two searches for expired elements, in milliseconds. A search reads the whole table. Without a
-    /// pause, a large table in which elements expire all the time would take a whole core.
-    var sweepPause: Int64 { Int64(count / 1024) }
-
-    /// Continues the search for elements that expired before `now`, and removes them. Examines about `budget` elements.
-    ///
-    /// - Parameter onRemoval: receives the field of each element before it is removed.
-    /// - Returns: the number of removed elements.
-    func removeExpired(
-        before now: Int64,
-        budget: inout Int,
-        in environment: TableEnvironment,
-        onRemoval: (Bytes) -> Void
-    ) -> Int {
-        var removed = 0
-        while let place = findExpired(before: now, budget: &budget) {
-            onRemoval(self[place].field)
-            takeOut(at: place, memory: environment.memory)
-            unsafe head.pointee.count -= 1
-            removed += 1
-        }
-        for _ in 0..<removed { shrinkIfSparse(in: environment) }
-        return removed
-    }
-
-    /// Continues the search for an element that expired before `now`. Examines about `budget` elements. The caller must
-    /// remove the element, or set another expiry, before the search continues.
-    ///
-    /// - Returns: nil if the budget is spent. If some of it is left, nil means that the search has ended.
-    func findExpired(before now: Int64, budget: inout Int) -> ElementPosition? {
-        while budget > 0, earliestExpiry < now {
-            let index = unsafe head.pointee.sweepIndex
-            if index == 0 { unsafe head.pointee.sweepEarliest = .max }
-            if index < bucketCount, let place = unsafe findExpired(before: now, in: slot(at: index)) {
-                budget -= 1
-                return place
-            }
-            unsafe head.pointee.sweepIndex += 1
-            if unsafe head.pointee.sweepIndex >= bucketCount {
-                unsafe head.pointee.earliestExpiry = volatileCount == 0 ? .max : head.pointee.sweepEarliest
-                unsafe head.pointee.sweepIndex = 0
-                guard sweepPause == 0 else { break }
-            }
-            budget -= Self.mostElements
-        }
-        return nil
-    }
-
-    /// The first element of a bucket that expired before `now`. Updates `sweepEarliest` with the expiries of the
-    /// preceding elements.
-    @unsafe
-    private func findExpired(before now: Int64, in slot: UnsafeMutablePointer<UInt>) -> ElementPosition? {
-        guard let bucket = unsafe Bucket(slot) else { return nil }
-        var found: Int?
-        _ = bucket.forEach(holdsValue: holdsValues) { offset, stored in
-            guard stored.hasExpiry, let expiry = stored.element.expiry else { return true }
-            guard expiry >= now else {
-                found = offset
-                return false
-            }
-            unsafe head.pointee.sweepEarliest = min(head.pointee.sweepEarliest, expiry)
-            return true
-        }
-        return found.map { unsafe ElementPosition(slot: slot, offset: $0) }
+        return unsafe ElementPosition(slot: slot(at: index), offset: Self.bucketHeadByteCount, lowBits: index)
     }
 
     // MARK: Invariants
@@ -157,6 +91,7 @@ extension ElementTable {
                 precondition(unsafe slot(of: hash) == slot(at: index), "an element is in the wrong bucket")
                 precondition(stored.tag == Self.tag(of: hash), "an element has the wrong tag")
                 precondition(element.expiry ?? .max >= earliestExpiry, "the earliest expiry is wrong")
+                precondition(element.expiry ?? .max >= earliestExpiry(besideSweep: index), "a lane's expiry is wrong")
                 precondition(stored.isOutside || !element.isLong, "a long element is stored inside its bucket")
                 elements += 1
                 if stored.hasExpiry { volatile += 1 }
@@ -173,7 +108,10 @@ extension ElementTable {
         precondition(volatile == volatileCount, "the number of elements with expiry of a table is wrong")
         precondition(unsafe outside == head.pointee.outsideCount, "the number of elements outside of buckets is wrong")
         precondition(unsafe bytes == head.pointee.bucketByteCount, "the number of bytes of the buckets is wrong")
-        precondition(blocks + directoryUsedBytes == usedBytes, "the memory of a table is counted wrongly")
+        precondition(
+            blocks + directoryUsedBytes + laneUsedBytes == usedBytes,
+            "the memory of a table is counted wrongly"
+        )
     }
 }
 

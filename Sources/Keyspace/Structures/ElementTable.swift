@@ -41,14 +41,18 @@ struct ElementTable {
         /// The number of elements outside their buckets.
         var outsideCount = 0
         var usedBytes = 0
-        /// The number of buckets that the current search for expired elements has passed.
+        /// The bucket at which the search for expired elements continues (`ElementTable+Expiry.swift`).
         var sweepIndex = 0
-        /// No element in the buckets before `sweepIndex` expires before this time.
+        /// No element that the current search has passed expires before this time.
         var sweepEarliest = Int64.max
+        /// For each lane, a time before which none of its elements expires. Nil while there is only one lane.
+        var lanes: UnsafeMutablePointer<Int64>?
         /// The time that `Database.volatileHashes` stores for the hash with this table. Nil if the hash is not in that
         /// index.
         var listedExpiry: Int64?
         let holdsValues: Bool
+        /// The number of lanes minus one.
+        var laneMask: Int32 = 0
         /// The addresses of the buckets, or the addresses of pages with them: see `ElementTable+Resizing.swift`.
         var directory: UnsafeMutableRawPointer
         /// The number of bucket pointers, or of page pointers, that fit into the directory.
@@ -60,11 +64,13 @@ struct ElementTable {
     struct ElementPosition {
         let slot: UnsafeMutablePointer<UInt>
         let offset: Int
+        /// The element's hash or the number of its bucket. Their low bits are the same, and select its lane.
+        let lowBits: Int
 
         @inline(__always)
-        init(slot: UnsafeMutablePointer<UInt>, offset: Int) {
+        init(slot: UnsafeMutablePointer<UInt>, offset: Int, lowBits: Int) {
             unsafe self.slot = slot
-            self.offset = offset
+            (self.offset, self.lowBits) = (offset, lowBits)
         }
     }
 
@@ -120,7 +126,9 @@ struct ElementTable {
         var offset = Self.bucketHeadByteCount
         while offset < end {
             let stored = bucket.element(at: offset, holdsValue: holdsValue)
-            if stored.tag == tag, stored.hasField(field) { return unsafe ElementPosition(slot: slot, offset: offset) }
+            if stored.tag == tag, stored.hasField(field) {
+                return unsafe ElementPosition(slot: slot, offset: offset, lowBits: Int(truncatingIfNeeded: hash))
+            }
             offset &+= stored.byteCount
         }
         return nil
@@ -146,7 +154,7 @@ struct ElementTable {
         let index = index(of: hash)
         preserveBucket(index)
         let slot = unsafe slot(at: index)
-        unsafe append(element, tag: Self.tag(of: hash), to: slot, memory: memory)
+        unsafe append(element, tag: Self.tag(of: hash), to: slot, lowBits: index, memory: memory)
         unsafe head.pointee.count += 1
         growIfCrowded(in: environment)
     }
@@ -160,12 +168,12 @@ struct ElementTable {
         let byteCount = StoredElement.byteCount(of: element, holdsValue: holdsValues)
         if !element.isLong, !stored.isOutside, byteCount == stored.byteCount {
             forgetExpiry(of: stored)
-            noteExpiry(element.expiry)
+            noteExpiry(element.expiry, lowBits: place.lowBits)
             _ = stored.write(element, tag: tag, memory: memory)
             return
         }
         takeOut(at: place, memory: memory)
-        unsafe append(element, tag: tag, to: place.slot, memory: memory)
+        unsafe append(element, tag: tag, to: place.slot, lowBits: place.lowBits, memory: memory)
         growIfCrowded(in: environment)
     }
 
@@ -175,7 +183,7 @@ struct ElementTable {
         var stored = stored(at: place)
         let hadExpiry = stored.hasExpiry
         forgetExpiry(of: stored)
-        noteExpiry(expiry)
+        noteExpiry(expiry, lowBits: place.lowBits)
         if hadExpiry != (expiry != nil), !stored.isOutside {
             let offset = place.offset + stored.expiryOffset
             if hadExpiry {
@@ -209,28 +217,34 @@ struct ElementTable {
     }
 
     @unsafe
-    private func append(_ element: Element, tag: UInt8, to slot: UnsafeMutablePointer<UInt>, memory: Memory) {
+    private func append(
+        _ element: Element,
+        tag: UInt8,
+        to slot: UnsafeMutablePointer<UInt>,
+        lowBits: Int,
+        memory: Memory
+    ) {
         let byteCount = StoredElement.byteCount(of: element, holdsValue: holdsValues)
         let offset = unsafe Bucket(slot)?.byteCount ?? Self.bucketHeadByteCount
         unsafe open(byteCount, at: offset, in: slot, memory: memory)
-        let stored = unsafe self.stored(at: ElementPosition(slot: slot, offset: offset))
+        let stored = unsafe self.stored(at: ElementPosition(slot: slot, offset: offset, lowBits: lowBits))
         let outside = stored.write(element, tag: tag, memory: memory)
         if outside > 0 {
             unsafe head.pointee.usedBytes += outside
             unsafe head.pointee.outsideCount += 1
         }
-        noteExpiry(element.expiry)
+        noteExpiry(element.expiry, lowBits: lowBits)
     }
 
     private func forgetExpiry(of stored: StoredElement) {
         if stored.hasExpiry { unsafe head.pointee.volatileCount -= 1 }
     }
 
-    private func noteExpiry(_ expiry: Int64?) {
+    private func noteExpiry(_ expiry: Int64?, lowBits: Int) {
         guard let expiry else { return }
         unsafe head.pointee.volatileCount += 1
         unsafe head.pointee.earliestExpiry = min(head.pointee.earliestExpiry, expiry)
-        unsafe head.pointee.sweepEarliest = min(head.pointee.sweepEarliest, expiry)
+        lowerEarliest(to: expiry, inLaneOf: lowBits)
     }
 
     // MARK: Resizing buckets

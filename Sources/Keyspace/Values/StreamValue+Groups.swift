@@ -37,7 +37,9 @@ extension StreamValue {
     /// The number of entries that are not delivered to `group` yet. Nil if it is unknown.
     public func lag(of group: StreamGroup) -> Int64? {
         let state = state
-        guard state.entriesAdded != 0 else { return 0 }
+        guard state.entriesAdded != 0, state.count > 0 else { return 0 }
+        // Entries that were trimmed before the group has read them are not left to read.
+        if group.lastID < state.firstID, state.maxDeletedID < state.firstID { return Int64(state.count) }
         if let read = group.entriesRead, !mayHaveGaps(from: group.lastID) { return state.entriesAdded &- read }
         return entriesUpTo(group.lastID).map { state.entriesAdded &- $0 }
     }
