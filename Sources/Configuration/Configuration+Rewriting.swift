@@ -20,11 +20,17 @@ extension Configuration {
         var rewriter = Rewriter(file)
         for directive in Directive.all {
             var lines = directive.lines(self)
-            let isIncluded = included.directives.contains(directive.name)
+            // A relative path of an include depends on the `dir` lines before it.
+            let isPinned = directive.name == "dir" && rewriter.keepBeforeRelativeInclude(directive.name)
+            let isIncluded = isPinned || included.directives.contains(directive.name)
             if isIncluded { rewriter.removeBeforeLastInclude(directive.name) }
             // An empty value removes what the included file has added.
             if isIncluded, directive.addsUp, !directive.shown(self).isEmpty {
                 lines.insert(Directive.Line(text: quoted([]), isDefault: false), at: 0)
+            }
+            if isIncluded, lines.isEmpty {
+                let nothing = directive.name == "replicaof" ? Array("no one".utf8) : quoted([])
+                lines = [Directive.Line(text: nothing, isDefault: false)]
             }
             for line in lines {
                 let text = Array(directive.name.utf8) + [UInt8(ascii: " ")] + line.text
@@ -45,6 +51,11 @@ extension Configuration {
     }
 }
 
+extension Configuration {
+    /// Whether an included file has a line for the default user.
+    public var includesDefaultUser: Bool { included.users.contains(Array("default".utf8)) }
+}
+
 private struct Rewriter {
     private static let unreadableMark = Array("# ??? ".utf8)
 
@@ -52,6 +63,8 @@ private struct Rewriter {
     /// The indices in `lines` of the signature, and of the last `include`.
     private var signature: Int?
     private var lastInclude: Int?
+    /// The index of the last `include` with a relative path.
+    private var lastRelativeInclude: Int?
     /// For each directive, by its canonical name, the indices in `lines` that are not replaced yet, in descending
     /// order.
     private var positions: [String: [Int]] = [:]
@@ -70,6 +83,7 @@ private struct Rewriter {
                 lines.append(line)
             case "include":
                 lastInclude = lines.count
+                if splitArguments(line)?.last?.first != UInt8(ascii: "/") { lastRelativeInclude = lines.count }
                 lines.append(line)
             case "rename-command", "loadmodule":
                 lines.append(line)
@@ -100,6 +114,14 @@ private struct Rewriter {
             lines[position] = []
             positions[name]?.removeLast()
         }
+    }
+
+    /// Leaves the lines of the directive `name` unchanged that precede an `include` with a relative path. Returns whether
+    /// there is such an `include`.
+    mutating func keepBeforeRelativeInclude(_ name: String) -> Bool {
+        guard let end = lastRelativeInclude else { return false }
+        positions[name]?.removeAll { $0 < end }
+        return true
     }
 
     /// Empties the remaining lines of the directive `name`.

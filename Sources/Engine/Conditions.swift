@@ -13,7 +13,7 @@ public struct Pause: Equatable, Sendable {
     public enum Mode: Sendable { case write, all }
 
     public var mode: Mode
-    /// Unix milliseconds.
+    /// Steady milliseconds.
     public var end: Int64
 
     public init(mode: Mode, end: Int64) { (self.mode, self.end) = (mode, end) }
@@ -35,6 +35,8 @@ public enum PauseReason: Hashable, Sendable {
     case migration(NodeID)
     /// A replica lags so far that the change log is about to drop changes that it still needs.
     case slowReplica
+    /// The disk takes the append-only file more slowly than clients write.
+    case slowDisk
 }
 
 public struct Conditions: Sendable {
@@ -68,7 +70,7 @@ public struct Conditions: Sendable {
     public var isStaging = false
     /// Whether new data are being loaded beside the present ones, even if clients cannot use these.
     public var keepsOldData = false
-    /// Until this time, a loading delays commands instead of refusing them. In Unix milliseconds.
+    /// Until this time, a loading delays commands instead of refusing them. In steady milliseconds.
     public var loadingDelayEnd: Int64 = 0
     var slowScripts: [SlowScript] = []
     /// The running snapshot, which must see each key before a command changes it.

@@ -23,6 +23,13 @@ public struct Ticks: Sendable {
     }
 }
 
+extension UInt64 {
+    /// Returns the ticks since an earlier reading of the counter. It is 0 if the counter has stepped back, as it can
+    /// when a thread moves to another processor.
+    @inline(__always)
+    public func since(_ earlier: UInt64) -> UInt64 { self < earlier ? 0 : self &- earlier }
+}
+
 /// Thread: any. The state of a partition is guarded by its lock.
 public final class Core: @unchecked Sendable {
     public let table: CommandTable
@@ -86,7 +93,7 @@ public final class Core: @unchecked Sendable {
 
     /// The number of partitions. It is high enough that two workers seldom need the same partition, and low enough that
     /// the headers of all partitions stay in the cache.
-    private static func partitionCount(workers: Int) -> Int {
+    public static func partitionCount(workers: Int) -> Int {
         switch workers {
         case 1: 1
         case 2: 16
@@ -97,8 +104,11 @@ public final class Core: @unchecked Sendable {
 
     /// Sends a message to a worker. A quiet message does not wake a sleeping worker.
     public func post(_ message: Message, to worker: Int, quietly: Bool = false) {
-        inboxes[worker].post(message, quietly: quietly)
+        inboxes[worker].post(message, byteCount: message.byteCount, quietly: quietly)
     }
+
+    /// Whether the workers have so many messages to deliver to clients that no more may be added.
+    public var isCongested: Bool { channels.isCongested || inboxes.contains(where: \.isCrowded) }
 
     /// Calls `body` with the keyspace of each workspace of long commands that is not in use.
     public func forEachIdleWorkspace(_ body: (Keyspace) -> Void) { workspaces.forEachIdle(body) }
@@ -143,4 +153,12 @@ public enum Message: Sendable {
     case perform(@Sendable (Executor) -> Void)
     /// Code that needs no partition, so that it can also run on a worker that a script has stalled.
     case performWithoutKeys(@Sendable (Executor) -> Void)
+
+    fileprivate var byteCount: Int {
+        switch self {
+        case .deliver(let bytes, _): bytes.count
+        case .publish(let delivery): delivery.byteCount
+        case .served, .answer, .perform, .performWithoutKeys: 0
+        }
+    }
 }

@@ -81,6 +81,12 @@ public final class ReplyBuffer {
         unsafe base = UnsafeMutableRawPointer(apus_allocate(capacity))
     }
 
+    /// Drops the content, as if the limit was exceeded.
+    public func overflow() {
+        hasOverflowed = true
+        (sent, filled) = (0, 0)
+    }
+
     /// Exchanges all state of the two buffers except `writesAllDigits`, without copying bytes.
     public func exchange(with other: ReplyBuffer) {
         unsafe (base, other.base) = (other.base, base)
@@ -101,18 +107,21 @@ public final class ReplyBuffer {
         if filled &+ count > capacity { grow(by: count) }
     }
 
+    /// The block grows beyond `limit` by so many bytes.
+    private static var spareByteCount: Int { 64 << 10 }
+
     @usableFromInline @inline(never)
     func grow(by count: Int) {
-        if filled - sent > limit {
-            hasOverflowed = true
-            (sent, filled) = (0, 0)
-        }
+        if filled - sent > limit { overflow() }
         if sent > 0 {
             unsafe base.copyMemory(from: base + sent, byteCount: filled - sent)
             (sent, filled) = (0, filled - sent)
         }
         var wanted = capacity
         while wanted < filled + count { wanted *= 2 }
+        guard wanted > capacity else { return }
+        // The next check of the limit must come soon after it is reached.
+        if wanted - Self.spareByteCount > limit { wanted = max(filled + count, limit + Self.spareByteCount) }
         guard wanted > capacity else { return }
         wanted = apus_size_class(wanted)  // So that the memory of a client is counted exactly.
         let larger = unsafe UnsafeMutableRawPointer(apus_allocate(wanted))

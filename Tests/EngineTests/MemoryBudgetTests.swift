@@ -29,11 +29,25 @@ import Testing
         let budget = MemoryBudget()
         budget.setLimit(1000)
         budget.setClientLimit(300)
-        budget.clientsDidGrow(by: 1200)
+        budget.clientsDidGrow(by: 1010)
         #expect(budget.room == 700)
 
         budget.setClientLimit(.max)
-        #expect(budget.room == -200)
+        #expect(budget.room == -10)
+    }
+
+    @Test func `lets clients use the free memory, and a fiftieth of the limit beyond it`() {
+        let budget = MemoryBudget()
+        budget.setLimit(1000)
+        budget.keysDidGrow(by: 900)
+        budget.noteKeys()
+
+        budget.clientsDidGrow(by: 5000)
+        #expect(budget.room == -20)
+
+        budget.keysDidGrow(by: -20)
+        budget.noteKeys()
+        #expect(budget.room == 0)
     }
 
     @Test func `follows a lasting change of the process's own memory, but not a short one`() {

@@ -16,6 +16,7 @@ from cpu import CPU
 from delays import Delays
 from durability import Durability
 from encryption import Encryption
+from growth import growth
 from idle_cluster import secret
 from maintenance import Maintenance
 from messages import Messages
@@ -40,6 +41,7 @@ PARTS = {
     "types": lambda *setting: CPU(*setting).types(),
     "eviction": lambda *setting: Space(*setting).eviction(),
     "expiry": lambda *setting: Space(*setting).expiry(),
+    "growth": growth,
     "persistence": lambda *setting: Durability(*setting).persistence(),
     "tls": lambda *setting: Encryption(*setting).tls(),
     "secret": secret,

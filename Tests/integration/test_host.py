@@ -11,8 +11,8 @@ import time
 
 import pytest
 
-from nodes import APUS, preloading
-from wire import wait_for, wait_for_value
+from nodes import APUS, free_port, preloading
+from wire import command, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
@@ -43,7 +43,21 @@ int fsync(int file) {
 int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = syscall(SYS_clock_gettime, clock, time);
     if (clock == CLOCK_REALTIME && is_on("clock-back")) time->tv_sec -= 3600;
+    if (clock == CLOCK_REALTIME && is_on("clock-forward")) time->tv_sec += 3600;
     return result;
+}
+"""
+
+#: No file can grow, except the log.
+FULL_DISK = r"""
+#include <errno.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+ssize_t write(int file, const void *bytes, size_t count) {
+    struct stat status;
+    if (file > 2 && !fstat(file, &status) && S_ISREG(status.st_mode)) return errno = ENOSPC, -1;
+    return syscall(SYS_write, file, bytes, count);
 }
 """
 
@@ -81,6 +95,42 @@ def test_keys_live_for_their_time_after_the_clock_was_set_back(hosted):
         wait_for_value(100, lambda: wire.call("DBSIZE"))
 
 
+@pytest.mark.parametrize("words", ["BLPOP list 1", "XREAD BLOCK 1000 STREAMS stream $", "WAIT 1 1000"])
+def test_a_timeout_ends_although_the_clock_was_set_back(hosted, words):
+    node = hosted()
+    with node.wire() as wire:
+        wire.send(command(*words.split()))
+        (node.folder / "clock-back").touch()
+
+        assert not wire.read()
+
+
+def test_a_pause_ends_although_the_clock_was_set_back(hosted):
+    node = hosted()
+    node.call("CLIENT", "PAUSE", 500, "WRITE")
+    (node.folder / "clock-back").touch()
+
+    assert node.call("SET", "key", 1) == "OK"
+
+
+def test_a_clock_that_is_set_forward_ends_no_wait_and_no_connection(hosted):
+    node = hosted("--timeout", 600, "--repl-diskless-sync-delay", 0)
+    replica = hosted("--replicaof", node.host, node.port)
+    replica.wait_for_link()
+    with node.wire() as blocked, node.wire() as idle:
+        blocked.send(command("BLPOP", "list", 600))
+        wait_for_value(1, lambda: node.client().info("clients")["blocked_clients"])
+
+        for server in node, replica:
+            (server.folder / "clock-forward").touch()
+
+        assert blocked.is_quiet(1.5) and idle.call("PING") == "PONG"
+    info = node.client().info()
+    assert (info["sync_full"], info["sync_partial_ok"]) == (1, 0) and info["uptime_in_seconds"] < 600
+    assert node.call("SAVE") == "OK"
+    assert abs(node.call("LASTSAVE") - int(node.call("TIME")[0])) < 60
+
+
 class TestWithoutFurtherThreads:
     def test_commands_that_need_one_fail_and_change_nothing(self, hosted):
         node = hosted()
@@ -88,8 +138,8 @@ class TestWithoutFurtherThreads:
         node.call("SAVE")
         (node.folder / "no-threads").touch()
 
-        for command in ("CONFIG", "SET", "appendonly", "yes"), ("DEBUG", "RELOAD", "NOSAVE"):
-            assert "no further thread" in node.call(*command)
+        for words in ("CONFIG", "SET", "appendonly", "yes"), ("DEBUG", "RELOAD", "NOSAVE"):
+            assert "no further thread" in node.call(*words)
 
         assert node.call("CONFIG", "GET", "appendonly") == [b"appendonly", b"no"]
         assert node.call("GET", "key") == b"value"
@@ -162,6 +212,29 @@ def test_a_server_that_nobody_can_reach_ends(start):
     assert "not listen anywhere" in without_address.log() and "'ulimit -n' of 20" in without_files.log()
 
 
+def test_bind_takes_a_name(start):
+    assert start("apus", "--bind", "localhost").call("PING") == "PONG"
+
+
+def test_a_file_that_exceeds_the_limit_of_the_process_fails_the_save(start, workers):
+    node = start("apus", "--rdbcompression", "no", workers=workers, start=False)
+    node.start(preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20)), restore_signals=True)
+    node.call("SET", "key", "x" * (2 << 20))
+
+    assert node.call("SAVE").startswith("ERR")
+    assert node.call("STRLEN", "key") == 2 << 20 and "File too large" in node.log()
+
+
+def test_a_server_starts_on_a_full_disk(start):
+    node = start("apus", "--appendonly", "yes", "--appendfsync", "always")
+    assert node.call("SET", "key", 1) == "OK"
+    node.stop()
+
+    node.start(env=preloading(FULL_DISK, node.folder))
+
+    assert node.call("GET", "key") == b"1"
+
+
 def test_a_missing_folder_for_nodes_conf_is_no_corruption(start):
     node = start("apus", "--cluster-config-file", "missing/nodes.conf", cluster=True, start=False).launch()
 
@@ -188,6 +261,47 @@ def test_there_may_be_more_workers_than_partitions(start, count):
 
     assert [node.call("INCR", "key") for _ in range(count)][-1] == count
     assert node.client().info("server")["shards"] == count
+
+
+def test_settings_of_an_included_file_stay_removed_after_a_rewrite(start, tmp_path):
+    texts = {
+        "masterauth": "a",
+        "masteruser": "b",
+        "replica-announce-ip": "c",
+        "availability-zone": "d",
+        "requirepass": "e",
+    }
+    node = start("apus", start=False)
+    lines = [f"replicaof 127.0.0.1 {free_port()}", "user default on >p ~* &* +@all", *map(" ".join, texts.items())]
+    (tmp_path / "more.conf").write_text("\n".join(lines))
+    (tmp_path / "redis.conf").write_text(f"port {node.port}\ninclude {tmp_path}/more.conf\n")
+    node.options = [str(tmp_path / "redis.conf")]
+    changes = [("CONFIG", "SET", name, "") for name in texts] + [("ACL", "SETUSER", "default", "nopass")]
+    with node.start().wire() as wire:
+        assert set(wire.pipeline([("AUTH", "p"), ("REPLICAOF", "NO", "ONE"), *changes, ("CONFIG", "REWRITE")])) == {
+            "OK"
+        }
+
+    node.restart()
+
+    assert node.call("ROLE")[0] == b"master"
+    assert node.client().config_get(*texts) == dict.fromkeys(texts, "")
+
+
+def test_a_relative_include_is_found_after_the_directory_has_changed(start, tmp_path):
+    for name in "first", "second":
+        (tmp_path / name).mkdir()
+    (tmp_path / "first/more.conf").write_text("hz 23\n")
+    node = start("apus", start=False)
+    main = tmp_path / "redis.conf"
+    main.write_text(f"port {node.port}\nenable-protected-configs yes\ndir {tmp_path}/first\ninclude more.conf\n")
+    node.options = [str(main)]
+    node.start()
+    assert [node.call("CONFIG", "SET", "dir", tmp_path / "second"), node.call("CONFIG", "REWRITE")] == ["OK", "OK"]
+
+    node.restart()
+
+    assert node.client().config_get("hz", "dir") == {"hz": "23", "dir": str(tmp_path / "second")}
 
 
 @pytest.mark.parametrize("encoding, end", [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-8", "\r")])

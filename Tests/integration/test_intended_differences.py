@@ -17,12 +17,3 @@ def test_asterisks_match_the_empty_key(server):
 
 def test_a_script_cannot_check_the_rights_of_an_incomplete_command(server):
     assert server.call("EVAL", "redis.acl_check_cmd('get')", 0).startswith("ERR Invalid command passed")
-
-
-def test_a_transaction_can_subscribe_to_a_shard_channel(server):
-    with server.wire() as wire:
-        assert wire.pipeline([["MULTI"], ["SSUBSCRIBE", "c"], ["EXEC"]])[-1] == [[b"ssubscribe", b"c", 1]]
-
-        server.call("SPUBLISH", "c", "m")
-
-        assert wire.read() == [b"smessage", b"c", b"m"]

@@ -67,8 +67,9 @@ public enum BitmapCommands {
         guard let entry = call.read(call.key(1)) else { return call.reply.integer(0) }
         guard entry.isString else { throw .wrongType }
         guard !part.isBackwards else { return call.reply.integer(0) }
-        try call.prepareToVisit(entry.string.byteCount / 1024)
-        call.reply.integer(entry.string.withBytes { Bits($0).onesCount(in: part.bits(of: $0)) })
+        let bits = entry.string.withBytes(part.bits)
+        try call.prepareToVisit(bits.count / 8 / 1024)
+        call.reply.integer(entry.string.withBytes { Bits($0).onesCount(in: bits) })
     }
 
     static let bitpos = Command(

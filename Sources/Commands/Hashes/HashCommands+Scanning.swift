@@ -62,7 +62,7 @@ extension HashCommands {
             if withValues { call.reply.pair(field, value) } else { call.reply.bulk(field) }
         }
         if draw.mayRepeat, living > 0 {
-            draw.inPortions(to: call.reply) { hash.draw($0, reply) }
+            draw.inPortions(of: living, call) { hash.draw($0, reply) }
         } else {
             hash.forEachOfSample(count, reply)
         }

@@ -237,7 +237,7 @@ public enum SetCommands {
         guard let set = try call.read(call.key(1), as: SetValue.self) else { return call.reply.array(0) }
         if draw.mayRepeat {
             call.reply.array(draw.count)
-            draw.inPortions(to: call.reply) { for _ in 0..<$0 { call.reply.bulk(set.randomMember()) } }
+            draw.inPortions(of: set.count, call) { for _ in 0..<$0 { call.reply.bulk(set.randomMember()) } }
         } else {
             call.reply.array(min(draw.count, set.count))
             set.forEachOfSample(draw.count) { call.reply.bulk($0) }

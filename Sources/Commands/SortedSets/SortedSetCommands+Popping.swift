@@ -129,7 +129,7 @@ extension SortedSetCommands {
             }
         }
         if draw.mayRepeat {
-            draw.inPortions(to: call.reply) { count in
+            draw.inPortions(of: value.count, call) { count in
                 for _ in 0..<count {
                     let rank = value.randomRank()
                     reply(rank..<rank + 1)

@@ -51,6 +51,10 @@ struct RandomDraw {
     /// The limit for the bytes of such a reply, because the elements may be large.
     private static let largestReply = 1 << 30
     private static let portion = 4096
+    /// From this size on, the size of the whole reply is estimated.
+    private static let sampleByteCount = 8 << 20
+    /// The most that the protocol adds to an element and its value or score.
+    private static let framingByteCount = 64
 
     init(_ call: Call, at index: Int) throws(CommandError) {
         let number = try call.integer(index)
@@ -63,13 +67,28 @@ struct RandomDraw {
     }
 
     /// Calls `write` with the sizes of small portions that add up to `count`. Stops if the reply exceeds the client's
-    /// output limit or `largestReply`. The client is disconnected then.
-    func inPortions(to reply: ReplyBuffer, _ write: (_ count: Int) -> Void) {
-        let limit = reply.limit
+    /// output limit or `largestReply`, or is about to. The client is disconnected then.
+    ///
+    /// - Parameter elementCount: the number of elements of the call's key.
+    func inPortions(of elementCount: Int, _ call: Call, _ write: (_ count: Int) -> Void) {
+        let (reply, key) = (call.reply, call.key(1))
+        let (limit, start) = (reply.limit, reply.count)
         reply.limit = min(limit, Self.largestReply)
         defer { reply.limit = limit }
-        for done in stride(from: 0, to: count, by: Self.portion) where !reply.hasOverflowed {
-            write(min(Self.portion, count - done))
+        // A few large elements can mislead the sample, and values that are not returned can mislead the memory.
+        func isHopeless(after done: Int) -> Bool {
+            let (written, keyspace) = (reply.count - start, call.keyspace(of: key))
+            guard written > Self.sampleByteCount, let entry = keyspace.lookUp(key, in: call.database, touching: false)
+            else { return false }
+            let byMemory = keyspace.memoryUsage(of: entry) / elementCount + Self.framingByteCount
+            return min(written / done, byMemory) * count > reply.limit + reply.limit / 50
+        }
+        var done = 0
+        while done < count, !reply.hasOverflowed {
+            guard !isHopeless(after: done) else { return reply.overflow() }
+            let portion = min(max(1, done), Self.portion, count - done)
+            write(portion)
+            done += portion
         }
     }
 }

@@ -12,7 +12,7 @@ public struct DenialLog: Sendable {
     public struct Entry: Sendable {
         public let event: Event
         public let id: Int
-        /// Unix milliseconds.
+        /// Steady milliseconds.
         public let createdAt: Int64
         public var updatedAt: Int64 = 0
         public var count = 0

@@ -52,9 +52,10 @@ public struct UserTable: Sendable {
         }
     }
 
-    /// Returns the texts after `user` for CONFIG REWRITE. The default user is left out if `requirepass` describes it.
+    /// Returns the texts after `user` for CONFIG REWRITE. The default user is left out if `requirepass` describes it,
+    /// unless an included file declares it.
     public func declarations(_ context: RuleContext) -> [[UInt8]] {
-        let standard = User.standard(context).declaration
+        let standard = context.configuration.includesDefaultUser ? nil : User.standard(context).declaration
         return all.map(\.declaration).filter { $0 != standard }
             .map { words in words.map { splitArguments($0) == [$0] ? $0 : quoted($0) }.line }
     }

@@ -21,6 +21,9 @@ public struct ExecutionSettings {
     public let isMemoryLimited: Bool
     /// The maximum memory of all clients together, in bytes; `Int.max` for no limit.
     public let clientByteCount: Int
+    /// The size at which the replies of one run are dropped, and their client is closed for its memory. A smaller
+    /// reply may leave through the socket before it counts.
+    let evictedReplyByteCount: Int
     let tracksLatency: Bool
     /// The maximum number of keys that are remembered for tracking clients; 0 for no limit.
     let trackedKeyLimit: Int
@@ -62,6 +65,7 @@ public struct ExecutionSettings {
         outputByteLimit = limit > 0 ? max(limit, Self.minimumOutputByteLimit) : .max
         isMemoryLimited = configuration.maxMemory > 0
         clientByteCount = Self.clientByteCount(configuration)
+        evictedReplyByteCount = min(outputByteLimit, max(clientByteCount, 16 << 20))
         tracksLatency = configuration.isLatencyTrackingOn
         trackedKeyLimit = configuration.trackingTableMaxKeys
         notesUseOfData = configuration.replicaWriteQuorum > 0
@@ -92,6 +96,12 @@ public struct ExecutionSettings {
             thresholds.allSatisfy { $0 >= Self.leastExactMicroseconds }
             && largeReplyByteCount >= Executor.quickReplyByteCount
         slowTicks = thresholds.min().map { ticks.ticks(microseconds: $0) } ?? .max
+    }
+
+    /// Returns the size at which the replies to a session are dropped.
+    @inline(__always)
+    public func replyByteLimit(of session: Session) -> Int {
+        session.isNoEvict ? outputByteLimit : evictedReplyByteCount
     }
 
     /// Returns the limit for the memory of all clients. It is at least 128 KiB, because a client needs some memory to

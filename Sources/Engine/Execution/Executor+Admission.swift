@@ -63,7 +63,7 @@ extension Executor {
         }
         if let refusal = refusalForState(of: command, session) { return refuse(command, session, refusal) }
         if obstacles.contains(.onlySubscribes), !command.isForSubscribers {
-            return refuse(command, session, Self.refusalOfSubscriber(command))
+            return refuse(command, session, (command.runsTransaction ? "" : "ERR ") + Self.refusalOfSubscriber(command))
         }
         if self.obstacles.contains(.loading), !runsWhileLoading(command, session) {
             if now < loadingDelayEnd { return .postponed(.busy) }
@@ -167,7 +167,7 @@ extension Executor {
     }
 
     private static func refusalOfSubscriber(_ command: Command) -> String {
-        "ERR Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in "
+        "Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in "
             + "this context"
     }
 
@@ -321,13 +321,15 @@ extension Executor {
         }
         if session.replyMode == .forbidden { session.lastCommand = nil }
         // As in Redis, about 128 bytes of the arguments are shown.
-        var shown = ""
-        for index in 1..<max(1, arguments.count) where shown.utf8.count < 128 {
-            let argument = arguments[index]
-            shown += "'\(argument[0..<min(argument.count, 128 - shown.utf8.count)].text)' "
+        func quoted(_ word: Bytes, limit: Int) -> [UInt8] {
+            [UInt8(ascii: "'")] + word[0..<min(word.count, limit)].array.prefix { $0 != 0 } + [UInt8(ascii: "'")]
         }
-        let name = arguments[0][0..<min(arguments[0].count, 128)].text
-        return refuse(session, "ERR unknown command '\(name)', with args beginning with: \(shown)")
+        var shown: [UInt8] = []
+        for index in 1..<max(1, arguments.count) where shown.count < 128 {
+            shown += quoted(arguments[index], limit: 128 - shown.count) + [UInt8(ascii: " ")]
+        }
+        let text = quoted(arguments[0], limit: 128) + ", with args beginning with: ".utf8 + shown
+        return refuse(session) { reply in text.withBytes { reply.error("ERR unknown command ", quoting: $0) } }
     }
 }
 

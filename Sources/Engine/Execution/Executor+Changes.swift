@@ -38,7 +38,7 @@ extension Executor: CallHost {
     }
 
     public func keyDidChange(_ key: Key, database: Int) {
-        if isWritableReplica { localKeys.insert(LocalKey(database: database, bytes: key.bytes.array)) }
+        if isWritableReplica { localKeys.examine(LocalKey(database: database, bytes: key.bytes.array), at: 0) }
         let observers = observers(of: key)
         observers.keyDidChange(key, database: database)
         if isBroadcasting || !observers.tracked.isEmpty { trackChange(of: key, observers) }
@@ -54,7 +54,7 @@ extension Executor: CallHost {
             }
             if observers.waits.noteAll(of: database) { call.mustHandleWaits = true }
         }
-        if isBroadcasting || core.trackingTotals.keyCount > 0 { invalidateEverything() }
+        if core.trackingTotals.hasClients || core.trackingTotals.keyCount > 0 { invalidateEverything() }
     }
 
     /// As in Redis, FLUSHALL ends a running snapshot, which would keep the removed keys in memory.
@@ -64,8 +64,10 @@ extension Executor: CallHost {
     }
 
     public func didFlush(_ database: Int?) {
+        // A tracking client that has read nothing is no observer of the partitions, but is told as well.
+        if !call.isObserved, core.trackingTotals.hasClients { invalidateEverything() }
         if let database { return core.hotKeys.remove { $0.database == database } }
-        core.hotKeys.reset(at: call.now)
+        core.hotKeys.reset(at: now)
         publishChanges()  // The host may save now, and its file then contains these changes.
         host.didFlushAll()
     }

@@ -32,6 +32,7 @@ extension Executor {
     func post(_ message: Message, to worker: Int) {
         core.post(message, to: worker, quietly: true)
         if worker != index { wakeups.append(worker) }
+        if core.inboxes[worker].isCrowded { obstacles.insert(.congested) }
     }
 
     func wakeOthers() {

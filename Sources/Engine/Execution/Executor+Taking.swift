@@ -40,7 +40,7 @@ extension Executor {
         guard core.partitions.isShared, wakeups.isEmpty, !seesExpiredKeys else { return false }
         if recorder != nil { recordEffects() }
         if settings.isMemoryLimited { publishMemory() }
-        guard call.hold.move(toSlot: slot, at: now) else { return false }
+        guard call.hold.move(toSlot: slot, at: unixNow) else { return false }
         guard !call.hold.isObserved, core.conditions.version == conditionsVersion else {
             release()
             return false
@@ -190,12 +190,12 @@ extension Executor {
     }
 
     private func lock(_ set: PartitionSet, _ mode: WaitMode) -> Hold? {
-        guard mode == .endless else { return core.partitions.tryTake(set, at: now, spins: mode == .short) }
-        return core.partitions.take(set, at: now) { core.scripts.stalledCount.load(ordering: .relaxed) == 0 }
+        guard mode == .endless else { return core.partitions.tryTake(set, at: unixNow, spins: mode == .short) }
+        return core.partitions.take(set, at: unixNow) { core.scripts.stalledCount.load(ordering: .relaxed) == 0 }
     }
 
     func takeEverything() {
-        call.hold = core.partitions.take(core.partitions.all, at: now)
+        call.hold = core.partitions.take(core.partitions.all, at: unixNow)
         didTake()
     }
 
@@ -230,7 +230,7 @@ extension Executor {
     public func withPartitions(_ set: PartitionSet, _ body: () -> Void) {
         precondition(!isStalled, "a stalled worker must not wait")
         while !tryLock(set, .endless) { serveOthers(sleeps: true) }
-        call.now = now
+        call.now = unixNow
         body()
         if recorder != nil { recordEffects() }
         serveReady()
@@ -239,7 +239,7 @@ extension Executor {
 
     /// Like `withPartitions`, but does nothing and returns false if one of the partitions is busy.
     public func tryWithPartitions(_ set: PartitionSet, _ body: () -> Void) -> Bool {
-        call.now = now
+        call.now = unixNow
         // A single worker has no locks that would show that its script uses the keys.
         guard !isStalled || core.partitions.isShared, tryLock(set, .none) else { return false }
         body()

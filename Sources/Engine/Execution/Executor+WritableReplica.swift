@@ -11,23 +11,56 @@ struct LocalKey: Hashable {
     let bytes: [UInt8]
 }
 
+/// The keys that may have to be removed, ordered by the time at which they must be examined.
+struct LocalExpiries {
+    private final class Appointment: Timed {
+        let key: LocalKey
+        /// Unix milliseconds.
+        let deadline: Int64?
+        var heapIndex = 0
+
+        init(_ key: LocalKey, at time: Int64) { (self.key, deadline) = (key, time) }
+    }
+
+    private var appointments: [LocalKey: Appointment] = [:]
+    private var order = Deadlines<Appointment>()
+
+    var count: Int { appointments.count }
+
+    func due(at now: Int64) -> LocalKey? { order.due(at: now)?.key }
+
+    /// - Parameter time: nil to forget the key.
+    mutating func examine(_ key: LocalKey, at time: Int64?) {
+        if let former = appointments.removeValue(forKey: key) { order.remove(former) }
+        guard let time else { return }
+        let appointment = Appointment(key, at: time)
+        appointments[key] = appointment
+        order.insert(appointment)
+    }
+}
+
 extension Executor {
+    /// The number of keys with an expiry that clients of this worker have changed on a replica.
+    public var localKeyCount: Int { localKeys.count }
+
     /// Removes the keys in `localKeys` that have expired. Called `hz` times per second.
-    public func expireLocalKeys() {
-        guard !localKeys.isEmpty else { return }
-        for local in localKeys {
+    ///
+    /// - Parameter microseconds: the time after which the remaining keys wait for the next call.
+    public func expireLocalKeys(within microseconds: Int64 = 25_000) {
+        guard localKeys.count > 0, !isPaused else { return }
+        let (start, limit) = (core.ticks.now(), core.ticks.ticks(microseconds: microseconds))
+        while let local = localKeys.due(at: unixNow - 1), core.ticks.now().since(start) <= limit {
+            var next: Int64? = unixNow  // The partition may be busy.
             local.bytes.withBytes { bytes in
                 let key = core.partitions.key(bytes)
                 _ = tryWithPartitions(.only(core.partitions.partition(ofSlot: key.slot))) {
                     let keyspace = call.keyspace(of: key)
-                    let mode = keyspace.lazyExpiry
+                    let mode = exchange(&keyspace.lazyExpiry, with: .remove)
                     defer { keyspace.lazyExpiry = mode }
-                    keyspace.lazyExpiry = .remove
-                    let isThere = keyspace.contains(key, in: local.database)
-                    let expiry = keyspace.lookUp(key, in: local.database, touching: false)?.expiry
-                    if !isThere || expiry == nil { localKeys.remove(local) }
+                    next = keyspace.lookUp(key, in: local.database, touching: false)?.expiry.map { max($0, unixNow) }
                 }
             }
+            localKeys.examine(local, at: next)
         }
     }
 }

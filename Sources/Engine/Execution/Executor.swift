@@ -33,6 +33,8 @@ public enum Interruption {
 public protocol ExecutorHost: AnyObject {
     /// Unix time in microseconds.
     var unixMicroseconds: Int64 { get }
+    /// A clock that begins with the Unix time of the start, and never jumps.
+    var steadyMilliseconds: Int64 { get }
     /// The time since the machine was started, in milliseconds, suspensions included.
     var bootMilliseconds: Int64 { get }
     var monotonicNanoseconds: Int64 { get }
@@ -46,6 +48,8 @@ public protocol ExecutorHost: AnyObject {
     func session(_ id: Int64) -> Session?
     /// Sends a message to the other nodes of the cluster, for their subscribers.
     func publishOnBus(_ publication: Publication, sharded: Bool)
+    /// Whether publishers must wait, because the cluster bus has not sent their earlier messages.
+    var isBusCongested: Bool { get }
     /// Runs `body` on a new thread.
     func startThread(_ body: @escaping @Sendable () -> Void)
     /// FLUSHALL is about to remove all keys.
@@ -62,6 +66,11 @@ public protocol ExecutorHost: AnyObject {
     func serveWhileStalled(includingClients: Bool, sleeps: Bool)
 }
 
+extension ExecutorHost {
+    public var steadyMilliseconds: Int64 { unixMicroseconds / 1000 }
+    public var isBusCongested: Bool { false }
+}
+
 /// Runs commands on one worker.
 ///
 /// Thread: the worker's.
@@ -75,8 +84,12 @@ public final class Executor {
     let otherReply = ReplyBuffer()
     public let call: Call
 
-    /// Unix milliseconds; the worker sets it in each of its turns.
+    /// The time for durations and deadlines, in steady milliseconds. The worker sets it in each of its turns.
     public var now: Int64 = 0
+    /// How far the system's clock is ahead of `now`, because it was set.
+    public var clockSkew: Int64 = 0
+    /// The time for expiries and for dates that clients see, in Unix milliseconds.
+    var unixNow: Int64 { now &+ clockSkew }
     public var settings: ExecutionSettings {
         didSet {
             latestSlowTicks = min(settings.slowTicks, core.ticks.ticks(microseconds: 1000))
@@ -140,7 +153,7 @@ public final class Executor {
     /// The error that sends clients to the primary; nil on a primary and in a cluster.
     var redirectionToPrimary: String?
     /// The keys that clients have changed on this replica, and that may expire.
-    var localKeys: Set<LocalKey> = []
+    var localKeys = LocalExpiries()
     /// The error for all writes; nil if writes are allowed.
     var writeRefusal: String?
     public var payloadRules = RDBReadingRules()
@@ -317,6 +330,7 @@ public final class Executor {
         self.session = session
         (hasRecordedInRun, hasUsedData) = (false, false)
         reply.version = session.version
+        reply.limit = settings.replyByteLimit(of: session)
         call.database = session.database
         call.notesAccess = !session.isNoTouch
         prepareToRun()
@@ -325,7 +339,7 @@ public final class Executor {
     /// Sets the call's time, and adopts changed conditions. A single worker also takes its partition, which needs no
     /// lock, unless the worker is stalled.
     func prepareToRun() {
-        call.now = now
+        call.now = unixNow
         confirmConditions()
         if core.isClusterEnabled { confirmLease() }
         if !core.partitions.isShared, !isStalled { takeEverything() }
@@ -451,11 +465,11 @@ public final class Executor {
         statistics.count(
             untimed.index,
             calls: untimed.count,
-            ticks: lastEnd &- start,
+            ticks: lastEnd.since(start),
             isTracked: settings.tracksLatency
         )
-        if lastEnd &- start >= latestSlowTicks, let session {
-            noteSlow(call.command, call.arguments, lastEnd &- start, session)
+        if lastEnd.since(start) >= latestSlowTicks, let session {
+            noteSlow(call.command, call.arguments, lastEnd.since(start), session)
             readCounter()
         }
         untimed.removeAll()
@@ -479,7 +493,7 @@ public final class Executor {
         session.lastCommand = command
         apply(command, arguments, firstKey)
         readCounter()
-        let elapsed = lastEnd &- start
+        let elapsed = lastEnd.since(start)
         if call.mustHandleWaits {
             if call.takesLong { return leaveWorker(session, since: mark) }
             if attend(session, since: mark, ticks: elapsed), session.waitsForKeys { return .suspended }

@@ -40,7 +40,7 @@ extension Executor {
         call.restore(command, arguments)
         guard !core.workspaces.arePaused(at: now) else { return .postponed(.busy) }
         guard let workspace = core.workspaces.take(besides: core.partitions) else { return .postponed(.conditions) }
-        let long = LongCommand(call, session, in: workspace, outputLimit: settings.outputByteLimit)
+        let long = LongCommand(call, session, in: workspace, outputLimit: settings.replyByteLimit(of: session))
         long.borrow(from: call, during: snapshot)
         beginTransit(of: long.keys)
         suspend(session, for: .longCommand(long))

@@ -86,7 +86,7 @@ public final class LongCommand: CallHost, @unchecked Sendable {
         }
         call.run(command, arguments)
         call.concludeEffects()
-        ticks = counter.now() &- start
+        ticks = counter.now().since(start)
     }
 
     /// Moves the values of the command's keys back to their partitions, which must be locked.
@@ -127,7 +127,7 @@ public final class LongCommand: CallHost, @unchecked Sendable {
 final class Workspaces: Sendable {
     private let idle = Mutex<[Partitions]>([])
     private let busyCount = Atomic<Int>(0)
-    /// In Unix milliseconds.
+    /// In steady milliseconds.
     private let pauseEnd = Atomic<Int64>(0)
     private let hasWaitingCommands = Atomic<Bool>(false)
     private let limit: Int

@@ -55,6 +55,7 @@ extension Executor {
     /// Publishes the memory of all keys after `maxmemory` has changed. All partitions must be locked.
     public func limitDidChange() {
         publishMemory()
+        core.memory.noteKeys(isFirst: true)
         updateAllowance()
     }
 
@@ -113,7 +114,7 @@ extension Executor {
     /// - Returns: whether more can be reclaimed now.
     public func reclaimInIdleTime() -> Bool {
         guard settings.isMemoryLimited, core.memory.room < 0 else { return false }
-        call.now = now
+        call.now = unixNow
         return reclaim(until: core.ticks.now() &+ settings.evictionTicks) == .working
     }
 
@@ -139,9 +140,16 @@ extension Executor {
             var hasFreed = false
             let isFree = tryWithPartitions(.only(partition)) {
                 guard mustReclaim else { return }
+                // Another worker may have freed this partition's removed values meanwhile, but not those of others.
+                let keyspace = call.hold.keyspace(ofSlot: partition)
+                if !wasBusy, !keyspace.hasGarbage, !keyspace.hasRetiredKeys, core.memory.partitionToFree != nil {
+                    hasFreed = true
+                    steps += 1
+                    return publishMemory()
+                }
                 // If the node has only one partition, it stays locked for several steps.
                 repeat {
-                    hasFreed = reclaimStep(in: call.hold.keyspace(ofSlot: partition))
+                    hasFreed = reclaimStep(in: keyspace)
                     publishMemory()
                     steps += 1
                 } while hasFreed && core.partitions.count == 1 && core.memory.room < 0 && steps % 8 != 0

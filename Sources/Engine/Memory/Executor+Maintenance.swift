@@ -43,6 +43,7 @@ extension Executor {
         for _ in 0..<Self.samplingSlices where result == .done {
             run { $0.expireSlice(budget: Self.expiredBuckets, tolerating: expiredPercent) }
         }
+        if result == .unfinished { statistics.unfinishedExpiryCount += 1 }
         run { $0.expireFieldsSlice(budget: Self.expiredFields) }
         if resizesTables { run { $0.rehashSlice(budget: Self.movedEntries) } }
         run { $0.collectGarbage(budget: Self.freedBlocks) }
@@ -99,11 +100,11 @@ extension Executor {
                 hadMore = hasMore
                 hasMore = step(keyspace)
                 (before, after) = (after, core.ticks.now())
-            } while hasMore && after &+ (after &- before) < end
+            } while hasMore && after >= before && after &+ (after &- before) < end
         }
         guard isFree else { return .busy }
         // Most slices find nothing to do. They would hide the others.
-        if hasMore || hadMore { maintenanceSlices.record(core.ticks.now() &- start) }
+        if hasMore || hadMore { maintenanceSlices.record(core.ticks.now().since(start)) }
         return hasMore ? .unfinished : .done
     }
 }

@@ -3,6 +3,9 @@
 // Partitions count the memory of keys, and workers count that of clients. The rest comes from the
 // allocator's figure. This varies by hundreds of kilobytes with temporary buffers, but such variations must not
 // cause evictions. So the rest is only updated when it has changed by more than a megabyte.
+//
+// The buffers of clients can use all memory that is free, but they displace only a small share of the keys. Otherwise
+// one slow subscriber would empty a cache, and evictions would feed on the invalidations that they cause.
 
 internal import Synchronization
 
@@ -19,6 +22,8 @@ public final class MemoryBudget: Sendable {
     private let clients = Atomic<Int>(0)
     /// Clients count with at most this many bytes, because workers are about to close those that use more.
     private let clientLimit = Atomic<Int>(.max)
+    /// The most memory that the keys have had since the configuration was applied.
+    private let keptKeys = Atomic<Int>(0)
     /// The partitions whose removed values still hold memory, a bit for each. Kept only while there is a limit.
     private let unfreed = Atomic<UInt64>(0)
     /// The time since which the process exceeds its limit, in monotonic nanoseconds; 0 if it does not.
@@ -34,8 +39,20 @@ public final class MemoryBudget: Sendable {
     public var room: Int {
         let limit = limit.load(ordering: .relaxed)
         guard limit != .max else { return .max }
-        return limit - baseBytes - keys.load(ordering: .relaxed)
-            - min(clientBytes, clientLimit.load(ordering: .relaxed))
+        let free = max(0, limit - baseBytes - keptKeys.load(ordering: .relaxed))
+        let charged = min(clientBytes, clientLimit.load(ordering: .relaxed))
+        return limit - baseBytes - keys.load(ordering: .relaxed) - charged + max(0, charged - displaceableBytes - free)
+    }
+
+    /// The memory of keys that is evicted for clients at most.
+    private var displaceableBytes: Int { limit.load(ordering: .relaxed) / 50 }
+
+    /// Notes how much memory the keys have, which growing buffers of clients must leave to them. Called at each tick.
+    ///
+    /// - Parameter isFirst: whether earlier values no longer count.
+    public func noteKeys(isFirst: Bool = false) {
+        let present = keys.load(ordering: .relaxed)
+        if isFirst { keptKeys.store(present, ordering: .relaxed) } else { keptKeys.max(present, ordering: .relaxed) }
     }
 
     /// - Parameter limit: 0 for none.

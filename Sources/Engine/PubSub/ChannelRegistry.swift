@@ -39,6 +39,8 @@ public final class ChannelRegistry: Sendable {
         let number: Int
         /// An estimate of the work: one unit for each subscriber, and one more for each 128 bytes that it gets.
         let cost: Int
+        /// The size of the message and its channel.
+        let byteCount: Int
     }
 
     enum Content: Sendable {
@@ -65,6 +67,7 @@ public final class ChannelRegistry: Sendable {
     private let channelCount = Atomic<Int>(0)
     /// The cost of the deliveries that were posted and have not arrived.
     private let backlog = Atomic<Int>(0)
+    private let deliveries = Atomic<Int>(0)
     private let workerCount: Int
 
     init(workerCount: Int) { self.workerCount = workerCount }
@@ -72,10 +75,16 @@ public final class ChannelRegistry: Sendable {
     /// Whether nobody is subscribed to anything.
     var isEmpty: Bool { channelCount.load(ordering: .acquiring) == 0 }
 
-    /// Whether publishers must wait. The limit is at most 16 MB of messages, and a few milliseconds of work.
+    /// Whether publishers must wait. The limit is a few milliseconds of work.
     var isCongested: Bool { backlog.load(ordering: .relaxed) > 1 << 17 }
 
-    func didReceive(_ delivery: Delivery) { backlog.subtract(delivery.cost, ordering: .relaxed) }
+    /// The number of deliveries that have arrived. It shows whether the workers make progress.
+    public var deliveryCount: Int { deliveries.load(ordering: .relaxed) }
+
+    func didReceive(_ delivery: Delivery) {
+        backlog.subtract(delivery.cost, ordering: .relaxed)
+        deliveries.add(1, ordering: .relaxed)
+    }
 
     // MARK: Subscribing
 
@@ -148,9 +157,13 @@ public final class ChannelRegistry: Sendable {
                 }
             for (list, count) in zip(found.lists, counts) where count > 0 {
                 receiverCount += count
-                let cost = count * (1 + (message.count + channel.count) / 128)
+                let byteCount = message.count + channel.count
+                let cost = count * (1 + byteCount / 128)
                 backlog.add(cost, ordering: .relaxed)
-                post(Delivery(list: list, content: content, number: number, cost: cost), list.worker)
+                post(
+                    Delivery(list: list, content: content, number: number, cost: cost, byteCount: byteCount),
+                    list.worker
+                )
             }
         }
         return receiverCount

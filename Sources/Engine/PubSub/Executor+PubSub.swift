@@ -25,6 +25,7 @@ extension Executor {
         let count = deliver(message, to: channel, sharded: sharded)
         if core.isClusterEnabled {
             host.publishOnBus(Publication(channel: channel.array, message: message.array), sharded: sharded)
+            if host.isBusCongested { obstacles.insert(.congested) }
         } else {
             call.propagateMessage(sharded ? "SPUBLISH" : "PUBLISH", channel, message)
         }
@@ -39,15 +40,19 @@ extension Executor {
         return count
     }
 
-    /// Whether a command must wait because it may publish, and too many messages are on their way to other workers.
+    /// Whether a command must wait because it may cause messages, and too many are on their way to workers or nodes.
     func waitsForSubscribers(_ command: Command, _ session: Session) -> Bool {
-        guard core.channels.isCongested else {
+        var senders: CommandFlags = host.isBusCongested ? .mayReplicate : []
+        if core.isCongested {
+            senders.formUnion(monitors.isEmpty ? [.write, .mayReplicate] : [.write, .mayReplicate, .readonly])
+        }
+        guard !senders.isEmpty else {
             obstacles.remove(.congested)
             return false
         }
         // A worker that loads a file delivers no messages meanwhile.
         guard !isReplaying || isFollowing else { return false }
-        return !session.flags(of: command).isDisjoint(with: [.write, .mayReplicate])
+        return !session.flags(of: command).isDisjoint(with: senders)
     }
 
     /// Pushes a published message to its subscribers on this worker.
@@ -113,12 +118,17 @@ extension Executor {
 
 extension Core {
     /// Delivers a message that another node has published. Thread: any.
-    public func deliver(_ publication: Publication, sharded: Bool) {
+    ///
+    /// - Returns: false if the message was dropped, because a worker has not taken 256 MB of earlier ones.
+    @discardableResult
+    public func deliver(_ publication: Publication, sharded: Bool) -> Bool {
+        guard inboxes.allSatisfy({ $0.byteCount < 256 << 20 }) else { return false }
         publication.channel.withBytes { channel in
             publication.message.withBytes { message in
                 _ = channels.publish(message, to: channel, sharded: sharded) { post(.publish($0), to: $1) }
             }
         }
+        return true
     }
 }
 

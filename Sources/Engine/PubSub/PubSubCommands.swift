@@ -79,6 +79,9 @@ public enum PubSubCommands {
         complexity: "O(N) where N is the number of shard channels to subscribe to.",
         syntax: "<shardchannel>..."
     ) { call throws(CommandError) in
+        guard !call.executor.isInTransaction else {
+            throw .text("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client")
+        }
         subscribe(call, .sharded)
     }
 

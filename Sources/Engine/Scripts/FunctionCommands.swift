@@ -233,7 +233,7 @@ enum FunctionCommands {
             if running == nil, let busyText = call.executor.busyText { throw ScriptError(text: busyText) }
             reply.map(2)
             reply.bulk("running_script")
-            if let running { write(running, at: call.now, to: reply) } else { reply.null() }
+            if let running { write(running, at: call.executor.now, to: reply) } else { reply.null() }
             reply.bulk("engines")
             reply.map(1)
             reply.bulk("LUA")

@@ -24,6 +24,8 @@ final class ScriptRunner {
         /// has used.
         var slot: Int?
         var hasWritten = false
+        /// The first result of TIME, in Unix microseconds.
+        var time: Int64?
     }
 
     @safe unowned(unsafe) let executor: Executor
@@ -158,11 +160,11 @@ final class ScriptRunner {
         let slow = SlowScript(
             script,
             arguments: run.arguments.arrays,
-            startTime: executor.call.now,
+            startTime: executor.now,
             partitions: executor.call.hold.set,
             isKillable: !run.hasWritten && !executor.isReplaying
         )
-        let milliseconds = executor.host.unixMicroseconds / 1000 - slow.startTime
+        let milliseconds = executor.host.steadyMilliseconds - slow.startTime
         executor.report(
             "Slow script detected: still in execution after \(milliseconds) milliseconds. You can try killing the script "
                 + "using the \(slow.killCommand) command. Script name is: \(script.name)."
@@ -180,6 +182,14 @@ final class ScriptRunner {
 }
 
 extension Executor {
+    /// The result of TIME, in Unix microseconds. Since Redis 7.2, it does not change within a script.
+    public func timeForClient() -> Int64 {
+        guard isInScript, !followsRedis70 else { return host.unixMicroseconds }
+        let time = scriptRunner.run?.time ?? host.unixMicroseconds
+        scriptRunner.run?.time = time
+        return time
+    }
+
     /// Runs `body` with a separate reply buffer. Afterwards, restores the running command and undoes the script's
     /// SELECT, READONLY and ASKING.
     fileprivate func setAside(

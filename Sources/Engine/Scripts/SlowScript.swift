@@ -13,7 +13,7 @@ final class SlowScript: Sendable {
     let script: Script
     /// The command that has started the script.
     let arguments: [[UInt8]]
-    /// In Unix milliseconds.
+    /// In steady milliseconds.
     let startTime: Int64
     private let locked: Mutex<PartitionSet>
     private let state: Atomic<State>

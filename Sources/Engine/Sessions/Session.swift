@@ -45,6 +45,8 @@ open class Session {
     final var subscriptions: Subscriptions? { didSet { subscriptionsDidChange() } }
     /// Whether the client is subscribed to a channel or a pattern.
     public internal(set) final var isSubscriber = false
+    /// Whether the client must not be closed for its memory (CLIENT NO-EVICT).
+    public final var isNoEvict = false
     /// The options of CLIENT TRACKING; nil if it is off.
     public final var tracking: Tracking? {
         didSet {
@@ -62,7 +64,7 @@ open class Session {
     final var script: Script?
     /// How often the partitions of the client's next command were found busy.
     final var busyCount = 0
-    /// When the client's next command stops waiting for the copies of a snapshot, in Unix milliseconds. 0: it does not
+    /// When the client's next command stops waiting for the copies of a snapshot, in steady milliseconds. 0: it does not
     /// wait.
     final var delayEnd: Int64 = 0
     /// Kept alive by the command table.
@@ -131,7 +133,7 @@ open class Session {
         static let inSnapshot = Obstacles(rawValue: 1 << 12)
         /// A script is slow, or the worker is stalled.
         static let besideScript = Obstacles(rawValue: 1 << 26)
-        /// This worker has published more messages than the workers of the subscribers can deliver.
+        /// This worker has sent more messages than workers or the cluster bus can deliver.
         static let congested = Obstacles(rawValue: 1 << 19)
         /// The costs of commands are counted for each slot.
         static let countedBySlot = Obstacles(rawValue: 1 << 11)

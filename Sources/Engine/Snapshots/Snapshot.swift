@@ -56,7 +56,7 @@ public final class Snapshot: SnapshotOutput {
     /// The memory of the parts that the writing thread keeps until their value can be written.
     private let keptBytes = Atomic<Int>(0)
     private let byteLimit: Int
-    /// When commands were first slowed down, in Unix milliseconds.
+    /// When commands were first slowed down, in steady milliseconds.
     private let firstDelay = Atomic<Int64>(0)
     /// While this many bytes are queued, workers copy only what commands are about to change. If a worker copied
     /// without a pause, other threads would wait for its core.

@@ -97,7 +97,7 @@ extension Executor {
         guard !command.flags.contains(.skipSlowlog) else { return }
         let entry = CommandLog.Entry(
             number: core.nextNumber(in: kind),
-            unixSeconds: now / 1000,
+            unixSeconds: unixNow / 1000,
             amount: amount,
             arguments: CommandLog.trimmed(arguments, hiding: command.secrets),
             address: session.address,
@@ -111,6 +111,6 @@ extension Executor {
         guard settings.latencyMonitorMilliseconds > 0, microseconds >= settings.latencyMonitorMilliseconds * 1000 else {
             return
         }
-        latency.note(event, milliseconds: microseconds / 1000, unixSeconds: now / 1000)
+        latency.note(event, milliseconds: microseconds / 1000, unixSeconds: unixNow / 1000)
     }
 }

@@ -52,6 +52,8 @@ public struct CommandStatistics: ~Copyable {
     /// Error replies by their code.
     private(set) var errors: [String: Int64] = [:]
     private(set) var errorTotal: Int64 = 0
+    /// How often active expiry has run out of time before it was done.
+    public internal(set) var unfinishedExpiryCount = 0
 
     init(commandCount: Int) {
         self.commandCount = commandCount
@@ -116,6 +118,7 @@ public struct CommandStatistics: ~Copyable {
     }
 
     public mutating func reset() {
+        unfinishedExpiryCount = 0
         unsafe counts.update(repeating: Counts(), count: commandCount)
         for index in 0..<commandCount { resetHistogram(index) }
         errors = [:]

@@ -115,7 +115,7 @@ extension Executor {
             }
             core.hotKeys.count(
                 LocalKey(database: session.database, bytes: arguments[index].array),
-                at: host.unixMicroseconds / 1000
+                at: host.steadyMilliseconds
             )
         }
     }

@@ -6,6 +6,9 @@ public struct LatencyMonitor {
         /// The longest delay of each second that had one. The oldest comes first, and there are at most 160.
         public var samples: [(unixSeconds: Int64, milliseconds: Int64)] = []
         public var longest: Int64 = 0
+        /// The sum and the number of all delays.
+        public var sum: Int64 = 0
+        public var count = 0
 
         public init() {}
     }
@@ -15,6 +18,8 @@ public struct LatencyMonitor {
     mutating func note(_ name: String, milliseconds: Int64, unixSeconds: Int64) {
         var event = events[name] ?? Event()
         event.longest = max(event.longest, milliseconds)
+        event.sum &+= milliseconds
+        event.count += 1
         if let last = event.samples.last, last.unixSeconds == unixSeconds {
             event.samples[event.samples.count - 1].milliseconds = max(last.milliseconds, milliseconds)
         } else {

@@ -20,6 +20,7 @@ extension Executor {
             core.broadcasts.remove(address, present.prefixes)
         }
         session.tracking = tracking
+        core.trackingTotals.add(clients: (tracking == nil ? 0 : 1) - (present == nil ? 0 : 1))
         trackers[session.id] = tracking == nil ? nil : session
         // All later commands must report their changes.
         let isOn = core.broadcasts.prefixCount > 0

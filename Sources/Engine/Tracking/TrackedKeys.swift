@@ -49,6 +49,11 @@ struct TrackedKeys {
 public final class TrackingTotals: Sendable {
     private let keys = Atomic<Int>(0)
     private let items = Atomic<Int>(0)
+    private let clients = Atomic<Int>(0)
+
+    /// Whether any client has switched tracking on.
+    var hasClients: Bool { clients.load(ordering: .relaxed) > 0 }
+    func add(clients count: Int) { clients.add(count, ordering: .relaxed) }
 
     public var keyCount: Int { keys.load(ordering: .relaxed) }
     /// The number of pairs of a key and a client that has read it.

@@ -2,7 +2,7 @@
 
 /// Something with a deadline, in at most one heap.
 protocol Timed: AnyObject {
-    /// Unix milliseconds; nil for none.
+    /// Milliseconds; nil for none.
     var deadline: Int64? { get }
     /// The index in the heap. Only the heap sets it.
     var heapIndex: Int { get set }
@@ -13,7 +13,7 @@ struct Deadlines<Member: Timed> {
     private var heap: [Member] = []
 
     var count: Int { heap.count }
-    /// The first deadline in Unix milliseconds; `Int64.max` if there is none.
+    /// The first deadline; `Int64.max` if there is none.
     var first: Int64 { heap.first.map(time) ?? .max }
 
     /// Returns the member with the first deadline if that has passed. The member stays in the heap.

@@ -33,7 +33,7 @@ extension Executor {
                 // `cluster-allow-reads-when-down` allows the read, but the awaited write may never come.
                 slotMap.errorText(.down, slot: 0, for: session.view).map { reply.error($0) }
             } else {
-                let wait = Wait(request, call.command, call.arguments, session, ticks: ticks, in: core.partitions)
+                let wait = Wait(request, call.command, call.arguments, session, ticks: ticks, on: self)
                 suspend(session, for: .keys(wait))
             }
         }
@@ -75,9 +75,16 @@ extension Executor {
 
     /// Reads the clock again, for the executor and for the locked partitions.
     func refreshTime() {
-        now = max(now, host.unixMicroseconds / 1000)
-        call.now = now
-        for keyspace in call.hold.all { keyspace.advance(to: now) }
+        now = max(now, host.steadyMilliseconds)
+        clockSkew = host.unixMicroseconds / 1000 - now
+        call.now = unixNow
+        for keyspace in call.hold.all { keyspace.advance(to: unixNow) }
+    }
+
+    /// Converts a time that a command has computed from `Call.now`, so that a jump of the clock does not move it.
+    public func steadyTime(ofUnix time: Int64) -> Int64 {
+        let (result, isTooFar) = time.subtractingReportingOverflow(clockSkew)
+        return isTooFar ? .max : result
     }
 
     // MARK: Serving
@@ -135,12 +142,12 @@ extension Executor {
             apply(wait.command, wait.arguments, .none)
             return reply.hasOverflowed ? nil : reply.unsent.array
         }
-        let ticks = core.ticks.now() &- start
+        let ticks = core.ticks.now().since(start)
 
         if let request = call.waitRequest {
             call.waitRequest = nil
             wait.endTrying(isServed: false)
-            let time = request.retryTime
+            let time = request.retryTime.map(steadyTime)
             post(.perform { $0.setRetryTime(time, of: wait) }, to: wait.session.worker)
             return false
         }
@@ -236,7 +243,7 @@ extension Executor {
         if wait.deadline != nil { deadlines.insert(wait) }
     }
 
-    /// The first deadline of this worker's waits, in Unix milliseconds; `Int64.max` for none.
+    /// The first deadline of this worker's waits, in steady milliseconds; `Int64.max` for none.
     public var firstDeadline: Int64 { deadlines.first }
     public var deadlineCount: Int { deadlines.count }
 

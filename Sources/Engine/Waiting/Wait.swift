@@ -40,7 +40,7 @@ public final class Wait: Timed, @unchecked Sendable {
     let partitions: PartitionSet
     let type: ValueType
     let alsoOnDeletion: Bool
-    /// The deadline in Unix milliseconds; nil for none.
+    /// The deadline in steady milliseconds; nil for none.
     let end: Int64?
     /// The duration of the first attempt, in ticks of the processor's counter.
     let ticks: UInt64
@@ -64,8 +64,9 @@ public final class Wait: Timed, @unchecked Sendable {
         _ arguments: Arguments,
         _ session: Session,
         ticks: UInt64,
-        in partitions: Partitions
+        on executor: Executor
     ) {
+        let partitions = executor.core.partitions
         self.session = session
         self.command = command
         if request.replacements.isEmpty {
@@ -87,7 +88,7 @@ public final class Wait: Timed, @unchecked Sendable {
         self.partitions = needed
         type = request.type
         alsoOnDeletion = request.alsoOnDeletion
-        (end, retryTime) = (request.deadline, request.retryTime)
+        (end, retryTime) = (request.deadline.map(executor.steadyTime), request.retryTime.map(executor.steadyTime))
         self.ticks = ticks
         (database, version, notesAccess) = (session.database, session.version, !session.isNoTouch)
         tracksKeys = session.tracking?.remembersKeys == true && command.flags.contains(.readonly)
@@ -95,7 +96,7 @@ public final class Wait: Timed, @unchecked Sendable {
 
     var arguments: Arguments { owned.arguments }
 
-    /// When the client's worker must time the command out or run it again, in Unix milliseconds; nil for never.
+    /// When the client's worker must time the command out or run it again, in steady milliseconds; nil for never.
     var deadline: Int64? {
         if isLate { return nil }
         guard let end, let retryTime else { return end ?? retryTime }

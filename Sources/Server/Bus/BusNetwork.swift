@@ -3,6 +3,7 @@
 
 internal import Cluster
 internal import Configuration
+internal import Engine
 internal import Glibc
 
 /// Thread: the cluster's.
@@ -11,6 +12,8 @@ final class BusNetwork: @unchecked Sendable {
     private static let firstLinkToken: UInt64 = 1 << 16
     /// How long the other end may take to show the secret.
     private static let greetingMilliseconds: Int64 = 5000
+    /// A read of more bytes than this probably contains published messages.
+    private static let heartbeatByteCount = 16 << 10
 
     @safe private unowned(unsafe) let node: Node
     private unowned let context: any ClusterContext
@@ -25,6 +28,7 @@ final class BusNetwork: @unchecked Sendable {
     private var plainAddresses: Set<String> = []
     /// Whether connections wait for a free descriptor. The poller does not report these connections again.
     private var isAcceptingLate = false
+    private var flow = BusFlow()
     private var received = [UInt8](repeating: 0, count: 64 * 1024)
 
     init(_ context: any ClusterContext, _ node: Node, _ port: ClusterPort, _ configuration: Configuration) {
@@ -92,6 +96,7 @@ final class BusNetwork: @unchecked Sendable {
 
     func close(_ link: LinkID) {
         unresolved.remove(link)
+        flow.forget(link)
         sockets.removeValue(forKey: link)?.close(port.poller)
     }
 
@@ -200,6 +205,7 @@ final class BusNetwork: @unchecked Sendable {
             guard sockets[link] === socket else { return }
         }
         if readiness.contains(.writable), !socket.flush() { return drop(link) }
+        flow.note(link, unsentByteCount: socket.unsentByteCount, sentAt: socket.sentAt)
         if readiness.contains(.readable) || readiness.contains(.peerClosed) || readiness.contains(.failed) {
             receive(link, socket)
             // Packets may have waited for the end of the TLS handshake.
@@ -207,8 +213,27 @@ final class BusNetwork: @unchecked Sendable {
         }
     }
 
+    /// Continues with the links that have more bytes, and tells publishers whether they must wait. Called in each turn.
+    ///
+    /// - Returns: the longest time until the next call, in milliseconds.
+    func continueFlow() -> Int32 {
+        let now = Clock.coarseMonotonicMilliseconds()
+        port.hasLaggingLink = flow.holdsPublishers(at: now)
+        let links = flow.takeUnreadLinks(
+            areWorkersCongested: node.core.isCongested,
+            deliveryCount: node.core.channels.deliveryCount,
+            at: now
+        )
+        for link in links.sorted() { handle(link, .readable) }
+        return !flow.hasUnreadLinks ? .max : links.isEmpty ? 1 : 0
+    }
+
     private func receive(_ link: LinkID, _ socket: BusSocket) {
+        guard !flow.postpones(link) else { return }
+        var readCount = 0
         while sockets[link] === socket {
+            guard readCount < BusFlow.readsPerTurn else { return flow.readLater(link) }
+            readCount += 1
             let count = socket.transport.receive(into: &received)
             if count < 0, errno == EINTR { continue }
             if count < 0, errno == EAGAIN { return }
@@ -216,15 +241,21 @@ final class BusNetwork: @unchecked Sendable {
             let packets = packets(in: received[..<count], on: link, socket)
             if !packets.isEmpty { report(.received(packets, on: link)) }
             context.settle()
+            if count > Self.heartbeatByteCount, node.core.isCongested { readCount = .max }
         }
     }
 
     func send(_ packet: [UInt8], on link: LinkID) {
         guard let socket = sockets[link] else { return }
+        let limit = configuration.clusterLinkSendBufferLimit
+        // A single packet may exceed the default, as long as the link sends it.
+        let isOverDefault =
+            limit == 0 && socket.unsentByteCount > BusFlow.defaultSendLimit
+            && !flow.holdsPublishers(at: Clock.coarseMonotonicMilliseconds())
         guard let bytes = try? socket.session.map({ try $0.sign(packet) }) ?? packet, socket.send(bytes) else {
             return drop(link)
         }
-        let limit = configuration.clusterLinkSendBufferLimit
-        if limit > 0, socket.unsentByteCount > limit { report(.linkOverflowed(link)) }
+        flow.note(link, unsentByteCount: socket.unsentByteCount, sentAt: socket.sentAt)
+        if isOverDefault || limit > 0 && socket.unsentByteCount > limit { report(.linkOverflowed(link)) }
     }
 }

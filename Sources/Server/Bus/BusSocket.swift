@@ -10,6 +10,8 @@ final class BusSocket {
     let address: String?
     let openedAt = Clock.coarseMonotonicMilliseconds()
     var isConnecting: Bool
+    /// When the socket last took bytes, in monotonic milliseconds.
+    private(set) var sentAt: Int64 = 0
     /// Nil on a link without a secret.
     var session: SecretSession?
     /// The secrets that the other end has proved; nil until the link may carry packets.
@@ -44,6 +46,7 @@ final class BusSocket {
                 return errno == EAGAIN
             }
             pending.didSend(count)
+            sentAt = Clock.coarseMonotonicMilliseconds()
         }
         self.pending = nil
         return true

@@ -41,6 +41,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// Whether an effect has given the first worker a task since the last request began.
     private var hasBusyWorker = false
     private var tickCount = 0
+    /// Whether the last published message of another node was dropped.
+    private var dropsMessages = false
 
     /// - Parameter file: nodes.conf, locked for this process.
     init(
@@ -86,7 +88,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             if monotonic >= nextTick { tick(monotonic) }
             handleMessages()
             settle()
-            let sleep = port.mailbox.prepareToSleep() ? Int32(clamping: max(0, nextTick - monotonic)) : 0
+            let longest = network.continueFlow()
+            settle()
+            let sleep = port.mailbox.prepareToSleep() ? min(longest, Int32(clamping: max(0, nextTick - monotonic))) : 0
             let count = poller.wait(milliseconds: sleep)
             port.mailbox.didWake()
             reportPosition()
@@ -123,7 +127,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         let status = node.replication.status
         if status.isUpToDate { node.storage.noteFilesAreCurrent() }
         guard status.upToDateAt != nil || status.divergence.intactOffset != nil else { return }
-        ContactStamp(node.configuration.current).store(status.upToDateAt)
+        ContactStamp(node.configuration.current).store(status.upToDateAt.map(Clock.unixMilliseconds(ofSteady:)))
     }
 
     /// 0 while the node has no usable data, so that CLUSTER SLOTS sends no clients here. With `replica-write-quorum`, the
@@ -141,7 +145,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         state.handle(.history(ReplicationHistory.number(of: node.storage.changeLog.history.id)), at: now)
         state.handle(.replicationOffset(offset), at: now)
         guard roleChangeCount == 0, let time = status.upToDateAt, offset >= status.catchUpOffset else { return }
-        state.handle(.upToDate(now - .milliseconds(max(0, Clock.unixMilliseconds() - time))), at: now)
+        state.handle(.upToDate(now - .milliseconds(max(0, Clock.steadyMilliseconds() - time))), at: now)
     }
 
     /// Carries out the requests of workers. The effects of a request are carried out before its reply is sent. So a
@@ -201,7 +205,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .dropAllKeys:
             hasBusyWorker = true
             node.dropAllKeys()
-        case .deliver(let publication, let sharded): node.core.deliver(publication, sharded: sharded)
+        case .deliver(let publication, let sharded):
+            let wasDropping = exchange(&dropsMessages, with: !node.core.deliver(publication, sharded: sharded))
+            if dropsMessages, !wasDropping { node.log.warning("A worker is busy. Messages of other nodes are dropped") }
         case .becomeReplica(let source): follow(source)
         case .startPromotion: follow(nil)
         case .pauseWrites(let until): pauseWrites(until: until)

@@ -104,7 +104,7 @@ extension Node {
         let path = configuration.clusterConfigFile
         let clusterConfiguration = ClusterConfiguration(configuration)
         let seed = UInt64.random(in: .min ... .max)
-        let wallClock = Clock.unixMilliseconds()
+        let wallClock = Clock.steadyMilliseconds()
         let offset = wallClock - Clock.bootMilliseconds()
         let now = Instant(milliseconds: wallClock)
         do {

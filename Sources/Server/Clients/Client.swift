@@ -34,7 +34,7 @@ final class Client: Session {
     var pushes = PushQueue()
     /// Invalidations and other messages that must follow a reply that is not complete yet.
     var deferredPushes: ReplyBuffer?
-    /// When the pending output first passed the soft limit, in Unix milliseconds.
+    /// When the pending output first passed the soft limit, in steady milliseconds.
     var softLimitSince: Int64?
     /// The number of the client's bytes that its worker is handling in the read buffer, without a copy in `input`.
     var borrowedByteCount = 0
@@ -62,7 +62,7 @@ final class Client: Session {
     var syncProgress = SyncProgress()
     /// Whether the client gets a notice when slots move.
     var wantsTopology = false
-    var isNoEvict = false
+    var censusEntry = ClientCensus.Entry()
     /// Whether `enable-debug-command` allows DEBUG to the client. Updated when the configuration changes.
     var isDebugger = false
 

@@ -5,7 +5,7 @@ struct HeldReplies {
     var fileOffset: Int64
     /// Enough replicas must have the change log up to this offset.
     var logOffset: Int64
-    /// When the client has waited too long for replicas, in Unix milliseconds.
+    /// When the client has waited too long for replicas, in steady milliseconds.
     let deadline: Int64
     /// Whether older replies were pending already. The client may have got a part of them, and could not understand an
     /// error that follows.

@@ -48,7 +48,7 @@ enum ClientCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        call.reply.verbatim(call.client.line(now: call.now) + "\n")
+        call.reply.verbatim(call.client.line(now: call.executor.now) + "\n")
     }
 
     // MARK: Names
@@ -129,6 +129,7 @@ enum ClientCommands {
         syntax: "enabled(ON | OFF)"
     ) { call throws(CommandError) in
         call.client.isNoEvict = try isOn(call.arguments[2])
+        call.reply.limit = call.executor.settings.replyByteLimit(of: call.client)
         call.reply.ok()
     }
 
@@ -241,7 +242,7 @@ enum ClientCommands {
         }
         let time = try call.integer(2, orThrow: .text("ERR timeout is not an integer or out of range"))
         guard time >= 0 else { throw .text("ERR timeout is negative") }
-        let (until, overflows) = call.now.addingReportingOverflow(time)
+        let (until, overflows) = call.executor.now.addingReportingOverflow(time)
         guard !overflows else { throw .text("ERR timeout is out of range") }
         call.executor.pause(mode, until: until, for: .client)
         call.executor.learnConditions()

@@ -81,7 +81,7 @@ enum ConfigCommands {
             // Each worker reads the node's current configuration, which may already include a later CONFIG SET.
             call.askWorkers { worker in
                 worker.configurationDidChange(worker.node.configuration.current)
-                if setsPassword { worker.usersDidChange(by: caller) }
+                if setsPassword { worker.usersDidChange([User.defaultName], by: caller) }
             } _: { _, reply in
                 reply.ok()
             }

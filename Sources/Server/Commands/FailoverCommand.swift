@@ -71,6 +71,8 @@ extension PlannedFailover {
             throw .text("ERR FAILOVER with force option requires both a timeout and target HOST and IP.")
         }
         isForced = force
-        deadline = timeout.map { call.now.addingReportingOverflow($0) }.map { $0.overflow ? .max : $0.partialValue }
+        deadline = timeout.map { call.executor.now.addingReportingOverflow($0) }.map {
+            $0.overflow ? .max : $0.partialValue
+        }
     }
 }

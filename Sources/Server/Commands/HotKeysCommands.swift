@@ -25,7 +25,7 @@ enum HotKeysCommands {
         complexity: "O(N) where N is the number of keys returned",
         scope: .nothing
     ) { call throws(CommandError) in
-        let keys = call.node.core.hotKeys.report(at: Clock.unixMilliseconds()).keys
+        let keys = call.node.core.hotKeys.report(at: Clock.steadyMilliseconds()).keys
         call.reply.array(keys.count)
         for key in keys {
             call.reply.map(3)
@@ -48,7 +48,7 @@ enum HotKeysCommands {
         complexity: "O(N) where N is the number of counted keys",
         scope: .nothing
     ) { call throws(CommandError) in
-        call.node.core.hotKeys.reset(at: call.now)
+        call.node.core.hotKeys.reset(at: call.executor.now)
         call.reply.ok()
     }
 }

@@ -43,15 +43,22 @@ struct InfoReport {
     /// The statistics of all partitions, read while all of them are locked.
     struct Data {
         struct Database {
-            let index: Int
             var keys = 0
             var volatile = 0
             var volatileHashes = 0
             var averageTTLs: [Int64] = []
+
+            mutating func add(_ index: Int, of keyspace: Keyspace) {
+                keys += keyspace.count(in: index)
+                volatile += keyspace.volatileCount(in: index)
+                volatileHashes += keyspace.volatileHashCount(in: index)
+                if keyspace.volatileCount(in: index) > 0 { averageTTLs.append(keyspace.averageTTL(in: index)) }
+            }
         }
 
         let memory: MemoryReport
-        var databases: [Database] = []
+        var databases: [Int: Database] = [:]
+        var expiredShare = 0.0
         var (expired, expiredFields, evicted, garbage, lazilyFreed) = (0, 0, 0, 0, 0)
         var defragmentation = DefragmentationTally()
         let observers: ObserverCounts
@@ -59,14 +66,9 @@ struct InfoReport {
         init(_ call: Call) {
             memory = MemoryReport(call)
             observers = call.executor.observerCounts
-            databases = (0..<call.databaseCount).map { Database(index: $0) }
             for keyspace in call.keyspaces {
-                for index in databases.indices {
-                    databases[index].keys += keyspace.count(in: index)
-                    databases[index].volatile += keyspace.volatileCount(in: index)
-                    databases[index].volatileHashes += keyspace.volatileHashCount(in: index)
-                    databases[index].averageTTLs.append(keyspace.averageTTL(in: index))
-                }
+                for index in keyspace.usedDatabases { databases[index, default: Database()].add(index, of: keyspace) }
+                expiredShare += keyspace.expiredShare / Double(call.node.core.partitions.count)
                 expired += keyspace.expiredCount
                 expiredFields += keyspace.expiredFieldCount
                 evicted += keyspace.evictedCount
@@ -87,7 +89,7 @@ struct InfoReport {
     init(node: Node, configuration: Configuration, data: Data, workers: [WorkerReport]) {
         (self.node, self.configuration, self.data, self.workers) = (node, configuration, data, workers)
         statistics = CommandStatistics.Snapshot(sumOf: workers.map(\.statistics))
-        now = Clock.unixMilliseconds()
+        now = Clock.steadyMilliseconds()
     }
 
     private func sum(_ value: (WorkerReport) -> Int) -> Int { workers.reduce(0) { $0 + value($1) } }
@@ -115,7 +117,9 @@ struct InfoReport {
         Section(name: "Errorstats", isDefault: true) { $0.errors() },
         Section(name: "Latencystats", isDefault: false) { $0.latencies() },
         Section(name: "Cluster", isDefault: true) { [("cluster_enabled", $0.node.core.isClusterEnabled ? "1" : "0")] },
-        Section(name: "Hotkeys", isDefault: false) { $0.node.core.hotKeys.report(at: Clock.unixMilliseconds()).fields },
+        Section(name: "Hotkeys", isDefault: false) {
+            $0.node.core.hotKeys.report(at: Clock.steadyMilliseconds()).fields
+        },
         Section(name: "Keyspace", isDefault: true) { $0.keyspace() },
     ]
 
@@ -151,11 +155,21 @@ struct InfoReport {
             ("run_id", node.runID), ("tcp_port", "\(configuration.shownPort)"),
             ("server_time_usec", "\(Clock.unixMicroseconds())"), ("uptime_in_seconds", "\(uptime)"),
             ("uptime_in_days", "\(uptime / 86_400)"), ("hz", "\(configuration.hz)"),
-            ("configured_hz", "\(configuration.hz)"), ("lru_clock", "\((now / 1000) & 0xFF_FFFF)"),
+            ("configured_hz", "\(configuration.hz)"), ("lru_clock", "\((Clock.unixMilliseconds() / 1000) & 0xFF_FFFF)"),
             ("executable", Files.executable()),
             ("config_file", node.configurationPath ?? ""), ("io_threads_active", "\(node.workers.count > 1 ? 1 : 0)"),
             ("shards", "\(node.workers.count)"), ("availability_zone", configuration.availabilityZone),
-        ] + shutdownFields
+        ] + shutdownFields + listenerFields
+    }
+
+    private var listenerFields: Fields {
+        let addresses = configuration.binds.map { ",bind=\($0)" }.joined()
+        let listeners = [
+            configuration.port > 0 ? "name=tcp\(addresses),port=\(configuration.port)" : nil,
+            configuration.unixSocket.isEmpty ? nil : "name=unix,bind=\(configuration.unixSocket)",
+            configuration.tls.port > 0 ? "name=tls\(addresses),port=\(configuration.tls.port)" : nil,
+        ]
+        return listeners.enumerated().compactMap { index, text in text.map { ("listener\(index)", $0) } }
     }
 
     private var shutdownFields: Fields {
@@ -170,13 +184,14 @@ struct InfoReport {
 
     private func clients() -> Fields {
         [
-            ("connected_clients", "\(sum(\.clientCount))"), ("cluster_connections", "\(node.cluster?.linkCount ?? 0)"),
+            ("connected_clients", "\(sum(\.clients.ordinary))"),
+            ("cluster_connections", "\(node.cluster?.linkCount ?? 0)"),
             ("maxclients", "\(configuration.maxClients)"),
             ("client_recent_max_input_buffer", "\(workers.map(\.largestInput).max() ?? 0)"),
             ("client_recent_max_output_buffer", "\(workers.map(\.largestOutput).max() ?? 0)"),
-            ("blocked_clients", "\(sum(\.blockedCount))"), ("tracking_clients", "\(sum(\.trackerCount))"),
-            ("pubsub_clients", "\(sum(\.subscriberCount))"),
-            ("clients_in_timeout_table", "\(sum(\.deadlineCount))"), ("watching_clients", "\(sum(\.watchingCount))"),
+            ("blocked_clients", "\(sum(\.clients.blocked))"), ("tracking_clients", "\(sum(\.trackerCount))"),
+            ("pubsub_clients", "\(sum(\.clients.subscribers))"),
+            ("clients_in_timeout_table", "\(sum(\.deadlineCount))"), ("watching_clients", "\(sum(\.clients.watchers))"),
             ("total_watched_keys", "\(data.observers.watchedKeys)"),
             ("total_blocking_keys", "\(data.observers.awaitedKeys)"),
             ("total_blocking_keys_on_nokey", "\(data.observers.keysAwaitedForDeletion)"),
@@ -235,7 +250,7 @@ struct InfoReport {
     }
 
     private func persistence() -> Fields {
-        let (status, now) = (node.storage.saver.status, Clock.unixMilliseconds())
+        let (status, now) = (node.storage.saver.status, Clock.steadyMilliseconds())
         let (loading, isLoading, isStaging) = (
             node.storage.loading.withLock { $0 }, node.storage.isLoading, node.storage.isStaging
         )
@@ -247,7 +262,7 @@ struct InfoReport {
             ("loading", isLoading ? "1" : "0"), ("async_loading", isStaging ? "1" : "0"),
             ("rdb_changes_since_last_save", "\(node.core.changeCount - status.savedChangeCount)"),
             ("rdb_bgsave_in_progress", isSaving ? "1" : "0"),
-            ("rdb_last_save_time", "\(status.lastSaveTime / 1000)"),
+            ("rdb_last_save_time", "\(Clock.unixMilliseconds(ofSteady: status.lastSaveTime) / 1000)"),
             ("rdb_last_bgsave_status", status.hasFailed ? "err" : "ok"),
             ("rdb_last_bgsave_time_sec", "\(status.lastDuration.map { $0 / 1000 } ?? -1)"),
             ("rdb_current_bgsave_time_sec", "\(status.startTime.map { (now - $0) / 1000 } ?? -1)"),
@@ -266,7 +281,7 @@ struct InfoReport {
         fields += snapshots()
         if isLoading || isStaging {
             fields += [
-                ("loading_start_time", "\(loading.startTime / 1000)"),
+                ("loading_start_time", "\(Clock.unixMilliseconds(ofSteady: loading.startTime) / 1000)"),
                 ("loading_total_bytes", "\(loading.totalBytes)"), ("loading_rdb_used_mem", "\(loading.usedMemory)"),
                 ("loading_loaded_bytes", "\(loading.loadedBytes)"),
                 ("loading_loaded_perc", decimal(loading.percent)),
@@ -345,6 +360,26 @@ struct InfoReport {
             ("acl_access_denied_auth", denials("auth")), ("acl_access_denied_cmd", denials("command")),
             ("acl_access_denied_key", denials("key")), ("acl_access_denied_channel", denials("channel")),
             ("acl_access_denied_tls_cert", denials("tls-cert")), ("acl_access_denied_db", denials("database")),
+            ("expired_stale_perc", decimal(data.expiredShare * 100)),
+            ("expired_time_cap_reached_count", "\(sum(\.unfinishedExpiryCount))"),
+            ("slave_expires_tracked_keys", "\(sum(\.localKeyCount))"),
+        ] + eventLoops()
+    }
+
+    /// The sums over all workers.
+    private func eventLoops() -> Fields {
+        let ticks = node.core.ticks
+        let busyTime = workers.reduce(0) { $0 + ticks.microseconds(UInt64(clamping: $1.counters.busyTicks)) }
+        let commandTime = statistics.counts.reduce(0) { $0 + ticks.microseconds($1.ticks) }
+        let turnRate = workers.reduce(0) { $0 + $1.rates.turns.perSecond }
+        let busyShare = workers.reduce(0) { $0 + $1.rates.busyTicks.perSecond / ticks.perMicrosecond }
+        return [
+            ("total_reads_processed", "\(sum(\.counters.readCount))"),
+            ("total_writes_processed", "\(sum(\.counters.writeCount))"),
+            ("eventloop_cycles", "\(sum(\.counters.turnCount))"), ("eventloop_duration_sum", "\(Int(busyTime))"),
+            ("eventloop_duration_cmd_sum", "\(Int(commandTime))"),
+            ("instantaneous_eventloop_cycles_per_sec", "\(Int(turnRate))"),
+            ("instantaneous_eventloop_duration_usec", "\(Int(busyShare / max(1, turnRate)))"),
         ]
     }
 
@@ -353,18 +388,16 @@ struct InfoReport {
     private func replication() -> Fields { ReplicationReport(node.replication, now: now).fields }
 
     private func cpu() -> Fields {
-        func times(_ who: Int32) -> (system: Double, user: Double) {
-            var usage = rusage()
-            unsafe getrusage(who, &usage)
-            func seconds(_ time: timeval) -> Double { Double(time.tv_sec) + Double(time.tv_usec) / 1e6 }
-            return (seconds(usage.ru_stime), seconds(usage.ru_utime))
-        }
-        let (own, children) = (times(RUSAGE_SELF.rawValue), times(RUSAGE_CHILDREN.rawValue))
-        return [
-            ("used_cpu_sys", decimal(own.system, 6)), ("used_cpu_user", decimal(own.user, 6)),
-            ("used_cpu_sys_children", decimal(children.system, 6)),
-            ("used_cpu_user_children", decimal(children.user, 6)),
+        let times = [
+            ("", ProcessorTime(of: .process)), ("_children", ProcessorTime(of: .children)),
+            ("_main_thread", workers[0].processorTime),
         ]
+        return times.flatMap { suffix, time in
+            [
+                ("used_cpu_sys" + suffix, decimal(time.systemSeconds, 6)),
+                ("used_cpu_user" + suffix, decimal(time.userSeconds, 6)),
+            ]
+        }
     }
 
     private func commands() -> Fields {
@@ -407,11 +440,11 @@ struct InfoReport {
     }
 
     private func keyspace() -> Fields {
-        data.databases.filter { $0.keys > 0 }.map { database in
+        data.databases.filter { $0.value.keys > 0 }.sorted { $0.key < $1.key }.map { index, database in
             let ages = database.averageTTLs.filter { $0 > 0 }
             let mean = ages.isEmpty ? 0 : ages.reduce(0) { $0 + $1 / Int64(ages.count) }
             return (
-                "db\(database.index)",
+                "db\(index)",
                 "keys=\(database.keys),expires=\(database.volatile),avg_ttl=\(mean),"
                     + "keys_with_volatile_items=\(database.volatileHashes)"
             )

@@ -64,6 +64,6 @@ struct MemoryReport {
         used = startup + keyspace + clients + backlog + slowReplicas + unwrittenChanges
         resident = SystemMemory.residentByteCount
         peak = call.node.peakMemory.max(used, ordering: .relaxed).newValue
-        system = sysconf(Int32(_SC_PHYS_PAGES)) * SystemMemory.pageByteCount
+        system = SystemMemory.physicalByteCount
     }
 }

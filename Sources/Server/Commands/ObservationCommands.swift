@@ -131,14 +131,18 @@ enum ObservationCommands {
         "Returns the latest and the longest delay of each event.",
         arity: .exactly(2)
     ) { call throws(CommandError) in
+        let hasTotals = !call.followsRedis70
         askForEvents(call) { events, reply in
             reply.array(events.count)
             for (name, event) in events.sorted(by: { $0.key < $1.key }) {
-                reply.array(4)
+                reply.array(hasTotals ? 6 : 4)
                 reply.bulk(name)
                 reply.integer(event.samples.last?.unixSeconds ?? 0)
                 reply.integer(event.samples.last?.milliseconds ?? 0)
                 reply.integer(event.longest)
+                guard hasTotals else { continue }
+                reply.integer(event.sum)
+                reply.integer(event.count)
             }
         }
     }
@@ -271,6 +275,7 @@ enum ObservationCommands {
                     event.samples = (first.samples + second.samples).sorted { $0.unixSeconds < $1.unixSeconds }
                         .suffix(160)
                     event.longest = max(first.longest, second.longest)
+                    (event.sum, event.count) = (first.sum &+ second.sum, first.count + second.count)
                     return event
                 }
             }

@@ -242,28 +242,52 @@ enum ReplicationCommands {
         return true
     }
 
-    /// Sends an RDB file without keys, as for `redis-cli --functions-rdb`, and ends the connection. Replies with an
-    /// error instead if the client has not set `rdb-only`.
-    private static func sendFileWithoutKeys(_ call: Call) {
-        guard let replica = call.client.replica, replica.wantsOnlySnapshot else {
-            return call.reply.error("ERR Filtered replica requires rdb-only")
+    /// Sends an RDB file without keys. The changes follow, as for `redis-cli --replica`, unless the client has set
+    /// `rdb-only`, as for `redis-cli --functions-rdb`.
+    private static func sendFileWithoutKeys(_ call: Call, wantsPosition: Bool) {
+        guard let replica = call.client.replica else { return }
+        let (node, includesFunctions) = (call.node, replica.wantedContent == .functions)
+        guard !replica.wantsOnlySnapshot else {
+            fileWithoutKeys(includesFunctions: includesFunctions, node).withBytes { call.reply.append($0) }
+            call.client.obstacles.insert(.closing)
+            return
         }
+        // With PSYNC, the client would take itself for a complete copy.
+        guard !wantsPosition else { return call.reply.error("ERR Filtered replica requires rdb-only") }
+        replica.confirmsOffsets = false
+        let (id, ticket, log) = (call.client.id, call.leaveGap(), node.storage.changeLog)
+        let begin: @Sendable (Executor) -> Void = { executor in
+            var (offset, file): (Int64, [UInt8]) = (0, [])
+            executor.withPartitions(node.core.partitions.all) {
+                log.keep(executor)
+                log.selectAgain()
+                (offset, file) = (log.endOffset, fileWithoutKeys(includesFunctions: includesFunctions, node))
+                log.addReader(id, from: offset, worker: ticket.worker)
+            }
+            executor.handle(.answer(ticket, file))
+            executor.worker.beginFeeding(id, from: offset)
+        }
+        node.core.post(.perform(begin), to: ticket.worker)
+    }
+
+    /// Returns the file with its length before it.
+    private static func fileWithoutKeys(includesFunctions: Bool, _ node: Node) -> [UInt8] {
         var file: [UInt8] = []
         var encoder = RDBFileEncoder(version: .redis7, compresses: true, hasChecksum: true, facts: []) {
             file.append($0)
         }
-        for source in call.node.core.scripts.librarySources where replica.wantedContent == .functions {
+        for source in node.core.scripts.librarySources where includesFunctions {
             source.withBytes { encoder.write(library: $0) }
         }
         encoder.finish()
-        call.reply.append("$\(file.count)\r\n")
-        file.withBytes { call.reply.append($0) }
-        call.client.obstacles.insert(.closing)
+        return "$\(file.count)\r\n".utf8 + file
     }
 
     private static func requestSnapshot(for call: Call, wantsPosition: Bool) {
         let (client, worker) = (call.client, call.worker)
-        guard client.replica?.wantedContent == .everything else { return sendFileWithoutKeys(call) }
+        guard client.replica?.wantedContent == .everything else {
+            return sendFileWithoutKeys(call, wantsPosition: wantsPosition)
+        }
         call.node.log.notice("Replica \(client.address) asks for synchronization")
         call.node.replication.count(\.full)
         worker.requestSnapshot(for: client.id, wantsPosition: wantsPosition)

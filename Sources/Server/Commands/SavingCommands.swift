@@ -20,7 +20,7 @@ enum SavingCommands {
     ) { call throws(CommandError) in
         // Only this client waits for the end of the save.
         let (ticket, core) = (call.leaveGap(), call.executor.core)
-        let isStarted = call.node.storage.saver.start(call.configuration, now: call.now) { isSaved in
+        let isStarted = call.node.storage.saver.start(call.configuration, now: call.executor.now) { isSaved in
             core.post(.answer(ticket, Array((isSaved ? "+OK\r\n" : "-ERR\r\n").utf8)), to: ticket.worker)
         }
         if !isStarted {
@@ -45,7 +45,7 @@ enum SavingCommands {
         if call.executor.isInTransaction, call.node.storage.saver.status.startTime == nil {
             call.node.storage.saver.schedule()
             call.reply.simple("Background saving scheduled")
-        } else if call.node.storage.saver.start(call.configuration, now: call.now) {
+        } else if call.node.storage.saver.start(call.configuration, now: call.executor.now) {
             call.reply.simple("Background saving started")
         } else if call.node.storage.saver.status.startTime != nil
             || call.node.replication.isSendingSnapshot && !schedules
@@ -80,7 +80,7 @@ enum SavingCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        call.reply.integer(call.node.storage.saver.status.lastSaveTime / 1000)
+        call.reply.integer(Clock.unixMilliseconds(ofSteady: call.node.storage.saver.status.lastSaveTime) / 1000)
     }
 
     static let bgrewriteaof = Command(

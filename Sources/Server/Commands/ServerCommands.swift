@@ -20,7 +20,7 @@ enum ServerCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        let now = Clock.unixMicroseconds()
+        let now = call.executor.timeForClient()
         call.reply.array(2)
         call.reply.bulk(now / 1_000_000)
         call.reply.bulk(now % 1_000_000)
@@ -235,7 +235,13 @@ enum ServerCommands {
             ("rss-overhead.ratio", Double(memory.resident) / Double(max(1, memory.allocatorResident))),
             ("fragmentation", Double(memory.resident) / Double(max(1, memory.used))),
         ]
-        call.reply.map(numbers.count + ratios.count)
+        var tables: [Int: Int] = [:]
+        for keyspace in call.keyspaces {
+            for database in keyspace.usedDatabases where keyspace.count(in: database) > 0 {
+                tables[database, default: 0] += keyspace.bucketByteCount(of: database)
+            }
+        }
+        call.reply.map(numbers.count + ratios.count + tables.count)
         for (name, value) in numbers {
             call.reply.bulk(name)
             call.reply.integer(value)
@@ -243,6 +249,14 @@ enum ServerCommands {
         for (name, value) in ratios {
             call.reply.bulk(name)
             call.reply.double(value)
+        }
+        for (database, byteCount) in tables.sorted(by: <) {
+            call.reply.bulk("db.\(database)")
+            call.reply.map(2)
+            call.reply.bulk("overhead.hashtable.main")
+            call.reply.integer(byteCount)
+            call.reply.bulk("overhead.hashtable.expires")
+            call.reply.integer(0)  // An entry contains its expiry.
         }
     }
 }

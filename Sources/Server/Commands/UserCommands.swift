@@ -43,7 +43,7 @@ enum UserCommands {
         let context = RuleContext(call.node.core.table, call.configuration)
         do throws(Refusal) {
             try call.node.users.withLock { users throws(Refusal) in try users.change(name, by: rules, context) }
-            updateClients(call) { $0.ok() }
+            updateClients(of: [name], call) { $0.ok() }
         } catch {
             call.reply.error("ERR " + error.reason)
         }
@@ -64,7 +64,7 @@ enum UserCommands {
         let names = call.arguments.from(2).arrays
         guard !names.contains(User.defaultName) else { throw .text("ERR The 'default' user cannot be removed") }
         let count = call.node.users.withLock { users in names.count { users.remove($0) } }
-        updateClients(call) { $0.integer(count) }
+        updateClients(of: names, call) { $0.integer(count) }
     }
 
     static let load = Command(
@@ -80,7 +80,7 @@ enum UserCommands {
         try requireFile(call)
         do throws(Refusal) {
             try call.node.loadUsers(call.configuration)
-            updateClients(call) { $0.ok() }
+            updateClients(of: nil, call) { $0.ok() }
         } catch {
             call.reply.error("ERR " + error.reason)
         }
@@ -108,10 +108,10 @@ enum UserCommands {
     }
 
     /// Replies when the clients of all workers have their new rights.
-    private static func updateClients(_ call: Call, _ write: @escaping (ReplyBuffer) -> Void) {
+    private static func updateClients(of users: [[UInt8]]?, _ call: Call, _ write: @escaping (ReplyBuffer) -> Void) {
         let caller = call.session.id
         call.askWorkers(pausesTransaction: true) {
-            $0.usersDidChange(by: caller)
+            $0.usersDidChange(users, by: caller)
         } _: { _, reply in
             write(reply)
         }
@@ -277,16 +277,16 @@ enum UserCommands {
         reply.pairs([("reason", Array(event.reason.utf8)), ("context", Array(event.context.rawValue.utf8))])
         reply.pairs([("object", event.object), ("username", event.userName)])
         reply.bulk("age-seconds")
-        reply.double(Double(max(0, call.now - entry.updatedAt)) / 1000)
+        reply.double(Double(max(0, call.executor.now - entry.updatedAt)) / 1000)
         reply.bulk("client-info")
         reply.bulk(entry.client)
         guard !call.followsRedis70 else { return }
         reply.bulk("entry-id")
         reply.integer(entry.id)
         reply.bulk("timestamp-created")
-        reply.integer(entry.createdAt)
+        reply.integer(Clock.unixMilliseconds(ofSteady: entry.createdAt))
         reply.bulk("timestamp-last-updated")
-        reply.integer(entry.updatedAt)
+        reply.integer(Clock.unixMilliseconds(ofSteady: entry.updatedAt))
     }
 
     static let genPass = Command(

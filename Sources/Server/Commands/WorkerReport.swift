@@ -5,11 +5,10 @@ internal import Engine
 internal import Protocol
 
 struct WorkerReport: Sendable {
-    let clientCount: Int
-    let blockedCount: Int
-    let subscriberCount: Int
+    let clients: ClientCensus.Counts
     let trackerCount: Int
-    let watchingCount: Int
+    let localKeyCount: Int
+    let unfinishedExpiryCount: Int
     let deadlineCount: Int
     let largestInput: Int
     let largestOutput: Int
@@ -23,20 +22,19 @@ struct WorkerReport: Sendable {
     let maintenanceSlices: LatencyHistogram
     let counters: ConnectionCounters
     let rates: Rates
+    let processorTime: ProcessorTime
     let defragmentationEffort: Int
     let currentDefragmentation: Int64
     let totalDefragmentation: Int64
 
     init(_ worker: Worker, withHistograms: Bool) {
-        let (clients, executor, clock) = (worker.clients.values, worker.executor, Clock.monotonicNanoseconds())
-        clientCount = clients.count { $0.replica == nil }
-        blockedCount = clients.count(where: \.isBlocked)
-        subscriberCount = clients.count(where: \.isSubscriber)
-        trackerCount = executor.trackerCount
-        watchingCount = clients.count { !$0.watches.isEmpty }
-        deadlineCount = executor.deadlineCount
-        largestInput = clients.map(\.input.allocatedByteCount).max() ?? 0
-        largestOutput = clients.map(\.outputMemoryByteCount).max() ?? 0
+        let (executor, clock) = (worker.executor, Clock.monotonicNanoseconds())
+        worker.updateCensus()
+        clients = worker.census.counts
+        (largestInput, largestOutput) = (worker.census.largestInput, worker.census.largestOutput)
+        (trackerCount, deadlineCount) = (executor.trackerCount, executor.deadlineCount)
+        (localKeyCount, unfinishedExpiryCount) = (executor.localKeyCount, executor.statistics.unfinishedExpiryCount)
+        processorTime = ProcessorTime(of: .thread)
         (hits, misses, changes) = (executor.call.hitCount, executor.call.missCount, executor.call.changeCount)
         luaBytes = executor.luaBytes
         statistics = executor.statistics.snapshot

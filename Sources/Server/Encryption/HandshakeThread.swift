@@ -22,7 +22,7 @@ final class HandshakeThread: @unchecked Sendable {
 
     private let credentials: CredentialStore
     private let log: Log
-    private let poller = Poller()
+    private let poller: Poller
     private let mailbox: Mailbox<Handshake>
     /// Tokens increase, so the smallest one belongs to the oldest handshake.
     private var handshakes: [Poller.Token: Handshake] = [:]
@@ -34,7 +34,8 @@ final class HandshakeThread: @unchecked Sendable {
     /// Starts the thread. Returns nil if the system refuses.
     init?(_ credentials: CredentialStore, log: Log) {
         (self.credentials, self.log) = (credentials, log)
-        let poller = poller
+        guard let poller = Poller() else { return nil }
+        self.poller = poller
         mailbox = Mailbox { poller.wake() }
         guard Thread.tryStart("tls-handshake", { [self] in run() }) else { return nil }
     }

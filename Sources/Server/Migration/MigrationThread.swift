@@ -22,7 +22,7 @@ final class MigrationThread: @unchecked Sendable {
     private static let mostConnections = 64
 
     private let mailbox: Mailbox<Order>
-    private let poller = Poller()
+    private let poller = Poller.needed()
     private var mail: [Order] = []
     private var connections: [Poller.Token: TargetConnection] = [:]
     private var lastToken: Poller.Token = 0

@@ -31,23 +31,24 @@ final class SlotExport: Sendable {
     let isRecording = Atomic<Bool>(false)
     private let request: SlotExportRequest
     private let migrations: SlotMigrations
-    private let poller: Poller
+    /// Nil if the process had no free descriptors.
+    private let poller: Poller?
 
     init(_ migration: SlotMigration, _ request: SlotExportRequest, _ migrations: SlotMigrations) {
         (self.migration, self.request, self.migrations) = (migration, request, migrations)
         let poller = Poller()
         self.poller = poller
-        events = Mailbox { poller.wake() }
+        events = Mailbox { poller?.wake() }
     }
 
     /// Returns false, and fails the migration, if no thread can be started.
     func start() -> Bool {
-        let isStarted = Thread.tryStart("slot-export") { [self] in run() }
+        let isStarted = poller.map { poller in Thread.tryStart("slot-export") { [self] in run(poller) } } ?? false
         if !isStarted { migration.move(to: .failed, "Unable to start a thread") }
         return isStarted
     }
 
-    private func run() {
+    private func run(_ poller: Poller) {
         migrations.log.notice("\(migration.description): begins. The target is node \(request.target)")
         do throws(SlotMigrationFailure) {
             let conversation = SlotExportConversation(self, try connect(), migrations)

@@ -23,7 +23,7 @@ final class SlotExportConversation {
     private var selectedDatabase: Int?
     /// Whether a worker was asked to pause all writes.
     private var hasAskedForPause = false
-    /// When this thread gives up and ends the pause, in Unix milliseconds.
+    /// When this thread gives up and ends the pause, in steady milliseconds.
     private var pauseEnd = Int64.max
     private var handOver = HandOver.notBegun
     private var lastAcknowledgement: Int64 = 0
@@ -57,7 +57,7 @@ final class SlotExportConversation {
             for event in batch { try handle(event) }
             batch.removeAll(keepingCapacity: true)
             for message in try connection.receive() { try handle(message) }
-            try advance(at: Clock.unixMilliseconds())
+            try advance(at: Clock.steadyMilliseconds())
             if snapshot == nil { connection.flush() }
             noteUnsentChanges()
             guard events.prepareToSleep() else { continue }
@@ -204,7 +204,7 @@ final class SlotExportConversation {
 
     private func sendGrant(offer: SlotTransfer?) {
         guard let offer else {
-            (handOver, pauseEnd) = (.granted, max(pauseEnd, Clock.unixMilliseconds() + Self.longestClaim))
+            (handOver, pauseEnd) = (.granted, max(pauseEnd, Clock.steadyMilliseconds() + Self.longestClaim))
             return connection.queue(.ownershipGrant)
         }
         handOver = .offered
@@ -241,7 +241,7 @@ final class SlotExportConversation {
             migration.move(to: .sendsChanges)
         case .writesArePaused:
             let limit = Int64(min(configuration.clusterManualFailoverTimeoutMilliseconds, 1 << 40)) * 2
-            (pauseEnd, pauseStart) = (Clock.unixMilliseconds() + limit, Clock.monotonicNanoseconds())
+            (pauseEnd, pauseStart) = (Clock.steadyMilliseconds() + limit, Clock.monotonicNanoseconds())
             migration.move(to: .isPaused)
             connection.queue(.pause)
         case .ownershipIsGranted(let offer): sendGrant(offer: offer)

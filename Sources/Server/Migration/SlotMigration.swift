@@ -22,7 +22,7 @@ internal import Synchronization
 
 /// Thread: any.
 final class SlotMigration: Sendable {
-    /// The present state of a migration. Times are Unix milliseconds.
+    /// The present state of a migration. Times are steady milliseconds.
     struct Progress: Sendable {
         var state: SlotMigrationState
         /// The reason of a failure.
@@ -44,7 +44,7 @@ final class SlotMigration: Sendable {
     /// `source` and `target` are nil on a replica of the target.
     let source: NodeID?
     let target: NodeID?
-    let createdAt = Clock.unixMilliseconds()
+    let createdAt = Clock.steadyMilliseconds()
     private let state: Mutex<Progress>
 
     init(
@@ -77,7 +77,7 @@ final class SlotMigration: Sendable {
     /// - Returns: whether it was changed.
     @discardableResult
     func move(to next: SlotMigrationState, _ message: String = "") -> Bool {
-        let now = Clock.unixMilliseconds()
+        let now = Clock.steadyMilliseconds()
         return state.withLock { progress in
             guard !progress.state.isFinal, progress.state != next else { return false }
             (progress.state, progress.message, progress.updatedAt) = (next, message, now)
@@ -90,7 +90,7 @@ final class SlotMigration: Sendable {
     ///
     /// - Returns: the worker that must clean up; nil if nothing was changed.
     func abandon(_ message: String, evenIfGranted: Bool) -> Int? {
-        let now = Clock.unixMilliseconds()
+        let now = Clock.steadyMilliseconds()
         return state.withLock { progress in
             guard !progress.state.isFinal, progress.state != .cleansUp, evenIfGranted || progress.state != .isGranted,
                 let importer = progress.importer
@@ -101,7 +101,7 @@ final class SlotMigration: Sendable {
     }
 
     func noteSignOfLife() {
-        let now = Clock.unixMilliseconds()
+        let now = Clock.steadyMilliseconds()
         state.withLock { $0.heardAt = now }
     }
 
@@ -124,9 +124,9 @@ final class SlotMigration: Sendable {
         write("operation", isExport ? "EXPORT" : "IMPORT")
         write("slot_ranges", ranges.description)
         for (name, id) in nodes { write(name, id.description) }
-        write("create_time", createdAt / 1000)
-        write("last_update_time", progress.updatedAt / 1000)
-        write("last_ack_time", progress.heardAt / 1000)
+        write("create_time", Clock.unixMilliseconds(ofSteady: createdAt) / 1000)
+        write("last_update_time", Clock.unixMilliseconds(ofSteady: progress.updatedAt) / 1000)
+        write("last_ack_time", Clock.unixMilliseconds(ofSteady: progress.heardAt) / 1000)
         write("state", progress.state.rawValue)
         write("message", progress.message)
         write("cow_size", Int64(progress.copiedByteCount))

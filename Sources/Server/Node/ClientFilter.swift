@@ -61,7 +61,7 @@ struct ClientFilter: Sendable {
     }
 
     private static func condition(_ option: String, _ value: Bytes, _ call: Call) throws(ParsingError) -> Condition {
-        let (now, caller) = (call.now, call.session.id)
+        let (now, caller) = (call.executor.now, call.session.id)
         switch option {
         case "SKIPME":
             guard value.isWord("yes") || value.isWord("no") else { throw .syntax }

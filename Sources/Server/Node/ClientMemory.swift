@@ -34,6 +34,7 @@ extension Worker {
     /// Recounts the memory of a client, and may evict clients. Call this wherever the memory may have changed.
     @inline(__always)
     func noteMemory(of client: Client) {
+        census.noteActivity(of: client)
         if client.memoryByteCount != client.countedByteCount, !client.isClosed { recountMemory(of: client) }
     }
 
@@ -61,10 +62,14 @@ extension Worker {
                 return core.post(.perform { $0.worker.checkClientMemory() }, to: other.index)
             }
             guard let client = candidates.popLast() else { return core.memory.setClientLimit(.max) }
-            node.log.notice("Evicting client: \(client.description(for: node.log))")
-            counters.evicted += 1
+            noteEviction(of: client)
             kill(client)
         }
+    }
+
+    func noteEviction(of client: Client) {
+        node.log.notice("Evicting client: \(client.description(for: node.log))")
+        counters.evicted += 1
     }
 
     private var largestClass: Int { largestClientClass.load(ordering: .relaxed) }

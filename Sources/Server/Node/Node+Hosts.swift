@@ -27,7 +27,7 @@ extension Node: StorageHost {
             peer: nowhere,
             local: nowhere,
             isUnixSocket: false,
-            now: Clock.unixMilliseconds(),
+            now: Clock.steadyMilliseconds(),
             isAuthenticated: true
         )
         session.isClosed = true

@@ -79,7 +79,8 @@ extension Node {
     func raiseFileLimit(for clients: Int) -> Bool {
         var limit = rlimit()
         let wanted = rlim_t(clamping: clients) + rlim_t(Self.reservedFiles)
-        guard unsafe getrlimit(__rlimit_resource_t(7), &limit) == 0 else { return false }
+        // If the limit is unknown, `accept` shows it.
+        guard unsafe getrlimit(__rlimit_resource_t(7), &limit) == 0 else { return true }
         guard limit.rlim_cur < wanted else { return true }
         var raised = rlimit(rlim_cur: wanted, rlim_max: max(limit.rlim_max, wanted))
         if unsafe setrlimit(__rlimit_resource_t(7), &raised) == 0 { return true }
@@ -92,7 +93,7 @@ extension Node {
     /// The number of clients that the current limit of open files allows. It may be negative.
     var mostClients: Int {
         var limit = rlimit()
-        unsafe getrlimit(__rlimit_resource_t(7), &limit)
+        guard unsafe getrlimit(__rlimit_resource_t(7), &limit) == 0 else { return .max }
         return Int(clamping: limit.rlim_cur) - Self.reservedFiles
     }
 }

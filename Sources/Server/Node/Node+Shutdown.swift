@@ -14,7 +14,7 @@ struct PlannedShutdown: Sendable {
     /// Distinguishes this shutdown from an aborted one whose messages may still arrive.
     let id = UInt64.random(in: .min ... .max)
     let options: ShutdownOptions
-    /// When the shutdown stops waiting for replicas, in Unix milliseconds.
+    /// When the shutdown stops waiting for replicas, in steady milliseconds.
     let deadline: Int64
     /// The clients that have sent SHUTDOWN. They get a reply only if the process goes on.
     var clients: [Ticket]

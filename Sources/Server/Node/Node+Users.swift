@@ -51,9 +51,13 @@ extension Worker {
     }
 
     /// Limits or closes the clients whose users have changed. The client `caller` gets its reply first.
-    func usersDidChange(by caller: Int64) {
+    ///
+    /// - Parameter names: the users that may have changed; nil for all.
+    func usersDidChange(_ names: [[UInt8]]?, by caller: Int64) {
         let users = node.users.withLock { $0 }
-        for client in clients.values where !executor.renewUser(of: client, from: users) {
+        updateCensus()
+        let concerned = names.map { $0.flatMap(census.clients).compactMap { clients[$0] } } ?? Array(clients.values)
+        for client in concerned where !executor.renewUser(of: client, from: users) {
             if client.id == caller { client.obstacles.insert(.closing) } else { close(client) }
         }
     }

@@ -20,7 +20,7 @@ final class Node: @unchecked Sendable {
     let oomScore: OOMScore
     let stallReporter = StallReporter()
     private let title: ProcessTitle?
-    let startedAt = Clock.unixMilliseconds()
+    let startedAt = Clock.steadyMilliseconds()
     /// 40 hexadecimal digits, new at every start.
     let runID: String
     let core: Core
@@ -79,7 +79,7 @@ final class Node: @unchecked Sendable {
         runID = randomID()
 
         let renamed = configuration.renamedCommands.map { ($0.from, $0.to) }
-        let pollers = (0..<configuration.workerCount).map { _ in Poller() }
+        let pollers = (0..<configuration.workerCount).map { _ in Poller.needed() }
         core = Core(
             table: CommandTable(families: families, renamings: renamed),
             ticks: .calibrated(),
@@ -117,7 +117,7 @@ final class Node: @unchecked Sendable {
         for keyspace in executor.call.keyspaces { keyspace.apply(configuration) }
         executor.setKeyEvents(configuration.keyspaceEvents)
         executor.setImportMode(configuration.isImportModeOn)
-        core.hotKeys.adopt(configuration, at: Clock.unixMilliseconds())
+        core.hotKeys.adopt(configuration, at: Clock.steadyMilliseconds())
         executor.limitTracking(to: configuration.trackingTableMaxKeys)
         applyMemoryLimit(configuration, executor)
         cluster?.configurationDidChange(configuration)

@@ -90,6 +90,7 @@ extension Worker {
             return
         }
         clients[client.id] = client
+        census.noteActivity(of: client)
         node.clientWorkers.withLock { $0[client.id] = index }
         if let tls = transport.tls {
             authenticate(client, byCertificateOf: tls)
@@ -172,6 +173,7 @@ extension Worker {
         client.isReadable = count == wanted || client.isPeerClosed || client.hasSentUrgentData
         client.receivedByteCount &+= Int64(count)
         counters.receivedBytes &+= Int64(count)
+        counters.readCount &+= 1
         client.lastInteraction = executor.now
     }
 
@@ -215,6 +217,7 @@ extension Worker {
     }
 
     private func finish(_ client: Client, _ interruption: Interruption?) {
+        census.noteActivity(of: client)
         if executor.hasRecordedInRun { client.changeOffset = node.storage.changeLog.endOffset }
         sendReplies(to: client, mayWait: hasMoreEvents && interruption == nil)
         pushDeferred(to: client)
@@ -265,6 +268,7 @@ extension Worker {
             return core.post(.perform { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }, to: index)
         }
         client.isClosed = true
+        census.noteActivity(of: client)
         if client.waitsForConfirmation { node.storage.confirmationWaits.remove(client.id) }
         executor.abandon(client)
         clients[client.id] = nil

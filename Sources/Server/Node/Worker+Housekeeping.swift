@@ -19,7 +19,7 @@ struct Housekeeping {
     /// Whether partitions of long commands have memory to free.
     var areWorkspacesUnfinished = false
     var nextTick: Int64 = 0
-    /// When the next work is due, in Unix milliseconds.
+    /// When the next work is due, in steady milliseconds.
     var nextTime: Int64 = 0
     var defragmenter = Defragmenter()
     var defragmenting = PartitionSet.none
@@ -29,8 +29,10 @@ struct Housekeeping {
     var lastSecond: Int64 = 0
     /// The bytes that the worker had received at the last slice of a snapshot.
     var receivedBytes: Int64 = 0
-    /// When the present turn began, in Unix microseconds.
+    /// When the present turn began, in steady microseconds.
     var turnStart: Int64 = 0
+    /// The processor's counter at that time.
+    var turnStartTicks: UInt64 = 0
 
     init(worker: Int, of core: Core) {
         partitions = Array(stride(from: worker, to: core.partitions.count, by: core.workerCount))
@@ -55,7 +57,10 @@ extension Worker {
         executor.expireLocalKeys()
         executor.sweepScripts()
         if index == 0 {
+            // The pause outlasts the next tick, which may be late.
+            node.storage.appendOnlyFile.slowDownWrites(until: housekeeping.nextTick + 50, executor)
             executor.endDuePauses()
+            core.memory.noteKeys()
             node.encryption.credentials.reloadIfDue(configuration.tls, log: node.log)
             maintainWorkspaces()
             node.storage.confirmationWaits.answer(now: executor.now)
@@ -80,6 +85,7 @@ extension Worker {
             decideDefragmentation()
         }
         checkClientMemory()
+        updateCensus()
         rates.note(commands: executor.statistics.total, counters, at: executor.now)
     }
 
@@ -113,7 +119,7 @@ extension Worker {
     /// Maintenance may take as long as the turn before it. So it keeps up with commands that cause a lot of it, and
     /// hardly delays short ones.
     private func continueMaintenance() -> Bool {
-        let start = Clock.unixMicroseconds()
+        let start = Clock.steadyMicroseconds()
         let time = start..<start + min(10_000, max(0, start - housekeeping.turnStart))
         var hasWorked = false
         repeat {
@@ -121,7 +127,7 @@ extension Worker {
             for partition in housekeeping.partitions
             where housekeeping.unfinished.contains(partition) && maintain(partition) {
                 hasWorked = true
-                guard time.contains(Clock.unixMicroseconds()) else { return !housekeeping.unfinished.isEmpty }
+                guard time.contains(Clock.steadyMicroseconds()) else { return !housekeeping.unfinished.isEmpty }
             }
         } while hasWorked
         // The other partitions are locked. No message reports when they are free.
@@ -144,7 +150,8 @@ extension Worker {
 
     private func closeIdleClients() {
         let limit = configuration.timeoutSeconds
-        for client in Array(clients.values) {
+        updateCensus()
+        for client in limit > 0 ? Array(clients.values) : census.clientsWithBuffers {
             if client.hasOutput { checkOutputLimit(client) }
             guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
                 !client.isSubscriber, client.suspension == nil,
@@ -160,10 +167,12 @@ extension Worker {
     /// Measures the memory that neither partitions nor clients have counted. This is the base overhead of the process.
     ///
     /// Changes that wait for replicas or for the append-only file do not count. Each eviction adds such a change, so
-    /// counting them would cause more evictions.
+    /// counting them would cause more evictions. Messages on their way to workers or nodes do not count either.
     private func measureMemory() {
         let (log, file) = (node.storage.changeLog.memory, node.storage.appendOnlyFile.bufferedByteCount)
         var (counted, keys) = (core.memory.clientBytes + log.backlog + log.slowReplicas + file, 0)
+        counted += core.inboxes.reduce(0) { $0 + $1.byteCount }
+        counted += node.cluster.map { $0.unsentByteCount + $0.mailbox.byteCount } ?? 0
         for partition in 0..<core.partitions.count {
             let isFree = executor.tryWithPartitions(.only(partition)) {
                 let keyspace = executor.call.keyspace(ofSlot: partition)
@@ -210,7 +219,7 @@ extension Worker {
 
     /// Does a slice of the defragmentation pass if one is due.
     ///
-    /// - Returns: the time of the next call, in Unix milliseconds.
+    /// - Returns: the time of the next call, in steady milliseconds.
     private func defragment() -> Int64 {
         guard !housekeeping.defragmenting.isEmpty else { return .max }
         let start = Clock.monotonicNanoseconds()
@@ -247,14 +256,17 @@ extension Worker {
 
     /// Adopts another configuration.
     func configurationDidChange(_ configuration: Configuration) {
+        let permission = self.configuration.debugCommandPermission
         self.configuration = configuration
         executor.settings = ExecutionSettings(configuration, core.ticks)
         executor.payloadRules = node.storage.readingRules(configuration)
         executor.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
         housekeeping.defragmenter.policy = DefragmentationPolicy(configuration, workerCount: core.workerCount)
         mayHoldReplies = configuration.savesEachChange || configuration.replicaWriteQuorum > 0
-        for client in clients.values {
-            client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
+        if configuration.debugCommandPermission != permission {
+            for client in clients.values {
+                client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
+            }
         }
         checkClientMemory()
     }

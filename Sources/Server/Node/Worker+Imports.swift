@@ -156,7 +156,7 @@ extension Worker {
     /// Tells each source that this node is still alive, and ends migrations whose source is silent. Called once per
     /// second.
     func checkImports() {
-        for client in Array(clients.values) {
+        for client in clients.values.filter(\.sendsChanges) {
             guard let migration = client.slotImport?.migration else { continue }
             if migration.hasEnded {
                 close(client)

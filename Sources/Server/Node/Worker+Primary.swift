@@ -68,6 +68,7 @@ extension Worker {
         client.primaryLink = stream.link
         stream.received.withBytes { client.input.append($0) }
         clients[client.id] = client
+        census.noteActivity(of: client)
         primary = client
         return client
     }

@@ -94,6 +94,10 @@ extension Worker {
     func session(_ id: Int64) -> Session? { clients[id] }
 
     func publishOnBus(_ publication: Publication, sharded: Bool) {
-        node.cluster?.tell { $0.state.publish(publication, sharded: sharded, at: $0.now) }
+        node.cluster?.tell(byteCount: publication.channel.count + publication.message.count) {
+            $0.state.publish(publication, sharded: sharded, at: $0.now)
+        }
     }
+
+    var isBusCongested: Bool { node.cluster.map { $0.mailbox.isCrowded || $0.hasLaggingLink } ?? false }
 }

@@ -40,6 +40,7 @@ extension Worker {
                 replica.offset += Int64(count)
                 client.sentByteCount += Int64(count)
                 counters.sentBytes += Int64(count)
+                counters.writeCount += 1
                 node.replication.sentBytes.add(count, ordering: .relaxed)
             }
         }
@@ -122,7 +123,8 @@ extension Worker {
 
     /// Handles the confirmation of an offset.
     func replicaDidConfirm(_ client: Client, offset: Int64, syncedOffset: Int64?) {
-        guard let replica = client.replica else { return }
+        // A client that has not received the keys is no copy of them.
+        guard let replica = client.replica, replica.wantedContent == .everything else { return }
         guard replica.phase == .loads || replica.phase == .online else {
             return replica.earlyConfirmation = (offset, syncedOffset)
         }

@@ -19,8 +19,10 @@ extension Worker {
             return close(client)
         }
         if exceedsOutputLimit(to: client) {
+            let settings = executor.settings
+            let isEvicted = reply.hasOverflowed && settings.replyByteLimit(of: client) < settings.outputByteLimit
             reply.clear(keeping: 0)  // Frees the buffer, because such a large reply is rare.
-            noteOutputLimit(client)
+            if isEvicted { noteEviction(of: client) } else { noteOutputLimit(client) }
             return close(client)
         }
         client.keepPushes()
@@ -113,6 +115,7 @@ extension Worker {
                 return count < 0 && errno == EAGAIN ? 0 : nil
             }
             counters.sentBytes &+= Int64(count)
+            counters.writeCount &+= 1
             client.sentByteCount &+= Int64(count)
             // Confirmations to another node do not prove that it is alive.
             if !client.sendsChanges { client.lastInteraction = executor.now }

@@ -3,6 +3,7 @@
 // A worker reads and answers the commands of its clients, and runs most of them itself. Other threads reach these
 // clients by sending messages to the worker.
 
+internal import CSystem
 internal import Commands
 internal import Configuration
 internal import Engine
@@ -23,6 +24,8 @@ final class Worker: @unchecked Sendable {
     var configuration: Configuration
 
     var clients: [Int64: Client] = [:]
+    /// Read it only after `updateCensus`.
+    var census = ClientCensus()
     /// Clients that are served in the next turn without a new event.
     var ready: [Client] = []
     /// The ready clients that the present turn has not served yet. The next one is the last.
@@ -39,7 +42,7 @@ final class Worker: @unchecked Sendable {
     var importsOfPrimary: [SlotMigration] = []
     /// Whether the primary has asked for this node's offset.
     var mustConfirmOffset = false
-    /// When the log last reported a failed change, in Unix seconds.
+    /// When the log last reported a failed change, in steady seconds.
     var failedChangeSecond: Int64 = 0
     /// The number of failed changes in that second.
     var failedChangeCount = 0
@@ -121,6 +124,8 @@ final class Worker: @unchecked Sendable {
 
     @inline(__always)
     func waitForEvents(milliseconds: Int32) {
+        counters.turnCount &+= 1
+        counters.busyTicks &+= Int64(truncatingIfNeeded: apus_ticks().since(housekeeping.turnStartTicks))
         events = 0..<poller.wait(milliseconds: milliseconds)
         inbox.didWake()
         updateClock()
@@ -137,11 +142,10 @@ final class Worker: @unchecked Sendable {
     var hasMoreEvents: Bool { !events.isEmpty }
 
     private func updateClock() {
-        housekeeping.turnStart = Clock.unixMicroseconds()
-        let now = housekeeping.turnStart / 1000
-        // If the clock was set back, the next tick would be too late.
-        if now < executor.now { (housekeeping.nextTick, housekeeping.nextTime) = (0, 0) }
-        executor.now = now
+        housekeeping.turnStartTicks = apus_ticks()
+        housekeeping.turnStart = Clock.steadyMicroseconds()
+        executor.now = housekeeping.turnStart / 1000
+        executor.clockSkew = Clock.unixMilliseconds() - executor.now
     }
 
     private func timeToSleep() -> Int32 {
@@ -164,7 +168,10 @@ final class Worker: @unchecked Sendable {
             inbox.takeAll(swapping: &mail)
             if mail.count > 1 { mail.reverse() }
         }
-        while let message = mail.popLast() { handle(message) }
+        while let message = mail.popLast() {
+            handle(message)
+            if mail.isEmpty { Mailbox.trim(&mail) }
+        }
         if core.conditions.version != resumedVersion { conditionsDidChange() }
     }
 
@@ -189,9 +196,19 @@ final class Worker: @unchecked Sendable {
         executor.learnConditions()  // An idle worker would otherwise join a snapshot only at its next tick.
         if core.isClusterEnabled {
             executor.endLostSubscriptions()
-            for client in clients.values where client.waitsForKeys { executor.redirectWait(of: client) }
+            updateCensus()
+            if census.counts.blocked > 0 {
+                for client in clients.values where client.waitsForKeys { executor.redirectWait(of: client) }
+            }
         }
         executor.resumeAfterChangedConditions()
+    }
+
+    func updateCensus() {
+        // The running client is noted only at the end of its run.
+        let running = executor.session.flatMap { clients[$0.id] }
+        if let running { census.noteActivity(of: running) }
+        census.update()
     }
 
     private func continueReady() {
@@ -209,12 +226,14 @@ final class Worker: @unchecked Sendable {
 
 extension Worker: ExecutorHost {
     var unixMicroseconds: Int64 { Clock.unixMicroseconds() }
+    var steadyMilliseconds: Int64 { Clock.steadyMilliseconds() }
     var bootMilliseconds: Int64 { Clock.bootMilliseconds() }
     var monotonicNanoseconds: Int64 { Clock.monotonicNanoseconds() }
 
     func resume(_ session: Session, with reply: ReplyBuffer?) {
         let client = unsafe unsafeDowncast(session, to: Client.self)
         guard !client.isClosed else { return }
+        census.noteActivity(of: client)
         guard let reply else { return makeReady(client) }
         guard !client.obstacles.contains(.killed) else { return close(client) }
         // A write that began before the disk failed must not be confirmed with `appendfsync always`.
@@ -259,4 +278,10 @@ struct ConnectionCounters: Sendable {
     var outputLimitDisconnections: Int64 = 0
     var queryLimitDisconnections: Int64 = 0
     var evicted: Int64 = 0
+    /// The system calls that have received or sent bytes.
+    var readCount: Int64 = 0
+    var writeCount: Int64 = 0
+    /// The turns of the event loop, and their time without sleep.
+    var turnCount: Int64 = 0
+    var busyTicks: Int64 = 0
 }

@@ -68,7 +68,7 @@ extension AppendOnlyFile {
             let now = Clock.monotonicNanoseconds()
             let policy = policy.withLock { $0 }
             syncIfDue(now, policy)
-            storage.confirmationWaits.answer(now: Clock.unixMilliseconds())
+            storage.confirmationWaits.answer(now: Clock.steadyMilliseconds())
             let isUnsynced = disk.file >= 0 && needsSync(policy)
             if disk.gatheringTime > 0 {
                 sleep(nanoseconds: disk.gatheringTime)
@@ -216,7 +216,8 @@ extension AppendOnlyFile {
         if disk.file >= 0 { close(disk.file) }
         (disk.file, disk.size, disk.sequence) = (file, Int(lseek(file, 0, SEEK_END)), part.sequence)
         disk.hasTornEnd = false
-        try saveManifest()
+        // A server must be able to start on a full disk.
+        if isNew { try saveManifest() }
     }
 
     /// Writes the manifest, unless the base of the present parts does not exist yet.
@@ -227,7 +228,7 @@ extension AppendOnlyFile {
     }
 
     private func endRewrite(_ base: AOFManifest.Part, _ result: Result<Int, SystemError>) throws(SystemError) {
-        let now = Clock.unixMilliseconds()
+        let now = Clock.steadyMilliseconds()
         if case .success = result {
             // A rewrite while the log is off has no part of its own. It replaces all parts.
             let first = disk.firstPartOfRewrite ?? AOFManifest.Part(name: "", sequence: .max)

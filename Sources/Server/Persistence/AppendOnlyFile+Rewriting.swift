@@ -17,7 +17,7 @@ extension AppendOnlyFile {
         let isFree = status.withLock { status in
             // The disk thread may not have added the file of the last rewrite to the manifest yet.
             guard status.rewriteStart == nil else { return false }
-            (status.rewriteStart, status.isRewriteScheduled) = (Clock.unixMilliseconds(), false)
+            (status.rewriteStart, status.isRewriteScheduled) = (Clock.steadyMilliseconds(), false)
             status.needsFirstBase = false
             return true
         }

@@ -8,6 +8,7 @@ internal import Commands
 internal import Configuration
 internal import Engine
 internal import Glibc
+internal import Keyspace
 internal import Persistence
 internal import Protocol
 internal import Synchronization
@@ -59,7 +60,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     private let isDiskThreadStarted = Atomic<Bool>(false)
     /// Whether the disk thread has carried out `finish`.
     let isFinished = Atomic<Bool>(false)
-    let poller = Poller()
+    let poller = Poller.needed()
     let policy: Mutex<AppendSync>
     let hasTimestamps: Atomic<Bool>
 
@@ -117,6 +118,19 @@ final class AppendOnlyFile: @unchecked Sendable {
 
     /// Whether changes were recorded that are not in the file yet.
     var hasUnwrittenChanges: Bool { endOffset > writtenCounter.load(ordering: .acquiring) }
+
+    /// Pauses writes if too many changes wait for the disk. After an error they are refused instead.
+    func slowDownWrites(until end: Int64, _ executor: Executor) {
+        guard endOffset - writtenCounter.load(ordering: .acquiring) > Self.mostUnwrittenBytes,
+            status.withLock({ $0.isOn && $0.writeError == nil })
+        else { return }
+        executor.withPartitions(executor.core.partitions.all) {
+            executor.pause(.write, until: end, for: .slowDisk)
+            executor.learnConditions()
+        }
+    }
+
+    private static let mostUnwrittenBytes: Int64 = 128 << 20
 
     /// Whether the kernel has all changes before `offset`, or the log is off.
     func hasWritten(_ offset: Int64) -> Bool {
@@ -275,7 +289,7 @@ struct AppendOnlyStatus: Sendable {
     var hasBase = false
     var size = 0
     var baseSize = 0
-    /// The beginning of the current rewrite in Unix milliseconds; nil if none is running.
+    /// The beginning of the current rewrite in steady milliseconds; nil if none is running.
     var rewriteStart: Int64?
     var lastRewriteDuration: Int64?
     var hasRewriteFailed = false

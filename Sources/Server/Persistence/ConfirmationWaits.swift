@@ -9,7 +9,7 @@ internal import Synchronization
 final class ConfirmationWaits: Sendable {
     private struct Wait {
         let clientID: Int64
-        /// In Unix milliseconds.
+        /// In steady milliseconds.
         let deadline: Int64
         /// The gap in the reply, if the client waits in WAIT or WAITAOF.
         var ticket: Ticket?
@@ -27,7 +27,12 @@ final class ConfirmationWaits: Sendable {
     /// Makes the client of `call` wait until `reply` returns something.
     func add(_ call: Call, until deadline: Int64?, _ reply: @escaping Reply) {
         let (core, ticket) = (call.executor.core, call.leaveGap())
-        add(call.session.id, until: deadline ?? .max, now: call.now, ticket: ticket) { isLate in
+        add(
+            call.session.id,
+            until: deadline.map(call.executor.steadyTime) ?? .max,
+            now: call.executor.now,
+            ticket: ticket
+        ) { isLate in
             guard let reply = reply(isLate) else { return false }
             core.post(.answer(ticket, reply), to: ticket.worker)
             return true

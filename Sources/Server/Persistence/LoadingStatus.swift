@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// The state of the current loading, or of the last one.
 struct LoadingStatus: Sendable {
-    /// In Unix milliseconds.
+    /// In steady milliseconds.
     let startTime: Int64
     /// The size of all files that are loaded.
     var totalBytes = 0
@@ -87,7 +87,7 @@ extension Storage {
 
     /// Records that `byteCount` more bytes were read. Writes a line to the log every few seconds.
     func noteLoaded(byteCount: Int) {
-        let now = Clock.unixMilliseconds()
+        let now = Clock.steadyMilliseconds()
         let due = loading.withLock { status -> LoadingStatus? in
             status.loadedBytes += byteCount
             guard now - max(status.lastReport, status.startTime) >= Self.reportInterval else { return nil }

@@ -8,7 +8,7 @@ internal import Keyspace
 internal import Protocol
 internal import Synchronization
 
-/// The history of saving, as INFO shows it. Times are Unix milliseconds.
+/// The history of saving, as INFO shows it. Times are steady milliseconds.
 struct SavingStatus: Sendable {
     /// The beginning of the current save; nil if none is running.
     var startTime: Int64?
@@ -54,7 +54,7 @@ final class Saver: Sendable {
 
     init(_ storage: Storage) {
         self.storage = storage
-        state = Mutex(SavingStatus(now: Clock.unixMilliseconds()))
+        state = Mutex(SavingStatus(now: Clock.steadyMilliseconds()))
     }
 
     var status: SavingStatus { state.withLock { $0 } }
@@ -146,7 +146,7 @@ final class Saver: Sendable {
     }
 
     private func end(_ result: Result<Int, SystemError>, changeCount: Int) {
-        let now = Clock.unixMilliseconds()
+        let now = Clock.steadyMilliseconds()
         switch result {
         case .success(let byteCount):
             storage.log.notice("DB saved on disk")
@@ -188,7 +188,7 @@ final class Saver: Sendable {
         try file.complete()
         storage.log.notice("DB saved on disk")
         state.withLock { state in
-            (state.hasFailed, state.lastSaveTime) = (false, Clock.unixMilliseconds())
+            (state.hasFailed, state.lastSaveTime) = (false, Clock.steadyMilliseconds())
             (state.savedChangeCount, state.isFileStale) = (storage.core.changeCount, false)
         }
     }

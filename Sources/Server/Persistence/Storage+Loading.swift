@@ -54,7 +54,7 @@ extension Storage {
     /// Refuses commands that need the data until `endLoading`, unless the old data are served. All partitions must be
     /// locked.
     func beginLoading(_ executor: Executor, oldData: OldData = .removed) {
-        let now = Clock.unixMilliseconds()  // The worker may not run yet.
+        let now = Clock.steadyMilliseconds()  // The worker may not run yet.
         loading.withLock { $0 = LoadingStatus(startTime: now) }
         if oldData != .served { core.hotKeys.reset(at: now) }
         core.conditions.change { conditions in
@@ -140,7 +140,7 @@ extension Storage {
                 "\(keys.duplicateCount) keys are in the file twice, or existed before. The first values are kept."
             )
         }
-        let seconds = Double(Clock.unixMilliseconds() - status.startTime) / 1000
+        let seconds = Double(Clock.steadyMilliseconds() - status.startTime) / 1000
         log.notice("DB loaded from disk: \(decimal(seconds, 3)) seconds")
     }
 }

@@ -181,7 +181,7 @@ extension Storage {
         log.continueLog(at: logOffset)
         // With a change missing, the data do not belong to any position of the history.
         if let position { loading.withLock { if !$0.hasFailedChange { $0.note(position) } } }
-        let seconds = Double(Clock.unixMilliseconds() - loading.withLock { $0.startTime }) / 1000
+        let seconds = Double(Clock.steadyMilliseconds() - loading.withLock { $0.startTime }) / 1000
         self.log.notice("DB loaded from append only file: \(decimal(seconds, 3)) seconds")
     }
 

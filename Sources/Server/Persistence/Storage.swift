@@ -40,7 +40,7 @@ final class Storage: @unchecked Sendable {
 
     let isSnapshotRunning = Atomic<Bool>(false)
     /// Wakes the thread that writes the running snapshot.
-    let snapshotPoller = Poller()
+    let snapshotPoller = Poller.needed()
     /// The pause after each key in a snapshot, in microseconds.
     let saveDelay = Atomic<Int>(0)
     /// The number of snapshots that were given up, because too many copies waited to be written.

@@ -3,7 +3,9 @@
 internal import CSystem
 internal import Commands
 internal import Configuration
+internal import Engine
 internal import Glibc
+internal import Keyspace
 
 /// Starts the server with the command line of redis-server.
 public enum Launch {
@@ -35,6 +37,13 @@ public enum Launch {
                apus server --port 7000 --cluster-enabled yes --io-threads 2
         """
 
+    private static func checkDatabaseCount(_ configuration: Configuration) {
+        let each = Keyspace.emptyDatabaseByteCount * Core.partitionCount(workers: configuration.workerCount)
+        let memory = SystemMemory.physicalByteCount
+        guard !configuration.isClusterEnabled, memory > 0, configuration.databases * each > memory else { return }
+        fail("databases: \(configuration.databases) empty databases need more memory than this machine has\n")
+    }
+
     private static func run(_ sources: Invocation.Sources) -> Never {
         checkPageSize()
         let path = sources.file.map(absolute)
@@ -49,6 +58,7 @@ public enum Launch {
             do throws(ApplyError) { try configuration.readClusterSecretFile() } catch {
                 fail("\(error.directive): \(error.reason)\n")
             }
+            checkDatabaseCount(configuration)
             if configuration.daemonizes, Supervisor(configuration.supervision).kind == .no { detach() }
             if configuration.avoidsHugePages { apus_refuse_huge_pages() }
             // jemalloc's background threads must start after `detach`, because `fork` does not copy threads.

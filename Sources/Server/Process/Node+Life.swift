@@ -17,6 +17,7 @@ extension Node {
         unsafe pthread_sigmask(SIG_BLOCK, &signals, nil)
         signal(SIGPIPE, SIG_IGN)
         signal(SIGHUP, SIG_IGN)
+        signal(SIGXFSZ, SIG_IGN)  // A write beyond `ulimit -f` fails like one on a full disk.
 
         // TLS is configured before the start is logged, because some tools connect as soon as the log shows the process
         // id.

@@ -78,7 +78,7 @@ struct IncomingSnapshot {
         let replication = link.replication
         try connection.receive(byteCount, endMark: endMark) { (bytes) throws(PrimaryLinkError) in
             guard link.isCurrent else { throw .stopped }
-            let now = Clock.unixMilliseconds()
+            let now = Clock.steadyMilliseconds()
             replication.receivedBytes.add(bytes.count, ordering: .relaxed)
             replication.changeStatus(link) { status in
                 status.receivedByteCount += bytes.count

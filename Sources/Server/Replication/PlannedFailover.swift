@@ -14,7 +14,7 @@ struct PlannedFailover: Sendable {
 
     /// The replica that becomes the primary; nil for the first one that has all changes.
     var target: SocketAddress?
-    /// In Unix milliseconds; nil for none.
+    /// In steady milliseconds; nil for none.
     let deadline: Int64?
     /// Whether the replica becomes the primary at the deadline, even if it lacks changes.
     let isForced: Bool

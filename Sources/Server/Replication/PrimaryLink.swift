@@ -73,7 +73,8 @@ final class PrimaryLink: Sendable {
     private let isStopped = Atomic<Bool>(false)
     /// Whether a worker has the connection.
     private let isHandedOver = Atomic<Bool>(false)
-    private let poller = Poller()
+    /// Signalled when the link is stopped, or when a worker gives up the connection.
+    private let change = Semaphore()
     private let threadStart = Mutex(Start.due)
 
     private enum Start { case due, refused, started }
@@ -98,13 +99,13 @@ final class PrimaryLink: Sendable {
 
     func stop() {
         isStopped.store(true, ordering: .sequentiallyConsistent)
-        poller.wake()
+        change.signal()
     }
 
     /// Called when the worker has closed the connection.
     func didClose() {
         isHandedOver.store(false, ordering: .sequentiallyConsistent)
-        poller.wake()
+        change.signal()
     }
 
     var storage: Storage { replication.storage }
@@ -122,7 +123,7 @@ final class PrimaryLink: Sendable {
             log.notice("Connecting to MASTER \(address.description)")
             do throws(PrimaryLinkError) {
                 try connect()
-                while isCurrent, isHandedOver.load(ordering: .sequentiallyConsistent) { sleep(milliseconds: -1) }
+                while isCurrent, isHandedOver.load(ordering: .sequentiallyConsistent) { change.wait() }
                 replication.changeStatus(self) { $0.phase = .connect }
             } catch {
                 guard isCurrent else { return }
@@ -134,7 +135,7 @@ final class PrimaryLink: Sendable {
     }
 
     private func sleep(milliseconds: Int32) {
-        for index in 0..<poller.wait(milliseconds: milliseconds) { _ = poller.event(at: index) }
+        for _ in 0..<milliseconds / 10 where !isStopped.load(ordering: .relaxed) { usleep(10_000) }
     }
 
     /// Synchronizes with the primary, and passes the connection to a worker.

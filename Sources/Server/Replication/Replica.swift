@@ -66,7 +66,7 @@ struct ReplicaReport: Sendable {
     var offset: Int64 = 0
     /// The last offset that the replica has synced to its disk; nil if it does not report this.
     var syncedOffset: Int64?
-    /// When the replica last confirmed an offset or was registered, in Unix milliseconds.
+    /// When the replica last confirmed an offset or was registered, in steady milliseconds.
     var confirmedAt: Int64
     var catchUpOffset: Int64 = 0
     var followsOpenSlots = false

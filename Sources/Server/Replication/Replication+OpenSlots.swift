@@ -29,7 +29,7 @@ extension Replication {
     func afterOpenSlotsArrive(until deadline: Int64, now: Int64, then next: @escaping @Sendable () -> Void) {
         let offset = storage.changeLog.endOffset
         let haveArrived: @Sendable () -> Bool = { [self] in
-            let now = Clock.unixMilliseconds()
+            let now = Clock.steadyMilliseconds()
             return replicas.allSatisfy {
                 !$0.followsOpenSlots || $0.phase != .online || $0.offset >= offset
                     || $0.lag(at: now) > Self.longestLagSeconds

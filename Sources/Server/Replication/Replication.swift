@@ -16,13 +16,13 @@ struct PrimaryLinkStatus: Sendable {
     }
 
     var phase = Phase.connect
-    /// When the primary was last heard from, in Unix milliseconds; nil if never.
+    /// When the primary was last heard from, in steady milliseconds; nil if never.
     var lastContact: Int64?
-    /// When this node last had all data of the primary, in Unix milliseconds; nil if something may be missing.
+    /// When this node last had all data of the primary, in steady milliseconds; nil if something may be missing.
     var upToDateAt: Int64?
     /// The offset that this node must reach before it counts as synchronized with the primary.
     var catchUpOffset: Int64 = 0
-    /// When the connection was lost, in Unix milliseconds.
+    /// When the connection was lost, in steady milliseconds.
     var downSince: Int64?
     /// The number of bytes of the snapshot that were received.
     var receivedByteCount = 0
@@ -59,10 +59,10 @@ final class Replication: Sendable {
 
     private struct State {
         var synchronizations = Synchronizations()
-        /// When writes were first slowed down for the present slow replica, in Unix milliseconds.
+        /// When writes were first slowed down for the present slow replica, in steady milliseconds.
         var slowdownStart: Int64?
         var replicas: [Int64: ReplicaReport] = [:]
-        /// When the last replica left, in Unix milliseconds; nil if no backlog is waiting to expire.
+        /// When the last replica left, in steady milliseconds; nil if no backlog is waiting to expire.
         var aloneSince: Int64?
         /// Replicas that wait for a snapshot, and when the first one came.
         var receivers: [SnapshotReceiver] = []
@@ -274,7 +274,7 @@ final class Replication: Sendable {
 
     /// Refuses writes while the disk fails, and while a primary has too few replicas.
     func updateWriteRefusal(_ configuration: Configuration) {
-        let hasReplicas = primary != nil || hasEnoughReplicas(configuration, now: Clock.unixMilliseconds())
+        let hasReplicas = primary != nil || hasEnoughReplicas(configuration, now: Clock.steadyMilliseconds())
         let text =
             storage.writeRefusal(configuration) ?? (hasReplicas ? nil : "NOREPLICAS Not enough good replicas to write.")
         if core.conditions.current.writeRefusal != text { core.conditions.change { $0.writeRefusal = text } }
@@ -315,7 +315,7 @@ final class Replication: Sendable {
         let old = state.withLock { state in
             defer { (state.primary, state.link, state.status) = (primary, link, PrimaryLinkStatus()) }
             // After a promotion, the other replicas get the whole `repl-backlog-ttl` to connect.
-            if state.aloneSince != nil { state.aloneSince = Clock.unixMilliseconds() }
+            if state.aloneSince != nil { state.aloneSince = Clock.steadyMilliseconds() }
             return state.link
         }
         if !executor.core.isClusterEnabled {

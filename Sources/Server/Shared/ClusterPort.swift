@@ -45,9 +45,10 @@ struct ClusterRequest: Sendable {
 final class ClusterPort: Sendable {
     let mailbox: Mailbox<ClusterRequest>
     /// The cluster's thread sleeps in this poller, and a request wakes it.
-    let poller = Poller()
+    let poller = Poller.needed()
     private let links = Atomic<Int>(0)
     private let unsent = Atomic<Int>(0)
+    private let lagging = Atomic<Bool>(false)
 
     init() { mailbox = Mailbox { [poller] in poller.wake() } }
 
@@ -63,13 +64,22 @@ final class ClusterPort: Sendable {
         set { unsent.store(newValue, ordering: .relaxed) }
     }
 
+    /// Whether a link sends more slowly than messages are published.
+    var hasLaggingLink: Bool {
+        get { lagging.load(ordering: .relaxed) }
+        set { lagging.store(newValue, ordering: .relaxed) }
+    }
+
     func configurationDidChange(_ configuration: Configuration) {
         tell { $0.configure(configuration) }
     }
 
     /// Runs `body` on the cluster's thread, without a reply.
-    func tell(_ body: @escaping @Sendable (any ClusterContext) -> Void) {
-        mailbox.post(ClusterRequest(ticket: nil, version: 2, holdsWrites: false) { context, _ in body(context) })
+    ///
+    /// - Parameter byteCount: the size of the bytes that `body` has captured.
+    func tell(byteCount: Int = 0, _ body: @escaping @Sendable (any ClusterContext) -> Void) {
+        let request = ClusterRequest(ticket: nil, version: 2, holdsWrites: false) { context, _ in body(context) }
+        mailbox.post(request, byteCount: byteCount)
     }
 
     /// Runs `body` on the cluster's thread, and returns its result. Thread: neither that one nor a worker's.

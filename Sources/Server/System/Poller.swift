@@ -29,17 +29,25 @@ final class Poller: @unchecked Sendable {
     private let wakeDescriptor: Int32
     private let events: UnsafeMutablePointer<epoll_event>
 
-    init() {
+    /// Returns nil and sets errno if the system refuses, as when the process has no free descriptors.
+    init?() {
+        unsafe events = UnsafeMutablePointer<epoll_event>.allocate(capacity: Self.batch)
         descriptor = epoll_create1(Int32(EPOLL_CLOEXEC))
         wakeDescriptor = eventfd(0, Int32(EFD_NONBLOCK | EFD_CLOEXEC))
-        precondition(descriptor >= 0 && wakeDescriptor >= 0, "the process has no free descriptors for an event loop")
-        unsafe events = UnsafeMutablePointer<epoll_event>.allocate(capacity: Self.batch)
-        _ = watch(wakeDescriptor, token: 0, for: .readable)
+        guard descriptor >= 0, wakeDescriptor >= 0 else { return nil }
+        guard watch(wakeDescriptor, token: 0, for: .readable) else { return nil }
+    }
+
+    /// Returns a new poller, or ends the process. It is only for the start of the server.
+    static func needed() -> Poller {
+        guard let poller = Poller() else {
+            endProcess(saying: "Cannot create an event loop: \(SystemError("epoll").reason).")
+        }
+        return poller
     }
 
     deinit {
-        close(descriptor)
-        close(wakeDescriptor)
+        for file in [descriptor, wakeDescriptor] where file >= 0 { close(file) }
         unsafe events.deallocate()
     }
 
@@ -81,7 +89,9 @@ final class Poller: @unchecked Sendable {
     func waitForWake(nanoseconds: Int64?) {
         guard let nanoseconds else { return _ = wait(milliseconds: -1) }
         var time = timespec(tv_sec: Int(nanoseconds / 1_000_000_000), tv_nsec: Int(nanoseconds % 1_000_000_000))
-        _ = unsafe epoll_pwait2(descriptor, events, Int32(Self.batch), &time, nil)
+        guard unsafe epoll_pwait2(descriptor, events, Int32(Self.batch), &time, nil) < 0, errno != EINTR else { return }
+        // Kernels before Linux 5.11 lack this call, and older filters of containers refuse it.
+        _ = wait(milliseconds: Int32(clamping: (nanoseconds + 999_999) / 1_000_000))
     }
 
     /// Returns an event of the last `wait`; nil if it came from `wake`.

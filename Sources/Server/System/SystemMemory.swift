@@ -5,6 +5,9 @@ internal import Protocol
 
 enum SystemMemory {
     static var pageByteCount: Int { sysconf(Int32(_SC_PAGESIZE)) }
+    /// 0 if the kernel does not tell.
+    static let physicalByteCount =
+        number(in: "/proc/meminfo", after: "MemTotal:").map { min($0, .max >> 10) << 10 } ?? 0
     static var residentByteCount: Int { (number(in: "/proc/self/statm", at: 1) ?? 0) * pageByteCount }
 
     /// The bytes that the process can still allocate, within the memory of the machine and the limit of its container.

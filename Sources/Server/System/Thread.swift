@@ -25,9 +25,7 @@ enum Thread {
 
     /// Ends the process, because a thread that it needs cannot start.
     static func endProcess(lacking name: String) -> Never {
-        let text = "Cannot start the thread '\(name)': \(refusalReason).\n"
-        unsafe write(STDERR_FILENO, text, text.utf8.count)
-        _exit(1)
+        Server.endProcess(saying: "Cannot start the thread '\(name)': \(refusalReason).")
     }
 
     /// Like `start`, but returns false if the system cannot start another thread.
@@ -67,4 +65,10 @@ enum Thread {
         }
         sched_yield()  // A new thread may have interrupted the worker that has started it.
     }
+}
+
+/// Ends the process at once, because the host refuses something that it needs.
+func endProcess(saying reason: String) -> Never {
+    unsafe write(STDERR_FILENO, reason + "\n", reason.utf8.count + 1)
+    _exit(1)
 }

@@ -1,0 +1,60 @@
+// Keeps a flood of published messages from filling the memory, and from delaying heartbeats.
+//
+// Publishers wait for a link that is slow, and the bus waits for workers that are slow. Neither waits long for a side
+// that takes nothing: a link is then closed at its limit, and messages for a worker are dropped at theirs.
+
+internal import Cluster
+
+/// Times are monotonic milliseconds.
+struct BusFlow {
+    /// The bound of a link's unsent bytes if `cluster-link-sendbuf-limit` is 0. A single packet may be larger.
+    static let defaultSendLimit = 256 << 20
+    /// A link is read so many times before the other links and the timer get their turn.
+    static let readsPerTurn = 4
+
+    private static let laggingByteCount = 1 << 20
+    private static let patienceMilliseconds: Int64 = 250
+    /// Local publishers can keep the workers congested. Links must be read nevertheless.
+    private static let longestReadingPause: Int64 = 100
+
+    /// The links for which publishers wait, and when each last took bytes.
+    private var lagging: [LinkID: Int64] = [:]
+    /// The links whose sockets may have more bytes. The poller does not report these again.
+    private var unread: Set<LinkID> = []
+    /// When the workers were last seen without congestion or with progress, and their number of deliveries then.
+    private var progress: (time: Int64, deliveryCount: Int) = (0, 0)
+    private var readAt: Int64 = 0
+
+    // MARK: Sending
+
+    /// Notes the state of a link after it has tried to send.
+    mutating func note(_ link: LinkID, unsentByteCount: Int, sentAt: Int64) {
+        guard unsentByteCount > Self.laggingByteCount || !lagging.isEmpty else { return }
+        lagging[link] = unsentByteCount > Self.laggingByteCount ? sentAt : nil
+    }
+
+    func holdsPublishers(at now: Int64) -> Bool { lagging.values.contains { now - $0 < Self.patienceMilliseconds } }
+
+    // MARK: Receiving
+
+    var hasUnreadLinks: Bool { !unread.isEmpty }
+
+    mutating func readLater(_ link: LinkID) { unread.insert(link) }
+
+    /// Whether the bus has interrupted its reading of a link, and continues by itself.
+    func postpones(_ link: LinkID) -> Bool { unread.contains(link) }
+
+    /// Returns the links with which reading continues; none while it waits for the workers.
+    mutating func takeUnreadLinks(areWorkersCongested: Bool, deliveryCount: Int, at now: Int64) -> Set<LinkID> {
+        if !areWorkersCongested || deliveryCount != progress.deliveryCount { progress = (now, deliveryCount) }
+        let isWorthWaiting = areWorkersCongested && now - progress.time < Self.patienceMilliseconds
+        guard !isWorthWaiting || now - readAt >= Self.longestReadingPause else { return [] }
+        readAt = now
+        return exchange(&unread, with: [])
+    }
+
+    mutating func forget(_ link: LinkID) {
+        lagging[link] = nil
+        unread.remove(link)
+    }
+}

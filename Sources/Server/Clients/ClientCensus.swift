@@ -1,0 +1,79 @@
+// Counts a worker's clients by their state, and finds those of a user, without visiting the idle ones.
+//
+// The state of a client changes only when the worker serves it. The worker notes these clients, and the census counts
+// them again before it is read.
+
+internal import Engine
+internal import Protocol
+
+/// Thread: the worker's.
+struct ClientCensus {
+    struct Counts: Sendable {
+        var ordinary = 0
+        var blocked = 0
+        var subscribers = 0
+        var watchers = 0
+
+        fileprivate mutating func add(_ entry: Entry, times factor: Int) {
+            if entry.isOrdinary { ordinary += factor }
+            if entry.isBlocked { blocked += factor }
+            if entry.isSubscriber { subscribers += factor }
+            if entry.isWatching { watchers += factor }
+        }
+    }
+
+    /// How a client was counted last.
+    struct Entry {
+        fileprivate var isOutdated = false
+        fileprivate var (isOrdinary, isBlocked, isSubscriber, isWatching) = (false, false, false, false)
+        fileprivate var hasBuffers = false
+        fileprivate var user: [UInt8]?
+    }
+
+    private(set) var counts = Counts()
+    private var outdated: [Client] = []
+    private var withBuffers: [Int64: Client] = [:]
+    private var byUser: [[UInt8]: Set<Int64>] = [:]
+
+    var largestInput: Int { withBuffers.values.lazy.map(\.input.allocatedByteCount).max() ?? 0 }
+    var largestOutput: Int { withBuffers.values.lazy.map(\.outputMemoryByteCount).max() ?? 0 }
+
+    var clientsWithBuffers: [Client] { Array(withBuffers.values) }
+
+    func clients(of user: [UInt8]) -> Set<Int64> { byUser[user] ?? [] }
+
+    /// Notes that the state of a client may change before the next `update`.
+    @inline(__always)
+    mutating func noteActivity(of client: Client) { if !client.censusEntry.isOutdated { list(client) } }
+
+    @inline(never)
+    private mutating func list(_ client: Client) {
+        client.censusEntry.isOutdated = true
+        outdated.append(client)
+    }
+
+    mutating func update() {
+        for client in outdated { recount(client) }
+        outdated.removeAll(keepingCapacity: outdated.count <= 1024)
+    }
+
+    private mutating func recount(_ client: Client) {
+        let former = client.censusEntry
+        var entry = Entry()
+        if !client.isClosed {
+            (entry.isOrdinary, entry.isBlocked) = (!client.isReplica, client.isBlocked)
+            (entry.isSubscriber, entry.isWatching) = (client.isSubscriber, !client.watches.isEmpty)
+            entry.hasBuffers = client.input.allocatedByteCount + client.outputMemoryByteCount > 0
+            entry.user = client.user?.name
+        }
+        client.censusEntry = entry
+        counts.add(former, times: -1)
+        counts.add(entry, times: 1)
+        if entry.hasBuffers != former.hasBuffers { withBuffers[client.id] = entry.hasBuffers ? client : nil }
+        guard entry.user != former.user else { return }
+        if let user = entry.user { byUser[user, default: []].insert(client.id) }
+        guard let user = former.user else { return }
+        byUser[user]?.remove(client.id)
+        if byUser[user]?.isEmpty == true { byUser[user] = nil }
+    }
+}

@@ -1,0 +1,23 @@
+// The time that the processor has spent for the process or for a part of it.
+
+internal import CSystem
+internal import Glibc
+
+struct ProcessorTime: Sendable {
+    /// The values of `RUSAGE_SELF`, `RUSAGE_CHILDREN` and `RUSAGE_THREAD`. Swift does not import the last one.
+    enum Subject: Int32 {
+        case process = 0
+        case children = -1
+        case thread = 1
+    }
+
+    let systemSeconds: Double
+    let userSeconds: Double
+
+    init(of subject: Subject) {
+        var usage = rusage()
+        unsafe getrusage(subject.rawValue, &usage)
+        func seconds(_ time: timeval) -> Double { Double(time.tv_sec) + Double(time.tv_usec) / 1e6 }
+        (systemSeconds, userSeconds) = (seconds(usage.ru_stime), seconds(usage.ru_utime))
+    }
+}
