@@ -127,6 +127,7 @@ def test_a_clock_that_is_set_forward_ends_no_wait_and_no_connection(hosted):
         assert blocked.is_quiet(1.5) and idle.call("PING") == "PONG"
     info = node.client().info()
     assert (info["sync_full"], info["sync_partial_ok"]) == (1, 0) and info["uptime_in_seconds"] < 600
+    assert int(node.call("TIME")[0]) - node.call("LASTSAVE") > 3000, "no save has happened"
     assert node.call("SAVE") == "OK"
     assert abs(node.call("LASTSAVE") - int(node.call("TIME")[0])) < 60
 

@@ -26,7 +26,10 @@ enum InfoCommand {
         syntax: "[<section>...]"
     ) { call throws(CommandError) in
         let names = call.arguments.from(1).arrays.map { $0.text.lowercased() }
-        let data = InfoReport.Data(call)
+        let data = InfoReport.Data(
+            call,
+            withMemory: names.isEmpty || !Set(names).isDisjoint(with: ["all", "everything", "default", "memory"])
+        )
         let wantsHistograms = !Set(names).isDisjoint(with: ["all", "everything", "latencystats"])
         let (node, configuration) = (call.node, call.configuration)
         call.askWorkers {
@@ -56,15 +59,16 @@ struct InfoReport {
             }
         }
 
-        let memory: MemoryReport
+        /// Nil if the client has not asked for it. The allocator needs some time for its figures.
+        let memory: MemoryReport?
         var databases: [Int: Database] = [:]
         var expiredShare = 0.0
         var (expired, expiredFields, evicted, garbage, lazilyFreed) = (0, 0, 0, 0, 0)
         var defragmentation = DefragmentationTally()
         let observers: ObserverCounts
 
-        init(_ call: Call) {
-            memory = MemoryReport(call)
+        init(_ call: Call, withMemory: Bool) {
+            memory = withMemory ? MemoryReport(call) : nil
             observers = call.executor.observerCounts
             for keyspace in call.keyspaces {
                 for index in keyspace.usedDatabases { databases[index, default: Database()].add(index, of: keyspace) }
@@ -199,7 +203,8 @@ struct InfoReport {
     }
 
     private func memory() -> Fields {
-        let (memory, limit) = (data.memory, configuration.maxMemory)
+        guard let memory = data.memory else { return [] }
+        let limit = configuration.maxMemory
         return [
             ("used_memory", "\(memory.used)"), ("used_memory_human", human(memory.used)),
             ("used_memory_rss", "\(memory.resident)"), ("used_memory_rss_human", human(memory.resident)),
@@ -262,7 +267,7 @@ struct InfoReport {
             ("loading", isLoading ? "1" : "0"), ("async_loading", isStaging ? "1" : "0"),
             ("rdb_changes_since_last_save", "\(node.core.changeCount - status.savedChangeCount)"),
             ("rdb_bgsave_in_progress", isSaving ? "1" : "0"),
-            ("rdb_last_save_time", "\(Clock.unixMilliseconds(ofSteady: status.lastSaveTime) / 1000)"),
+            ("rdb_last_save_time", "\(status.lastSaveDate)"),
             ("rdb_last_bgsave_status", status.hasFailed ? "err" : "ok"),
             ("rdb_last_bgsave_time_sec", "\(status.lastDuration.map { $0 / 1000 } ?? -1)"),
             ("rdb_current_bgsave_time_sec", "\(status.startTime.map { (now - $0) / 1000 } ?? -1)"),

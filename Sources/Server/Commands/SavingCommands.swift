@@ -80,7 +80,7 @@ enum SavingCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        call.reply.integer(Clock.unixMilliseconds(ofSteady: call.node.storage.saver.status.lastSaveTime) / 1000)
+        call.reply.integer(call.node.storage.saver.status.lastSaveDate)
     }
 
     static let bgrewriteaof = Command(

@@ -12,7 +12,9 @@ internal import Synchronization
 struct SavingStatus: Sendable {
     /// The beginning of the current save; nil if none is running.
     var startTime: Int64?
-    var lastSaveTime: Int64
+    var lastSaveTime: Int64 { didSet { lastSaveDate = Clock.unixMilliseconds() / 1000 } }
+    /// The result of LASTSAVE, in Unix seconds. Tools take a change for the end of a save, so no jump of the clock moves it.
+    private(set) var lastSaveDate = Clock.unixMilliseconds() / 1000
     /// The duration of the last background save; nil before the first.
     var lastDuration: Int64?
     var lastAttemptTime: Int64 = 0
