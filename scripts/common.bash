@@ -36,7 +36,7 @@ need_libraries() { need_packages libjemalloc-dev libluajit-5.1-dev libssl-dev; }
 build_release() {
     need_swift
     need_libraries
-    say "building"
+    if [ -x "$server" ]; then say "building"; else say "building; the first time, this takes some minutes"; fi
     (cd "$root" && swift build -c release --product apus)
 }
 
