@@ -25,20 +25,30 @@ pytestmark = [
 ]
 
 
+@pytest.fixture(scope="module")
+def measured():
+    guarded = [command for command in instructions.COMMANDS + instructions.COLLECTIONS if command.name in THRESHOLDS]
+    # On a busy machine, about one run in twenty has a few thousand extra retains and releases. So a measurement above
+    # its threshold is repeated: a real regression shows in every run.
+    return instructions.measure(APUS, guarded, must_repeat=exceeds_limit)
+
+
 def exceeds_limit(name, counts):
     return any(getattr(counts, subject) > limit for subject, limit in THRESHOLDS[name].items())
 
 
-@pytest.mark.parametrize("name", THRESHOLDS)
-def test_a_command_allocates_nothing_and_costs_no_more_than_before(name):
-    command = next(command for command in instructions.COMMANDS + instructions.COLLECTIONS if command.name == name)
+@pytest.mark.parametrize("command", THRESHOLDS)
+def test_a_command_needs_no_more_instructions_than_before(measured, command):
+    assert measured[command].instructions <= THRESHOLDS[command]["instructions"]
 
-    # On a busy machine, about one run in twenty has a few thousand extra retains and releases. So a measurement above
-    # its threshold is repeated: a real regression shows in every run.
-    counts = instructions.measure(APUS, [command], must_repeat=exceeds_limit)[name]
 
-    assert counts.instructions <= THRESHOLDS[name]["instructions"]
+@pytest.mark.parametrize("command", THRESHOLDS)
+def test_a_command_over_existing_keys_allocates_nothing(measured, command):
     # The limit is not 0, because work outside of commands may allocate, but far less than once per hundred commands.
-    assert counts.allocations < 0.01
+    assert measured[command].allocations < 0.01
+
+
+@pytest.mark.parametrize("command", THRESHOLDS)
+def test_a_command_needs_no_more_reference_counting_than_before(measured, command):
     # Each wakeup of the event loop needs some retains and releases, which are divided among its 32 commands.
-    assert counts.references <= THRESHOLDS[name]["references"]
+    assert measured[command].references <= THRESHOLDS[command]["references"]

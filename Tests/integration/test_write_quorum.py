@@ -109,6 +109,7 @@ def test_a_client_learns_that_a_change_may_be_lost(shard):
 
 def test_only_a_replica_with_the_confirmed_changes_replaces_the_primary(shard):
     behind, ahead = shard.replicas
+    shard.primary.call("CONFIG", "SET", "replica-write-quorum-timeout", 9000)
     behind.pause()
     # The value is larger than the socket buffers, so the paused replica cannot receive all of it.
     assert shard.primary.call("SET", "a", "x" * (30 << 20)) == "OK"
