@@ -51,8 +51,8 @@ public struct Conditions: Sendable {
     public var keysInTransit = 0
     /// The number of decisions about the cluster that depend on the present keys. Until they are made, writes wait.
     public var decisionCount = 0
-    /// The error for all writes, for example because the data cannot be saved; nil if writes are allowed.
-    public var writeRefusal: String?
+    /// Nil if writes are allowed.
+    public var writeRefusal: WriteRefusal?
     /// Whether this node copies the data of a primary.
     public var isReplica = false
     /// The primary as `host:port`; nil if this node is not a replica.

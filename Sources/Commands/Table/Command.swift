@@ -136,7 +136,11 @@ public final class Command: Sendable {
     /// Whether a key argument may refer to another database than the selected one, as in COPY and MOVE.
     public let usesOtherDatabases: Bool
 
+    /// Changed only while the container is created.
+    private let traitBits: Atomic<UInt32>
     private let number = Atomic<Int>(-1)
+
+    public var traits: CommandTraits { CommandTraits(rawValue: traitBits.load(ordering: .relaxed)) }
 
     /// - Parameter name: the full name, with a bar before a subcommand's own name (`config|get`) or a space before that
     ///   of a hidden subcommand (`debug sleep`).
@@ -150,6 +154,7 @@ public final class Command: Sendable {
         keys: KeySpecification...,
         element: Int = 0,
         flags: CommandFlags,
+        traits: CommandTraits = [],
         group: Group,
         since: String,
         history: History = [:],
@@ -173,6 +178,7 @@ public final class Command: Sendable {
         self.keys = keys
         self.element = element
         self.flags = flags
+        traitBits = Atomic(traits.rawValue)
         self.group = group
         self.since = since
         self.history = history
@@ -203,6 +209,7 @@ public final class Command: Sendable {
         _ name: String,
         _ summary: String,
         flags: CommandFlags? = nil,
+        traits: CommandTraits = [],
         group: Group,
         since: String,
         status: Status = .current,
@@ -223,6 +230,7 @@ public final class Command: Sendable {
         element = 0
         let flags = flags ?? (body == nil ? [] : [.loading, .stale])
         self.flags = flags
+        traitBits = Atomic(traits.rawValue)
         self.group = group
         self.since = since
         history = [:]
@@ -243,6 +251,7 @@ public final class Command: Sendable {
             categories: helpCategories
         )
         self.subcommands = subcommands + [help]
+        for subcommand in self.subcommands { subcommand.traitBits.bitwiseOr(traits.rawValue, ordering: .relaxed) }
         self.body = { call throws(CommandError) in
             if areHidden, call.arguments.count > 1 { return call.replySubcommandSyntax() }
             guard let body, call.arguments.count == 1 else { return call.replyUnknownSubcommand() }

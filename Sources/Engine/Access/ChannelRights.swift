@@ -26,12 +26,9 @@ struct ChannelRights {
 
     /// Returns the position of the first channel that the call must not use. Unsubscribing needs no channel rights.
     func firstForbidden(_ command: Command, _ arguments: Arguments) -> Int? {
-        guard !allowAll, command.flags.contains(.pubsub) else { return nil }
-        switch command.name {
-        case "publish", "spublish": return allow(arguments[1], isPattern: false) ? nil : 1
-        case "subscribe", "ssubscribe", "psubscribe":
-            return (1..<arguments.count).first { !allow(arguments[$0], isPattern: command.name == "psubscribe") }
-        default: return nil
-        }
+        let traits = command.traits
+        guard !allowAll, !traits.isDisjoint(with: [.publishes, .subscribes]) else { return nil }
+        let positions = 1..<(traits.contains(.publishes) ? 2 : arguments.count)
+        return positions.first { !allow(arguments[$0], isPattern: traits.contains(.takesPatterns)) }
     }
 }

@@ -31,14 +31,12 @@ struct DatabaseRights {
     /// Returns the position of the first database that the call must not use, or 0 if no argument names this database.
     /// Returns nil if the call is allowed.
     func firstForbidden(_ command: Command, _ arguments: Arguments, selected: Int) -> Int? {
-        var named: [Int] = []
-        switch command.name {
-        case "select", "swapdb": return (1..<arguments.count).first { forbid(arguments[$0]) }
-        case "flushall", "cluster|flushslot", "cluster|migrateslots", "cluster|cancelslotmigrations":
-            return (0..<databaseCount).allSatisfy { allowed.contains($0) } ? nil : 0
-        case "move": named = [2]
-        case "copy": named = (0..<arguments.count).dropFirst(4).filter { arguments[$0 - 1].isWord("DB") }
-        default: break
+        let traits = command.traits
+        if traits.contains(.namesOnlyDatabases) { return (1..<arguments.count).first { forbid(arguments[$0]) } }
+        if traits.contains(.usesAllDatabases) { return (0..<databaseCount).allSatisfy(allowed.contains) ? nil : 0 }
+        var named = traits.contains(.hasDatabaseAfterKey) ? [2] : []
+        if traits.contains(.hasDatabaseOption) {
+            named = (0..<arguments.count).dropFirst(4).filter { arguments[$0 - 1].isWord("DB") }
         }
         if let position = named.first(where: { forbid(arguments[$0]) }) { return position }
         guard !allowed.contains(selected) else { return nil }

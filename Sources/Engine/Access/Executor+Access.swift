@@ -24,7 +24,7 @@ extension Executor {
 
     /// Records the database if the queued command is SELECT, so that the next commands are checked for this database.
     func noteQueuedSelect(_ command: Command, _ arguments: Arguments, _ session: Session) {
-        guard command.name == "select", let number = parseInteger(arguments[1]) else { return }
+        guard command.traits.contains(.selectsDatabase), let number = parseInteger(arguments[1]) else { return }
         if number >= 0, number < call.databaseCount { session.transaction?.selectedDatabase = Int(number) }
     }
 

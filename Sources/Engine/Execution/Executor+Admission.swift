@@ -35,7 +35,7 @@ extension Executor {
 
         let isQueued = obstacles.contains(.transaction) && !command.flags.contains(.transactional)
         if isQueued {
-            if let slotMap, let refusal = redirection(of: command, arguments, session, by: slotMap) {
+            if let slotMap, let refusal = redirection(of: command, arguments, session, by: slotMap)?.text {
                 redirect(command, session, refusal)
                 mute(session, since: mark)
                 return nil
@@ -55,26 +55,13 @@ extension Executor {
             case .refused: return endRefusedCommand(session, replyMark: mark)
             }
         }
-        if session.followsRedirections, let redirectionToPrimary, needsPrimary(command, session) {
-            // During FAILOVER, the other node may not be the primary yet.
-            if isHeldBack(.write) { return .postponed(reasonToHoldBack) }
-            redirect(command, session, redirectionToPrimary)
+        switch adopted.verdict(on: command, of: session, at: now, followsRedis70: followsRedis70) {
+        case .run: break
+        case .refuse(let text): return refuse(command, session, text)
+        case .postpone(let reason): return .postponed(reason)
+        case .redirect(let text):
+            redirect(command, session, text)
             return endRefusedCommand(session, replyMark: mark)
-        }
-        if let refusal = refusalForState(of: command, session) { return refuse(command, session, refusal) }
-        if obstacles.contains(.onlySubscribes), !command.isForSubscribers {
-            return refuse(command, session, (command.runsTransaction ? "" : "ERR ") + Self.refusalOfSubscriber(command))
-        }
-        if self.obstacles.contains(.loading), !runsWhileLoading(command, session) {
-            if now < loadingDelayEnd { return .postponed(.busy) }
-            return refuse(command, session, Self.loadingText)
-        }
-        if self.obstacles.contains(.staging), needsLoadedData(command, session) {
-            return refuse(command, session, Self.loadingText)
-        }
-        // Replicas must confirm their offsets during a pause, too.
-        if self.obstacles.contains(.paused), session.replyMode != .forbidden, isHeldBack(session.flags(of: command)) {
-            return .postponed(reasonToHoldBack)
         }
         if self.obstacles.contains(.congested), waitsForSubscribers(command, session) { return .postponed(.busy) }
         if isQueued {
@@ -116,7 +103,7 @@ extension Executor {
         }
         if obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
         // ASKING applies to the next command, which can be another ASKING.
-        if wasAsking, command.name != "asking" { endAsking(session) }
+        if wasAsking, !command.traits.contains(.beginsAsking) { endAsking(session) }
         mute(session, since: command.repliesWithPushes && session.replyMode != .forbidden ? reply.mark : mark)
         if self.obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }
         return interruption
@@ -142,83 +129,10 @@ extension Executor {
         return nil
     }
 
-    /// Returns an error if this node cannot run the command at present: the node is a read-only or stale replica, or
-    /// `writeRefusal` is set.
-    func refusalForState(of command: Command, _ session: Session) -> String? {
-        guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
-        if obstacles.contains(.refusesWrites) {
-            let flags = session.flags(of: command)
-            // A client that only sends PING must also learn that the data cannot be saved.
-            let isAboutDisk = writeRefusal?.hasPrefix("MISCONF") ?? false
-            if flags.contains(.write) || isAboutDisk && command.name == "ping" { return writeRefusal }
-        }
-        if obstacles.contains(.readOnly), session.flags(of: command).contains(.write) {
-            return "READONLY You can't write against a read only replica."
-        }
-        if obstacles.contains(.stale), !runsWhileStale(command, session) {
-            return Self.staleText
-        }
-        return nil
-    }
-
-    func needsPrimary(_ command: Command, _ session: Session) -> Bool {
-        let flags = session.flags(of: command)
-        return flags.contains(.write) || flags.contains(.readonly) && !session.isReadOnly
-    }
-
-    private static func refusalOfSubscriber(_ command: Command) -> String {
-        "Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in "
-            + "this context"
-    }
-
-    private func runsWhileStale(_ command: Command, _ session: Session) -> Bool {
-        guard command.runsTransaction, let transaction = session.transaction else {
-            return command.flags.contains(.stale)
-        }
-        return transaction.queued.allSatisfy { $0.command.flags.contains(.stale) }
-    }
-
     /// Ends the effect of ASKING, which applies to one command, or to the transaction that this command begins.
     private func endAsking(_ session: Session) {
         if session.transaction == nil { session.obstacles.remove(.asking) }
     }
-
-    static let staleText = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
-    public static let loadingText = "LOADING Redis is loading the dataset in memory"
-
-    /// Whether a command, or each command of a transaction, can run without the data.
-    private func runsWhileLoading(_ command: Command, _ session: Session) -> Bool {
-        // A container only replies that there is no such subcommand.
-        guard command.flags.contains(.loading) || !command.subcommands.isEmpty else { return mayEndLoading(command) }
-        guard command.runsTransaction, let transaction = session.transaction else { return true }
-        return transaction.queued.allSatisfy { $0.command.flags.contains(.loading) || mayEndLoading($0.command) }
-    }
-
-    private static let roleCommands: Set = [
-        "replicaof", "slaveof", "cluster|replicate", "cluster|reset", "cluster|forget", "cluster|failover",
-        "cluster|meet", "cluster|saveconfig",
-    ]
-
-    /// Whether an administrator may use this command to take a replica out of a long synchronization. That is safe while
-    /// the old data are complete.
-    private func mayEndLoading(_ command: Command) -> Bool {
-        Self.roleCommands.contains(command.name) && core.conditions.current.keepsOldData && !followsRedis70
-    }
-
-    /// Whether a command, or one of a transaction, must not run while other data will soon replace the present ones.
-    private func needsLoadedData(_ command: Command, _ session: Session) -> Bool {
-        if command.flags.contains(.noAsyncLoading) { return !mayEndLoading(command) }
-        guard command.runsTransaction, let transaction = session.transaction else { return false }
-        return transaction.queued.contains { $0.command.flags.contains(.noAsyncLoading) && !mayEndLoading($0.command) }
-    }
-
-    /// Whether a command or transaction with these flags must wait because of a pause or `awaitsDecision`.
-    func isHeldBack(_ flags: CommandFlags) -> Bool {
-        if pauses.contains(where: { $0.mode == .all && now < $0.end }) { return true }
-        return (isPaused || awaitsDecision) && !flags.isDisjoint(with: [.write, .mayReplicate])
-    }
-
-    private var reasonToHoldBack: Postponement { isPaused ? .pause : .conditions }
 
     // MARK: Omitted replies
 

@@ -38,10 +38,10 @@ extension Executor: CallHost {
     }
 
     public func keyDidChange(_ key: Key, database: Int) {
-        if isWritableReplica { localKeys.examine(LocalKey(database: database, bytes: key.bytes.array), at: 0) }
+        if adopted.isWritableReplica { localKeys.examine(LocalKey(database: database, bytes: key.bytes.array), at: 0) }
         let observers = observers(of: key)
         observers.keyDidChange(key, database: database)
-        if isBroadcasting || !observers.tracked.isEmpty { trackChange(of: key, observers) }
+        if adopted.isBroadcasting || !observers.tracked.isEmpty { trackChange(of: key, observers) }
     }
 
     public func keyMayServe(_ key: Key, database: Int) { observers(of: key).mayServe(key, database: database) }
@@ -94,10 +94,12 @@ extension Executor: CallHost {
         var count = 0
         for database in 0..<call.databaseCount {
             call.database = database
-            if call.isRecorded || isBroadcasting {
+            if call.isRecorded || adopted.isBroadcasting {
                 keyspace.forEachKey(inSlot: slot, of: database) { entry in
                     call.propagate("DEL", entry.key)
-                    if isBroadcasting { changedKeys.append(ChangedKey(bytes: entry.key.array, changer: nil)) }
+                    if adopted.isBroadcasting {
+                        frame.changedKeys.append(ChangedKey(bytes: entry.key.array, changer: nil))
+                    }
                     return true
                 }
             }

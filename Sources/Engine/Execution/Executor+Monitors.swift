@@ -25,7 +25,7 @@ extension Executor {
         let stamp = "\(microseconds / 1_000_000).\(fraction)"
         let origin = isInScript ? "lua" : session.monitorAddress
         let line = Array("+\(stamp) [\(session.database) \(origin)] \(words)\r\n".utf8)
-        for monitor in monitors { post(.deliver(line, sessionID: monitor.id), to: monitor.worker) }
+        for monitor in adopted.monitors { post(.deliver(line, sessionID: monitor.id), to: monitor.worker) }
     }
 
     /// Posts a message. Its receiver is woken when the partitions are unlocked.

@@ -15,9 +15,6 @@ extension Executor {
         applyExpiryMode()
     }
 
-    /// Whether a pause is running, as far as this worker has learned.
-    var isPaused: Bool { pauses.contains { now < $0.end } }
-
     /// Ends the pauses whose time has passed.
     public func endDuePauses() {
         guard core.conditions.current.pauses.values.contains(where: { $0.end <= now }) else { return }

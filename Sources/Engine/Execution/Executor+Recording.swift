@@ -36,7 +36,9 @@ extension Executor {
     }
 
     /// Whether the call must report changes even if no locked partition needs them (`KeyObservers.areNeeded`).
-    var reportsAllChanges: Bool { settings.recordsChanges || recorder != nil || isBroadcasting || isWritableReplica }
+    var reportsAllChanges: Bool {
+        settings.recordsChanges || recorder != nil || adopted.isBroadcasting || adopted.isWritableReplica
+    }
 
     /// Records the changes of the command that has just run. Those of a transaction or script are recorded together at
     /// its end.
@@ -51,7 +53,7 @@ extension Executor {
         guard let recorder, let effects = call.effects else { return }
         if !effects.isEmpty {
             recorder.record(effects)
-            (hasRecorded, hasRecordedInRun) = (true, true)
+            (hasRecorded, frame.hasRecorded) = (true, true)
         }
         effects.removeAll()
     }

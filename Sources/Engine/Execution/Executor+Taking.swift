@@ -37,11 +37,11 @@ extension Executor {
     /// `takeOnSlowPath` instead.
     @inline(never)
     private func moveHold(toSlot slot: Int) -> Bool {
-        guard core.partitions.isShared, wakeups.isEmpty, !seesExpiredKeys else { return false }
+        guard core.partitions.isShared, wakeups.isEmpty, !origin.seesExpiredKeys else { return false }
         if recorder != nil { recordEffects() }
         if settings.isMemoryLimited { publishMemory() }
         guard call.hold.move(toSlot: slot, at: unixNow) else { return false }
-        guard !call.hold.isObserved, core.conditions.version == conditionsVersion else {
+        guard !call.hold.isObserved, core.conditions.version == adopted.version else {
             release()
             return false
         }
@@ -88,7 +88,7 @@ extension Executor {
         {
             return .busy
         }
-        guard let refusal = redirection(of: command, arguments, session, by: slotMap) else { return .taken }
+        guard let refusal = redirection(of: command, arguments, session, by: slotMap)?.text else { return .taken }
         redirect(command, session, refusal)
         return .refused
     }
@@ -201,7 +201,7 @@ extension Executor {
 
     /// Reads the conditions, observers and limits for the locked partitions.
     func didTake() {
-        if seesExpiredKeys { for keyspace in call.hold.all { keyspace.lazyExpiry = .ignore } }
+        if origin.seesExpiredKeys { for keyspace in call.hold.all { keyspace.lazyExpiry = .ignore } }
         confirmConditions()
         observersDidChange()
         if settings.isMemoryLimited { updateAllowance() }
@@ -209,11 +209,11 @@ extension Executor {
 
     /// Unlocks the partitions, and wakes the workers that have new messages.
     func release() {
-        if isBroadcasting { broadcastChanges() }
+        if adopted.isBroadcasting { broadcastChanges() }
         if !call.hold.set.isEmpty {
             if recorder != nil { recordEffects() }
             if settings.isMemoryLimited { publishMemory() }
-            if seesExpiredKeys {
+            if origin.seesExpiredKeys {
                 let mode = isFollowing ? .hide : core.conditions.current.lazyExpiry
                 for keyspace in call.hold.all { keyspace.lazyExpiry = mode }
             }
@@ -254,14 +254,14 @@ extension Executor {
     /// Adopts changed conditions. Called after partitions were locked, so that a change applies to all later commands.
     @inline(__always)
     func confirmConditions() {
-        if core.conditions.version != conditionsVersion { learnConditions() }
+        if core.conditions.version != adopted.version { learnConditions() }
     }
 
     /// Stops serving slots when the lease has ended. It reads the clock, so it is not called for each command, but at
     /// the start of a run and after conditions have changed.
     @inline(__always)
     func confirmLease() {
-        if hasLeaseEnded { leaseDidEnd() }
+        if hasLeaseEnded { adopted.leaseDidEnd() }
     }
 
     /// Whether another node may have replaced this one.
@@ -272,41 +272,19 @@ extension Executor {
 
     @inline(never)
     public func learnConditions() {
-        conditionsVersion = core.conditions.version
-        let current = core.conditions.current
-        let conditions = isReplaying ? current.whileReplaying : current
-        if current.slotMap !== publishedSlotMap {
-            forgetStatisticsOfMovedSlots(from: publishedSlotMap, to: current.slotMap)
-            publishedSlotMap = current.slotMap
+        let (version, former) = (core.conditions.version, adopted.publishedSlotMap)
+        adopted = ConditionView(
+            core.conditions.current,
+            version: version,
+            origin: origin,
+            isClusterEnabled: isClusterEnabled
+        )
+        if adopted.publishedSlotMap !== former {
+            forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
         }
-        slotMap = importMap ?? conditions.slotMap
-        // A paused replica also delays the commands of its primary.
-        pauses = Array((isFollowing ? current : conditions).pauses.values)
-        isWritableReplica = conditions.isReplica && !conditions.isReadOnly && !isReplaying
-        // The cluster sends clients to a replica that it has just promoted. Their writes wait until this node has left
-        // its former primary.
-        let isBeingPromoted = conditions.isReplica && conditions.slotMap?.isPrimary == true
-        awaitsDecision = conditions.decisionCount > 0 || isBeingPromoted
-        monitors = conditions.monitors
-        isBroadcasting = conditions.isBroadcasting
-        recorder = conditions.recorder
         call.effects = recorder == nil ? nil : call.effects ?? Effects()
-        snapshot = conditions.snapshot
-        writeRefusal = conditions.writeRefusal
-        set(.refusesWrites, writeRefusal != nil)
-        set(.readOnly, conditions.isReadOnly && !isBeingPromoted)
-        set(.stale, conditions.isStale && !isBeingPromoted)
-        redirectionToPrimary = isClusterEnabled ? nil : conditions.primaryAddress.map { "REDIRECT \($0)" }
-        set(.redirects, redirectionToPrimary != nil && !isReplaying)
-        set(.loading, conditions.isLoading)
-        set(.staging, conditions.isStaging)
-        loadingDelayEnd = conditions.loadingDelayEnd
-        set(.inSnapshot, snapshot != nil)
-        set(.paused, !pauses.isEmpty || awaitsDecision)
-        slowScripts = conditions.slowScripts
-        set(.besideScript, isStalled || !slowScripts.isEmpty)
-        set(.monitored, !monitors.isEmpty)
-        set(.inTransit, conditions.keysInTransit > 0)
+        obstacles = obstacles.subtracting(ConditionView.ownObstacles).union(adopted.obstacles)
+        if isStalled { obstacles.insert(.besideScript) }
         if core.isClusterEnabled { confirmLease() }
     }
 
@@ -316,21 +294,16 @@ extension Executor {
         core.conditions.change { $0.decisionCount += 1 }
         confirmConditions()
     }
-
-    private func set(_ obstacle: Session.Obstacles, _ isThere: Bool) {
-        if isThere { obstacles.insert(obstacle) } else { obstacles.remove(obstacle) }
-    }
-
-    /// Stops serving slots, because the lease has ended and other nodes may own them now. The next `confirmConditions`
-    /// checks again.
-    @inline(never)
-    private func leaseDidEnd() {
-        conditionsVersion = -1
-        slotMap = slotMap?.withoutLease
-    }
 }
 
 // MARK: - Cluster redirections
+
+/// The reason why this node does not serve the keys of a command.
+struct Redirection {
+    /// Nil if the keys are in different slots.
+    let route: Route?
+    let text: String
+}
 
 extension Executor {
     /// Returns the redirection or error for a command whose keys this node does not serve. Returns nil if it serves
@@ -340,10 +313,12 @@ extension Executor {
         _ arguments: Arguments,
         _ session: Session,
         by map: SlotMap
-    ) -> String? {
+    ) -> Redirection? {
         let keys = routedKeys(of: command, arguments, session)
         guard let slot = keys.first?.key.slot else { return nil }
-        guard keys.allSatisfy({ $0.key.slot == slot }) else { return SlotMap.crossSlotError }
+        guard keys.allSatisfy({ $0.key.slot == slot }) else {
+            return Redirection(route: nil, text: SlotMap.crossSlotError)
+        }
 
         var traits: RequestTraits = []
         let flags = session.flags(of: command)
@@ -351,7 +326,7 @@ extension Executor {
         if session.isReadOnly { traits.insert(.readOnlyClient) }
         if flags.contains(.pubsub) { traits.insert(.shardPubSub) }
         if session.obstacles.contains(.asking) || command.flags.contains(.asking) { traits.insert(.asking) }
-        if command.name == "migrate" { traits.insert(.migrate) }
+        if command.traits.contains(.migratesKeys) { traits.insert(.migrate) }
         // Queued commands may create and delete keys before EXEC, which checks all of them.
         let isQueued = session.transaction != nil && !command.flags.contains(.transactional)
         let route = map.route(slot, traits) {
@@ -359,10 +334,9 @@ extension Executor {
         }
         if route == .handOver, isQueued { return nil }
         // While a slot moves, the key in the other database may be on either node.
-        if route == .here, !map.servesHere(slot), !isQueued, keys.contains(where: \.changesDatabase) {
-            return map.errorText(.tryAgain, slot: slot, for: session.view)
-        }
-        return map.errorText(route, slot: slot, for: session.view)
+        let isSplit = route == .here && !map.servesHere(slot) && !isQueued && keys.contains(where: \.changesDatabase)
+        let final = isSplit ? .tryAgain : route
+        return map.errorText(final, slot: slot, for: session.view).map { Redirection(route: final, text: $0) }
     }
 
     /// Replies to a command whose keys this node does not serve.

@@ -23,15 +23,15 @@ extension Executor {
         runQueue(transaction, from: 0, session)
         call.restore(exec, arguments)
         // Now serve the clients that wait for keys which the queued commands have changed.
-        if call.isObserved || lateReply != nil { call.mustHandleWaits = true }
+        if call.isObserved || frame.lateReply != nil { call.mustHandleWaits = true }
     }
 
     /// Runs the queued commands from `start` on. Stops after a command whose effect another thread carries out,
     /// such as MIGRATE or REPLICAOF, because the next commands may depend on it.
     private func runQueue(_ transaction: Transaction, from start: Int, _ session: Session) {
-        isInTransaction = true
+        frame.isInTransaction = true
         let exec = session.lastCommand
-        defer { (isInTransaction, session.lastCommand) = (false, exec) }
+        defer { (frame.isInTransaction, session.lastCommand) = (false, exec) }
         for index in start..<transaction.queued.count {
             let queued = transaction.queued[index]
             if session.obstacles.contains(.restricted), refuseIfForbidden(queued, session) { continue }
@@ -42,7 +42,7 @@ extension Executor {
             }
             performInside(queued.command, queued.arguments.arguments, session)
             if exchange(&isTransactionPaused, with: false), index + 1 < transaction.queued.count {
-                lateReply?.rest = pause(transaction, before: index + 1)
+                frame.lateReply?.rest = pause(transaction, before: index + 1)
                 return
             }
         }
@@ -73,7 +73,7 @@ extension Executor {
         guard let slotMap else { return nil }
         var isLost = false
         command.forEachKey(in: arguments) { isLost = isLost || !slotMap.isMine(hashSlot(of: arguments[$0])) }
-        return isLost ? redirection(of: command, arguments, session, by: slotMap) : nil
+        return isLost ? redirection(of: command, arguments, session, by: slotMap)?.text : nil
     }
 
     /// Makes other clients wait for all keys of the transaction, so that they do not see a part of its changes.
@@ -104,17 +104,17 @@ extension Executor {
             isHeld = lacksValues || isHeldBack(rest.transaction.flags)
             guard !isHeld else { return heldTransactions.append(late) }
             for key in rest.keys { key.withBytes { endTransit(of: [core.partitions.key($0)]) } }
-            self.session = session
+            frame.session = session
             (call.database, reply.version, call.notesAccess) = (session.database, session.version, !session.isNoTouch)
-            replyStart = reply.mark
+            frame.replyStart = reply.mark
             if isThere { late.write(to: reply) }
             runQueue(rest.transaction, from: rest.next, session)
             if !isThere { abandon(session) }  // The commands may have subscribed to channels.
-            self.session = nil
+            frame.session = nil
             resumeDeferred()
         }
-        let next = lateReply
-        lateReply = nil
+        let next = frame.lateReply
+        frame.lateReply = nil
         guard isThere, !isHeld else { return }
         if let next, awaitParts(of: next) { return }
         resume(session)

@@ -113,82 +113,30 @@ public final class Executor {
     /// Work that waits for the worker's next tick.
     var workOfTick: [@Sendable (Executor) -> Void] = []
 
-    /// The session whose commands are running.
-    public internal(set) var session: Session?
+    var frame = RunFrame()
+    var adopted = ConditionView()
     /// Reasons why all commands of this worker must take the slow path (`executeWithObstacles`).
     var obstacles: Session.Obstacles = []
-    /// The owner of each slot. Nil outside a cluster, and while the commands of a file or of the primary run.
-    public internal(set) var slotMap: SlotMap?
-    /// The slot map in the conditions. Unlike `slotMap`, it stays set while `isReplaying`.
-    var publishedSlotMap: SlotMap?
     /// The slot map for which `endLostSubscriptions` was called last.
     var checkedSlotMap: SlotMap?
-    /// The version of the conditions that the worker has adopted.
-    public internal(set) var conditionsVersion = 0
-    var pauses: [Pause] = []
-    /// Whether writes wait for a decision about the cluster (`Conditions.decisionCount`) or the end of a promotion.
-    var awaitsDecision = false
-    var monitors: [SessionAddress] = []
     /// The sessions of this worker that have switched tracking on.
     var trackers: [Int64: Session] = [:]
-    /// Whether clients want to be told about changes of keys with certain prefixes.
-    var isBroadcasting = false
-    /// The changes of the present run that were not yet sent to the tracking clients with BCAST.
-    var changedKeys: [ChangedKey] = []
-    /// Receives all changes; nil while they are not recorded.
-    var recorder: (any ChangeRecorder)?
-    /// The running snapshot.
-    var snapshot: Snapshot? { didSet { isInSnapshot = snapshot != nil } }
-    public private(set) var isInSnapshot = false
     /// Whether changes were recorded since the workers of replicas were woken.
     var hasRecorded = false
-    /// Whether changes were recorded in the present run.
-    public internal(set) var hasRecordedInRun = false
-    /// Whether a command of the current run may have read or changed keys. Known only with `replica-write-quorum`.
-    public internal(set) var hasUsedData = false
-    /// A copy of `Conditions.loadingDelayEnd`.
-    var loadingDelayEnd: Int64 = 0
-    /// Whether the running commands come from clients of a writable replica.
-    var isWritableReplica = false
-    /// The error that sends clients to the primary; nil on a primary and in a cluster.
-    var redirectionToPrimary: String?
     /// The keys that clients have changed on this replica, and that may expire.
     var localKeys = LocalExpiries()
-    /// The error for all writes; nil if writes are allowed.
-    var writeRefusal: String?
     public var payloadRules = RDBReadingRules()
     /// The last command that has run and failed while `isReplaying`, for the log.
     public var failedChange: (name: String, reply: String)?
-    /// Whether the running commands come from the append-only file, the primary or a slot import. They ignore most
-    /// conditions (`Conditions.whileReplaying`). Of these commands, only those of a slot import respect `maxmemory`.
-    public var isReplaying = false {
-        didSet { conditionsVersion = -1 }
-    }
-    /// Whether the commands of the primary are running. They also see keys that have expired, since only the primary
-    /// decides when these are removed.
-    public var isFollowing = false {
-        didSet { isReplaying = isFollowing }
-    }
-    /// The slots that another node is moving here, while its commands are running; otherwise nil. These commands also
-    /// see keys that have expired, since only the owner of a slot decides when these are removed.
-    public var importMap: SlotMap? {
-        didSet { isReplaying = importMap != nil }
-    }
-    /// Whether the commands of the primary or of a slot import are running, which see expired keys.
-    var seesExpiredKeys: Bool { isFollowing || importMap != nil }
     /// Whether commands must lock partitions or check the owners of slots.
     let mustTake: Bool
     /// How often in a row `takeOnSlowPath` has spun for a partition in vain. It then stops spinning until a lock
     /// succeeds, because the other worker runs a slow command or has lost its core.
     var failedLockCount = 0
-    /// How many bytes the keys of the locked partitions may use before memory must be reclaimed.
-    var allowance = Int.max
     /// The partition from which keys are evicted next.
     var evictionPartition = 0
     /// Whether the last attempt to reclaim memory before a command has failed.
     var isMemoryExhausted = false
-    /// Whether the commands of a transaction or of a script are running.
-    public internal(set) var isInTransaction = false
     /// The replies of paused transactions that must not continue during a pause of writes.
     var heldTransactions: [LateReply] = []
     /// Whether the running transaction must pause until another thread has written a part of its reply.
@@ -196,8 +144,6 @@ public final class Executor {
 
     lazy var scriptRunner = ScriptRunner(self)
     var recentScripts = RecentScripts()
-    public internal(set) var isInScript = false
-    var slowScripts: [SlowScript] = []
     /// Whether the worker serves others while its present work waits (`Executor+Stalls`).
     public internal(set) var isStalled = false
     /// The replies so far of the session whose command is stalled.
@@ -211,10 +157,6 @@ public final class Executor {
     var postponed = PostponedSessions()
     /// Waits and watches that have ended, but are still registered because their partitions were not locked.
     var unlisted: [Registration] = []
-    /// The reply of the running command, if other threads write a part of it.
-    var lateReply: LateReply?
-    /// The offset of the running command's reply.
-    var replyStart = 0
     /// Workers to wake when the partitions are unlocked, because they have messages.
     var wakeups: [Int] = []
 
@@ -286,7 +228,7 @@ public final class Executor {
             defer { call.locatedKeys.removeAll() }
             prepared.prepare(requests, by: core.table, call.preparedKeys)
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
-            if settings.notesUseOfData, !hasUsedData { hasUsedData = prepared.useData }
+            if settings.notesUseOfData, !hasUsedData { frame.hasUsedData = prepared.useData }
             readCounter()
             if let (index, interruption) = executeBatch(session) {
                 session.partial = PartialRequest()
@@ -327,8 +269,8 @@ public final class Executor {
     }
 
     func begin(_ session: Session) {
-        self.session = session
-        (hasRecordedInRun, hasUsedData) = (false, false)
+        frame.session = session
+        (frame.hasRecorded, frame.hasUsedData) = (false, false)
         reply.version = session.version
         reply.limit = settings.replyByteLimit(of: session)
         call.database = session.database
@@ -349,7 +291,7 @@ public final class Executor {
         settle()
         release()
         if call.changeCount != publishedChangeCount { publishChanges() }
-        session = nil
+        frame.session = nil
     }
 
     /// Adds the changes of this worker to those of the node.
@@ -489,7 +431,7 @@ public final class Executor {
         _ session: Session
     ) -> Interruption? {
         let (mark, start) = (reply.mark, lastEnd)
-        if !isInTransaction { replyStart = mark }
+        if !isInTransaction { frame.replyStart = mark }
         session.lastCommand = command
         apply(command, arguments, firstKey)
         readCounter()

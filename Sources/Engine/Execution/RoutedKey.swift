@@ -21,7 +21,9 @@ extension Executor {
         guard command.runsTransaction else { return routedKeys(of: command, arguments, in: database) }
         for queued in session.transaction?.queued ?? [] {
             let arguments = queued.arguments.arguments
-            if queued.command.name == "select" { database = self.database(named: arguments[1]) ?? database }
+            if queued.command.traits.contains(.selectsDatabase) {
+                database = self.database(named: arguments[1]) ?? database
+            }
             keys += routedKeys(of: queued.command, arguments, in: database)
         }
         return keys
@@ -40,7 +42,7 @@ extension Executor {
     }
 
     private func routedKeys(of command: Command, _ arguments: Arguments, in database: Int) -> [RoutedKey] {
-        let isCursor = command.name == "clusterscan"
+        let isCursor = command.traits.contains(.hasCursorAsKey)
         // In Redis, DEBUG has no keys, so that each node shows its own copy.
         if command.flags.contains(.protected) { return [] }
         // The only numbers after the keys of MOVE and COPY are databases.

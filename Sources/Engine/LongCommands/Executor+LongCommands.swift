@@ -64,8 +64,8 @@ extension Executor {
         withPartitions(core.partitions.all) {
             let isSlotLost = wasSlotMine && !ownsSlot(of: long)
             long.giveBack(to: call, isSlotLost: isSlotLost)
-            self.session = long.session
-            defer { self.session = nil }
+            frame.session = long.session
+            defer { frame.session = nil }
             for key in long.changedKeys { keyDidChange(key, database: long.database) }
             for (event, key) in long.events { keyEvent(event, of: key, database: long.database) }
             call.addChanges(long.call.changeCount)

@@ -18,7 +18,7 @@ extension Executor {
     /// of the primary.
     var isShortOfMemory: Bool {
         @inline(__always) get {
-            settings.isMemoryLimited && call.hold.usedBytes > allowance && (!isReplaying || importMap != nil)
+            settings.isMemoryLimited && call.hold.usedBytes > frame.allowance && origin.respectsMemoryLimit
         }
     }
 
@@ -28,9 +28,9 @@ extension Executor {
     /// Computes how many bytes the keys of the locked partitions may use.
     func updateAllowance() {
         let (sum, isEndless) = call.hold.usedBytes.addingReportingOverflow(core.memory.room)
-        allowance = isEndless ? .max : sum
+        frame.allowance = isEndless ? .max : sum
         // Without locked partitions the allowance is compared with 0.
-        if call.hold.set.isEmpty, core.memory.room < 0 { allowance = -1 }
+        if call.hold.set.isEmpty, core.memory.room < 0 { frame.allowance = -1 }
     }
 
     /// Reports the memory of the keys in the locked partitions to the `MemoryBudget`.
@@ -156,7 +156,7 @@ extension Executor {
             }
             guard mustReclaim else { break }
             // A slow script may keep the partition with the removed values for a long time.
-            wasBusy = !isFree && !slowScripts.isEmpty
+            wasBusy = !isFree && !adopted.slowScripts.isEmpty
             if isFree { fruitless = hasFreed ? 0 : fruitless + 1 }
             if fruitless >= core.partitions.count {
                 room = .exhausted

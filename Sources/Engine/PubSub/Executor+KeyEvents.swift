@@ -15,7 +15,7 @@ extension Executor {
     /// partition of the key is locked, so the messages about the key have the order of the changes.
     func publish(_ event: KeyEvent, of key: Bytes, database: Int, _ events: KeyspaceEvents) {
         // The keys of a slot that is being moved here do not exist for clients yet.
-        guard events.contains(event.kind.class), !core.channels.isEmpty, importMap == nil else { return }
+        guard events.contains(event.kind.class), !core.channels.isEmpty, origin.importMap == nil else { return }
         let name = unsafe Bytes(base: event.name.utf8Start, count: event.name.utf8CodeUnitCount)
         if events.contains(.keyspaceChannel) {
             (Array("__keyspace@\(database)__:".utf8) + key.array).withBytes { _ = deliver(name, to: $0) }

@@ -44,7 +44,7 @@ extension Executor {
     func waitsForSubscribers(_ command: Command, _ session: Session) -> Bool {
         var senders: CommandFlags = host.isBusCongested ? .mayReplicate : []
         if core.isCongested {
-            senders.formUnion(monitors.isEmpty ? [.write, .mayReplicate] : [.write, .mayReplicate, .readonly])
+            senders.formUnion(adopted.monitors.isEmpty ? [.write, .mayReplicate] : [.write, .mayReplicate, .readonly])
         }
         guard !senders.isEmpty else {
             obstacles.remove(.congested)
@@ -97,7 +97,7 @@ extension Executor {
     /// Ends the subscriptions of this worker's clients to shard channels whose slot this node has lost, and tells the
     /// clients. Called when conditions have changed.
     public func endLostSubscriptions() {
-        guard let map = publishedSlotMap, map !== checkedSlotMap else { return }
+        guard let map = adopted.publishedSlotMap, map !== checkedSlotMap else { return }
         checkedSlotMap = map
         guard !core.channels.isEmpty else { return }
         for list in core.channels.shardLists(of: index) {
@@ -156,5 +156,5 @@ extension Command {
     var repliesWithPushes: Bool { flags.isSuperset(of: [.pubsub, .noscript]) }
 
     /// Whether a subscriber with RESP2 may send the command.
-    var isForSubscribers: Bool { repliesWithPushes || ["ping", "quit", "reset"].contains(name) }
+    var isForSubscribers: Bool { repliesWithPushes || traits.contains(.forSubscribers) }
 }

@@ -16,29 +16,24 @@ extension Executor {
         precondition(!isStalled, "a stalled worker must not wait")
         var hold = core.partitions.emptyHold
         swap(&hold, &call.hold)
-        let state = (session, isInTransaction, isInScript, lateReply, replyStart, changedKeys, allowance)
-        let results = (hasRecordedInRun, hasUsedData)
-        let origin = (isFollowing, importMap, isReplaying)
+        let stalled = exchange(&frame, with: RunFrame())
         let (command, arguments, effects) = (call.command, call.arguments, call.effects)
         let callState = (call.now, call.database, call.notesAccess, call.isObserved, call.mustHandleWaits)
 
         // A paused transaction is suspended already while its remaining commands run.
-        let suspension = session?.suspension
-        if let session { suspend(session, for: .stalled) }
-        (session, isInTransaction, isInScript, lateReply, changedKeys) = (nil, false, false, nil, [])
-        (isFollowing, importMap, isStalled, call.effects, call.mustHandleWaits) = (false, nil, true, nil, false)
+        let suspension = stalled.session?.suspension
+        if let session = stalled.session { suspend(session, for: .stalled) }
+        (isStalled, call.effects, call.mustHandleWaits) = (true, nil, false)
         reply.exchange(with: stalledReply)
         reply.limit = settings.outputByteLimit
         learnConditions()
 
-        host.serveWhileStalled(includingClients: !slowScripts.isEmpty, sleeps: sleeps)
+        host.serveWhileStalled(includingClients: !adopted.slowScripts.isEmpty, sleeps: sleeps)
 
         reply.exchange(with: stalledReply)
         (isStalled, call.effects) = (false, effects)
-        (session, isInTransaction, isInScript, lateReply, replyStart, changedKeys, allowance) = state
+        frame = stalled
         session?.suspension = suspension
-        (hasRecordedInRun, hasUsedData) = results
-        (isFollowing, importMap, isReplaying) = origin
         (call.now, call.database, call.notesAccess, call.isObserved, call.mustHandleWaits) = callState
         call.restore(command, arguments)
         swap(&hold, &call.hold)
@@ -70,7 +65,7 @@ extension Executor {
     private func executeWhileStalled(_ arguments: Arguments, _ session: Session) -> Interruption? {
         guard let command = core.table.command(for: arguments) else { return refuseUnknown(arguments, session) }
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
-        hasUsedData = command.usesData
+        frame.hasUsedData = command.usesData
         return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))
     }
 
@@ -85,21 +80,21 @@ extension Executor {
     /// Returns how slow scripts affect the command; nil if it can run as usual.
     func hindrance(for command: Command, _ arguments: Arguments, _ session: Session) -> Hindrance? {
         // This worker is stalled, but no script is slow at present.
-        guard let first = slowScripts.first else { return .postponed }
+        guard let first = adopted.slowScripts.first else { return .postponed }
         if command.flags.contains(.allowBusy), command.keys.isEmpty {
             let isQueued = session.transaction != nil && !command.flags.contains(.transactional)
             return isQueued ? .refused(first.busyText) : .runsUnlocked
         }
         if obstacles.contains(.loading), !command.flags.contains(.loading) { return .refused(Self.loadingText) }
         let needed = reachablePartitions(of: command, arguments, session)
-        let blocker = slowScripts.first {
+        let blocker = adopted.slowScripts.first {
             $0.partitions == core.partitions.all || !$0.partitions.isDisjoint(with: needed)
         }
         if let blocker { return .refused(blocker.busyText) }
         // Administration may need all workers, and MIGRATE needs all partitions at its end.
         let commands = command.runsTransaction ? session.transaction?.queued.map(\.command) ?? [] : [command]
         let isHindered = commands.contains {
-            $0.flags.contains(.admin) || $0.name == "migrate" || isStalled && $0.group == .scripting
+            $0.flags.contains(.admin) || $0.traits.contains(.migratesKeys) || isStalled && $0.group == .scripting
         }
         return isHindered ? .refused(first.busyText) : nil
     }

@@ -22,7 +22,9 @@ extension ScriptRunner: ScriptHost {
             return refuse(refusal)
         }
         executor.performInside(command, arguments, session)
-        if let late = executor.lateReply, !complete(late) { return refuse("ERR The command has not replied in time") }
+        if let late = executor.frame.lateReply, !complete(late) {
+            return refuse("ERR The command has not replied in time")
+        }
         return reply.hasOverflowed ? refuse("ERR The reply exceeds 'script-memory-limit'") : reply.unsent
     }
 
@@ -72,22 +74,18 @@ extension ScriptRunner: ScriptHost {
         }
         // A script that has begun to write is not stopped by the next checks, which would leave it half done.
         guard command.flags.contains(.write), !run.hasWritten else { return nil }
-        if let refusal = executor.refusalForState(of: command, session) { return refusal }
+        if let refusal = executor.adopted.refusal(of: command, session) { return refusal }
         return run.isOutOfMemory && command.flags.contains(.denyoom)
             ? CommandError.outOfMemory.message?.description : nil
     }
 
-    private static let forbiddenInRedis70: Set = [
-        "blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax", "wait",
-    ]
-
     private func isAllowed(_ command: Command) -> Bool {
-        // MIGRATE completes after its partitions were unlocked.
-        if command.flags.contains(.movableKeys), command.name == "migrate" { return false }
+        if command.traits.contains(.migratesKeys) { return false }
         // Since Redis 7.2, commands that could wait are allowed, and reply at once.
-        if executor.followsRedis70, Self.forbiddenInRedis70.contains(command.name) { return false }
+        if executor.followsRedis70, command.traits.contains(.notInScriptsOfRedis70) { return false }
         guard command.flags.contains(.noscript) else { return true }
-        return executor.core.scripts.allowsDebugging && session.mayDebug && command.isForDebuggingScripts
+        return executor.core.scripts.allowsDebugging && session.mayDebug
+            && command.traits.contains(.forDebuggingScripts)
     }
 
     /// Makes the script unkillable at its first write. Returns an error if the script was killed already.
@@ -126,13 +124,12 @@ extension ScriptRunner: ScriptHost {
         return "ERR Script attempted to access keys that do not hash to the same slot"
     }
 
-    private static func refusal(for redirection: String) -> String {
-        guard redirection.hasPrefix("CLUSTERDOWN The cluster is down") else {
-            return "ERR Script attempted to access a non local key in a cluster node"
+    private static func refusal(for redirection: Redirection) -> String {
+        switch redirection.route {
+        case .down?: "ERR Script attempted to execute a command while the cluster is down"
+        case .downForWrites?: "ERR Script attempted to execute a write command while the cluster is down and readonly"
+        default: "ERR Script attempted to access a non local key in a cluster node"
         }
-        return redirection.hasSuffix("read commands")
-            ? "ERR Script attempted to execute a write command while the cluster is down and readonly"
-            : "ERR Script attempted to execute a command while the cluster is down"
     }
 
     /// Locks partitions that the script has not declared. Locking out of order could deadlock, so the attempt returns
@@ -161,7 +158,7 @@ extension ScriptRunner: ScriptHost {
 
     /// Waits for the parts of a reply that other threads write, as for INFO. Returns whether they have arrived.
     private func complete(_ late: LateReply) -> Bool {
-        executor.lateReply = nil
+        executor.frame.lateReply = nil
         late.setWritten(executor.reply.unsent)
         guard wait(until: { late.isComplete }) else { return false }
         executor.reply.clear()
@@ -181,13 +178,5 @@ extension ScriptRunner: ScriptHost {
             executor.serveOthers(sleeps: true)
         }
         return true
-    }
-}
-
-extension Command {
-    /// Whether DEBUG SET-DISABLE-DENY-SCRIPTS allows scripts to run the command. Other `noscript` commands could
-    /// replace the data or the script while it runs.
-    fileprivate var isForDebuggingScripts: Bool {
-        name == "client|list" || name == "debug" && ["protocol", "sleep", "object"].contains(ownName)
     }
 }

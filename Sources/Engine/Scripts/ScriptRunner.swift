@@ -129,7 +129,7 @@ final class ScriptRunner {
             throw ScriptError("Can not run script on cluster, 'no-cluster' flag is set.")
         }
         if executor.obstacles.contains(.stale), script.flags?.contains(.allowStale) != true {
-            throw ScriptError(text: Executor.staleText)
+            throw ScriptError(text: ConditionView.staleText)
         }
         if script.flags?.contains(.noWrites) == false, command.flags.contains(.readonly) {
             throw ScriptError("Can not execute a script with write flag using *_ro command.")
@@ -200,15 +200,15 @@ extension Executor {
     ) -> Bool {
         let (arguments, database) = (call.arguments, call.database)
         let (isReadOnly, isAsking) = (session.isReadOnly, session.obstacles.contains(.asking))
-        let former = (isInTransaction, lateReply.take(), replyStart)
-        (isInTransaction, isInScript, replyStart) = (true, true, 0)
+        let former = (isInTransaction, frame.lateReply.take(), frame.replyStart)
+        (frame.isInTransaction, frame.isInScript, frame.replyStart) = (true, true, 0)
         reply.exchange(with: clientReply)
         (reply.limit, clientReply.hasNewError) = (settings.scriptByteLimit, false)
         let result = body()
-        isInScript = false
+        frame.isInScript = false
         reply.clear()
         reply.exchange(with: clientReply)
-        (isInTransaction, lateReply, replyStart) = former
+        (frame.isInTransaction, frame.lateReply, frame.replyStart) = former
         (call.database, session.database, session.lastCommand) = (database, database, command)
         session.isReadOnly = isReadOnly
         if !isAsking { session.obstacles.remove(.asking) }

@@ -125,7 +125,7 @@ extension Command {
     /// Whether HOTKEYS counts the command's keys. False for OBJECT, WATCH and server commands, and if the keys are
     /// channels or cursors. The commands of a script are counted in its place.
     fileprivate var accessesKeys: Bool {
-        group != .server && group != .scripting && group != .transactions && containerName != "object"
+        group != .server && group != .scripting && group != .transactions && !traits.contains(.inspectsKeys)
             && !keys.contains { $0.access.contains(.notKey) }
     }
 }

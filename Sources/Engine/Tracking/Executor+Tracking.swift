@@ -27,7 +27,10 @@ extension Executor {
         if core.conditions.current.isBroadcasting != isOn {
             core.conditions.change { [broadcasts = core.broadcasts] in $0.isBroadcasting = broadcasts.prefixCount > 0 }
             // Also the next commands under the present locks.
-            if isOn { (isBroadcasting, call.isObserved) = (true, true) }
+            if isOn {
+                adopted.beginBroadcasting()
+                call.isObserved = true
+            }
         }
     }
 
@@ -45,7 +48,7 @@ extension Executor {
             let (command, arguments) = (script?.command ?? command, script?.arguments ?? arguments)
             rememberKeys(of: command, arguments, for: session.sessionAddress)
         }
-        if command.containerName != "client" { endCaching(session) }
+        if !command.traits.contains(.keepsCaching) { endCaching(session) }
     }
 
     /// Ends the effect of CLIENT CACHING. It applies to one command or transaction, even if that is refused.
@@ -97,7 +100,7 @@ extension Executor {
     func trackChange(of key: Key, _ observers: KeyObservers) {
         let changer = retry?.sessionID ?? session?.id
         if !observers.tracked.isEmpty { invalidate(HashableBytes(key.bytes), observers, changer: changer) }
-        if isBroadcasting { changedKeys.append(ChangedKey(bytes: key.bytes.array, changer: changer)) }
+        if adopted.isBroadcasting { frame.changedKeys.append(ChangedKey(bytes: key.bytes.array, changer: changer)) }
     }
 
     private func invalidate(_ key: HashableBytes, _ observers: KeyObservers, changer: Int64?) {
@@ -109,9 +112,9 @@ extension Executor {
 
     /// Tells the clients with BCAST about the changes since the last call.
     func broadcastChanges() {
-        guard !changedKeys.isEmpty else { return }
+        guard !frame.changedKeys.isEmpty else { return }
         var (keys, indices): ([ChangedKey], [[UInt8]: Int]) = ([], [:])
-        for key in changedKeys {
+        for key in frame.changedKeys {
             guard let index = indices[key.bytes] else {
                 indices[key.bytes] = keys.count
                 keys.append(key)
@@ -120,7 +123,7 @@ extension Executor {
             // NOLOOP must not hide the change of another client.
             if keys[index].changer != key.changer { keys[index] = ChangedKey(bytes: key.bytes, changer: nil) }
         }
-        changedKeys.removeAll(keepingCapacity: true)
+        frame.changedKeys.removeAll(keepingCapacity: true)
         core.broadcasts.tell(keys) { invalidation, client in
             post(
                 .performWithoutKeys { $0.push(invalidation, toTracker: client.id, isBroadcast: true) },
@@ -132,7 +135,7 @@ extension Executor {
     /// Tells all tracking clients that all keys have changed. All partitions are locked.
     func invalidateEverything() {
         call.hold.set.forEach { core.observers[$0].tracked.removeAll(core.trackingTotals) }
-        changedKeys.removeAll()
+        frame.changedKeys.removeAll()
         let invalidation = Invalidation(nil)
         for worker in 0..<core.workerCount {
             post(.performWithoutKeys { $0.pushToAllTrackers(invalidation) }, to: worker)

@@ -13,8 +13,9 @@ extension Executor {
 
     func touchesTransit(_ command: Command, _ arguments: Arguments) -> Bool {
         var touches = false
-        // A long command must not store its result after CLIENT PAUSE has replied.
-        if mayTouchAnyKey(command, arguments) || command.name == "client|pause" && core.workspaces.areInUse {
+        if mayTouchAnyKey(command, arguments)
+            || command.traits.contains(.awaitsLongCommands) && core.workspaces.areInUse
+        {
             guard areKeysInTransit else { return false }
             core.workspaces.pause(at: now)
             return true

@@ -46,7 +46,7 @@ extension Executor {
         let (command, arguments) = (call.command, call.arguments)
         serveReady()
         call.restore(command, arguments)
-        if let late = lateReply.take() { awaitParts(of: late) }
+        if let late = frame.lateReply.take() { awaitParts(of: late) }
         readCounter()
         return session.suspension != nil
     }
@@ -66,8 +66,8 @@ extension Executor {
     @discardableResult
     func awaitParts(of late: LateReply) -> Bool {
         guard !reply.hasOverflowed else { return false }  // The connection is going to be closed.
-        late.setWritten(reply.bytes(since: replyStart))
-        reply.rewind(to: replyStart)
+        late.setWritten(reply.bytes(since: frame.replyStart))
+        reply.rewind(to: frame.replyStart)
         // The parts can arrive early, while a script of the same transaction lets the worker handle messages.
         if late.isComplete { late.write(to: reply) } else { suspend(late.session, for: .parts(late)) }
         return !late.isComplete
@@ -261,8 +261,8 @@ extension Executor {
     public func endWrite(of session: Session) {
         guard case .keys(let wait) = session.suspension else { return }
         confirmConditions()
-        if session.followsRedirections, let redirectionToPrimary, needsPrimary(wait.command, session) {
-            _ = unblock(session) { $0.error(redirectionToPrimary) }
+        if let redirection = adopted.redirectionToPrimary(of: wait.command, session) {
+            _ = unblock(session) { $0.error(redirection) }
         } else if wait.command.flags.contains(.write) {
             _ = unblock(session) { $0.error(Self.roleChangeText) }
         }
@@ -292,10 +292,10 @@ extension Executor {
     /// Leaves a gap in the reply for a part that another thread writes.
     func leaveGap() -> Ticket {
         guard let session else { preconditionFailure("there is no session for the reply") }
-        let late = lateReply ?? LateReply(of: session)
-        lateReply = late
+        let late = frame.lateReply ?? LateReply(of: session)
+        frame.lateReply = late
         call.mustHandleWaits = true
-        return late.addGap(at: reply.mark - replyStart)
+        return late.addGap(at: reply.mark - frame.replyStart)
     }
 
     private func fill(_ ticket: Ticket, with part: [UInt8]) {

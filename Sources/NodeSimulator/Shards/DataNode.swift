@@ -115,8 +115,8 @@ final class DataNode {
     /// Runs a command without the checks that apply to clients. Its changes are recorded.
     @discardableResult private func runUnchecked(_ command: String) -> String {
         withoutPauses {
-            engine.executors[0].isFollowing = true
-            defer { engine.executors[0].isFollowing = false }
+            engine.executors[0].origin = .primary
+            defer { engine.executors[0].origin = .client }
             return client.say(command)
         }
     }
@@ -134,8 +134,8 @@ final class DataNode {
     /// Runs a command of the primary. Returns false if it would have to wait.
     @discardableResult func apply(_ change: Change) -> Bool {
         if case .command(let command) = change.content {
-            (recorder.isFollowing, engine.executors[0].isFollowing) = (true, true)
-            defer { (recorder.isFollowing, engine.executors[0].isFollowing) = (false, false) }
+            (recorder.isFollowing, engine.executors[0].origin) = (true, .primary)
+            defer { (recorder.isFollowing, engine.executors[0].origin) = (false, .client) }
             let reply = command.withBytes { client.send($0) }
             precondition(reply.first != UInt8(ascii: "-"), "a replica refuses a change: \(reply.withBytes { $0.text })")
             guard !dropWaitingCommand() else { return false }

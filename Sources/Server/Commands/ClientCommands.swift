@@ -13,6 +13,7 @@ enum ClientCommands {
     static let client = Command(
         "client",
         "A container for commands about client connections.",
+        traits: .keepsCaching,
         group: .connection,
         since: "2.4.0",
         helpSince: "5.0.0",
@@ -226,6 +227,7 @@ enum ClientCommands {
         "Delays the commands of all clients for a time.",
         arity: .atLeast(3),
         flags: administrative,
+        traits: .awaitsLongCommands,
         group: .connection,
         since: "2.9.50",
         history: ["6.2.0": "Takes `WRITE` and `ALL`."],
@@ -304,6 +306,7 @@ enum ClientCommands {
         "Shows information about all connections.",
         arity: .atLeast(2),
         flags: administrative,
+        traits: .forDebuggingScripts,
         group: .connection,
         since: "2.4.0",
         history: [

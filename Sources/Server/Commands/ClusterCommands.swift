@@ -53,6 +53,7 @@ enum ClusterCommands {
         "Allows the next command to use a slot that is being imported.",
         arity: .exactly(1),
         flags: .fast,
+        traits: .beginsAsking,
         group: .cluster,
         since: "3.0.0",
         categories: ["connection"],

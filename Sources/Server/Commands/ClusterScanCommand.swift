@@ -18,6 +18,7 @@ enum ClusterScanCommand {
         arity: .atLeast(2),
         keys: .one(at: 1, .notKey),
         flags: .readonly,
+        traits: .hasCursorAsKey,
         group: .cluster,
         since: "9.1.0",
         complexity: "O(N) where N is the number of keys returned",

@@ -241,6 +241,7 @@ enum ClusterSlotCommands {
         "Deletes all keys of a slot.",
         arity: .atLeast(3),
         flags: [.write, .admin, .noAsyncLoading],
+        traits: .usesAllDatabases,
         group: .cluster,
         since: "9.0.0",
         complexity: "O(N) where N is the number of keys in the slot",

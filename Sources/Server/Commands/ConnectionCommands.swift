@@ -15,6 +15,7 @@ enum ConnectionCommands {
         "Replies with PONG, or with the given message.",
         arity: .atLeast(1),
         flags: .fast,
+        traits: [.forSubscribers, .reportsDiskFailure],
         group: .connection,
         since: "1.0.0",
         tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
@@ -51,6 +52,7 @@ enum ConnectionCommands {
         "Closes the connection after the reply.",
         arity: .atLeast(1),
         flags: [.noscript, .loading, .stale, .fast, .noAuth, .allowBusy, .transactional],
+        traits: .forSubscribers,
         group: .connection,
         since: "1.0.0",
         scope: .nothing
@@ -64,6 +66,7 @@ enum ConnectionCommands {
         "Selects the database for the following commands.",
         arity: .exactly(2),
         flags: [.loading, .stale, .fast],
+        traits: [.selectsDatabase, .namesOnlyDatabases],
         group: .connection,
         since: "1.0.0",
         scope: .nothing,
@@ -208,6 +211,7 @@ enum ConnectionCommands {
         "Resets the state of this connection.",
         arity: .exactly(1),
         flags: [.noscript, .loading, .stale, .fast, .noAuth, .allowBusy, .transactional],
+        traits: .forSubscribers,
         group: .connection,
         since: "6.2.0",
         scope: .nothing

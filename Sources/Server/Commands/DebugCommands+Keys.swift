@@ -13,6 +13,7 @@ extension DebugCommands {
         arity: .atLeast(3),
         keys: .one(at: 2, [.readOnly]),
         flags: flags,
+        traits: .forDebuggingScripts,
         group: .server,
         since: "1.0.0",
         syntax: "<key:key>"

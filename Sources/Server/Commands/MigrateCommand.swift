@@ -30,6 +30,7 @@ enum MigrateCommand {
             positions: { MigrateOptions.keyPositions($0).filter { $0 != 3 } }
         ),
         flags: [.write, .movableKeys],
+        traits: .migratesKeys,
         group: .generic,
         since: "2.6.0",
         history: [

@@ -35,10 +35,10 @@ extension Worker {
     func runImport(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         guard let current = client.slotImport, !current.migration.hasEnded else { return (input.count, .closes) }
         current.migration.noteSignOfLife()
-        executor.importMap = current.map
+        executor.origin = .slotImport(current.map)
         let errorCount = executor.errorCount
         let result = executor.run(client, input)
-        executor.importMap = nil
+        executor.origin = .client
         if executor.errorCount != errorCount {
             node.log.warning("\(current.migration.description): \(node.log.userData(executor.reply.unsent.firstError))")
             node.slotMigrations.abandonImport(current.migration, .command)

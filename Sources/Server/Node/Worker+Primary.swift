@@ -77,8 +77,8 @@ extension Worker {
 
     /// Runs commands of the primary, and adds them to the change log as they were received.
     func applyChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
-        executor.isFollowing = true
-        defer { executor.isFollowing = false }
+        executor.origin = .primary
+        defer { executor.origin = .client }
         node.storage.appendOnlyFile.holdChanges()
         defer { node.storage.appendOnlyFile.releaseChanges() }
         var (offset, interruption): (Int, Interruption?) = (0, nil)

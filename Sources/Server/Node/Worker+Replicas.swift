@@ -137,7 +137,7 @@ extension Worker {
             )
         }
         // With `min-replicas-to-write`, writes may be possible again.
-        if core.conditions.current.writeRefusal?.hasPrefix("NOREPLICAS") == true {
+        if core.conditions.current.writeRefusal == .tooFewReplicas {
             node.replication.updateWriteRefusal(configuration)
         }
         node.storage.confirmationWaits.answer(now: now)

@@ -48,8 +48,8 @@ final class LogReplay: @unchecked Sendable {
     }
 
     private func run(_ batch: [UInt8], _ executor: Executor) throws(LoadingFailure) {
-        executor.isReplaying = true
-        defer { executor.isReplaying = false }
+        executor.origin = .file
+        defer { executor.origin = .client }
         try batch.withBytes { (commands) throws(LoadingFailure) in
             var offset = 0
             while offset < commands.count {

@@ -76,20 +76,11 @@ final class Storage: @unchecked Sendable {
     func reserveSnapshot() -> Bool { !isSnapshotRunning.exchange(true, ordering: .acquiring) }
     func releaseSnapshot() { isSnapshotRunning.store(false, ordering: .releasing) }
 
-    /// Returns the error for writes while the append-only file cannot be written, and after a failed save if
+    /// Refuses writes while the append-only file cannot be written, and after a failed save if
     /// `stop-writes-on-bgsave-error` is on and there are `save` points.
-    func writeRefusal(_ configuration: Configuration) -> String? {
-        if let error = appendOnlyFile.status.withLock({ $0.isOn ? $0.writeError : nil }) {
-            return "MISCONF Errors writing to the AOF file: \(error)"
-        }
+    func writeRefusal(_ configuration: Configuration) -> WriteRefusal? {
+        if let error = appendOnlyFile.status.withLock({ $0.isOn ? $0.writeError : nil }) { return .failingLog(error) }
         let stops = saver.status.hasFailed && configuration.stopsWritesAfterFailedSave
-        return stops && !configuration.savePoints.isEmpty ? Self.failedSaveText : nil
+        return stops && !configuration.savePoints.isEmpty ? .failedSave : nil
     }
-
-    private static let failedSaveText = """
-        MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. Commands that \
-        may modify the data set are disabled, because this instance is configured to report errors during writes if RDB \
-        snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB \
-        error.
-        """
 }

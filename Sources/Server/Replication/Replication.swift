@@ -275,9 +275,8 @@ final class Replication: Sendable {
     /// Refuses writes while the disk fails, and while a primary has too few replicas.
     func updateWriteRefusal(_ configuration: Configuration) {
         let hasReplicas = primary != nil || hasEnoughReplicas(configuration, now: Clock.steadyMilliseconds())
-        let text =
-            storage.writeRefusal(configuration) ?? (hasReplicas ? nil : "NOREPLICAS Not enough good replicas to write.")
-        if core.conditions.current.writeRefusal != text { core.conditions.change { $0.writeRefusal = text } }
+        let refusal = storage.writeRefusal(configuration) ?? (hasReplicas ? nil : .tooFewReplicas)
+        if core.conditions.current.writeRefusal != refusal { core.conditions.change { $0.writeRefusal = refusal } }
     }
 
     /// Whether writes are possible (`min-replicas-to-write`, `replica-write-quorum`).

@@ -1,0 +1,57 @@
+// The special treatment that a command needs from the executor. Unlike its flags, clients do not see it.
+
+/// The subcommands of a container have its traits, too.
+public struct CommandTraits: OptionSet, Sendable {
+    public let rawValue: UInt32
+    public init(rawValue: UInt32) { self.rawValue = rawValue }
+
+    // MARK: When it runs
+
+    /// A subscriber with RESP2 may send it.
+    public static let forSubscribers = CommandTraits(rawValue: 1 << 0)
+    /// It is refused like a write while the data cannot be saved, so that a client that sends nothing else learns this.
+    public static let reportsDiskFailure = CommandTraits(rawValue: 1 << 1)
+    /// An administrator can take a replica out of a long synchronization with it.
+    public static let endsLoading = CommandTraits(rawValue: 1 << 2)
+    /// It waits for long commands, which must not store their results after it has replied.
+    public static let awaitsLongCommands = CommandTraits(rawValue: 1 << 3)
+    /// Scripts of Redis 7.0 must not call it, because it could wait.
+    public static let notInScriptsOfRedis70 = CommandTraits(rawValue: 1 << 4)
+    /// DEBUG SET-DISABLE-DENY-SCRIPTS allows it in scripts. Other `noscript` commands could replace the data or the
+    /// script while it runs.
+    public static let forDebuggingScripts = CommandTraits(rawValue: 1 << 5)
+
+    // MARK: The connection
+
+    /// The next command counts as preceded by ASKING.
+    public static let beginsAsking = CommandTraits(rawValue: 1 << 6)
+    /// It does not use up the effect of CLIENT CACHING.
+    public static let keepsCaching = CommandTraits(rawValue: 1 << 7)
+    /// Later commands use the database that its first argument names.
+    public static let selectsDatabase = CommandTraits(rawValue: 1 << 8)
+
+    // MARK: Keys
+
+    /// It sends its keys to another node, and completes on another thread after its partitions were unlocked.
+    public static let migratesKeys = CommandTraits(rawValue: 1 << 9)
+    /// Its key is a cursor, which names a slot and is never missing.
+    public static let hasCursorAsKey = CommandTraits(rawValue: 1 << 10)
+    /// It looks at its keys without using them, so HOTKEYS does not count them.
+    public static let inspectsKeys = CommandTraits(rawValue: 1 << 11)
+
+    // MARK: Rights to databases and channels
+
+    /// All arguments are databases, and it uses no other.
+    public static let namesOnlyDatabases = CommandTraits(rawValue: 1 << 12)
+    public static let usesAllDatabases = CommandTraits(rawValue: 1 << 13)
+    /// The argument after its key is a database.
+    public static let hasDatabaseAfterKey = CommandTraits(rawValue: 1 << 14)
+    /// The option DB after its two keys names a database.
+    public static let hasDatabaseOption = CommandTraits(rawValue: 1 << 15)
+    /// The first argument is a channel.
+    public static let publishes = CommandTraits(rawValue: 1 << 16)
+    /// All arguments are channels.
+    public static let subscribes = CommandTraits(rawValue: 1 << 17)
+    /// Its channels are patterns.
+    public static let takesPatterns = CommandTraits(rawValue: 1 << 18)
+}

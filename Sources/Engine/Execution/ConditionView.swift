@@ -1,0 +1,189 @@
+// The conditions as one worker has adopted them, and what they mean for a command.
+
+public import Cluster
+internal import Commands
+
+/// Thread: the worker's.
+struct ConditionView {
+    /// The version on the board; −1 if the conditions must be read again.
+    private(set) var version = 0
+    /// The bits that send commands to the slow path. They are a subset of `ownObstacles`.
+    private(set) var obstacles: Session.Obstacles = []
+    /// The owner of each slot. Nil outside a cluster, and while the commands of a file or of the primary run.
+    private(set) var slotMap: SlotMap?
+    /// The slot map on the board, whatever the origin of the commands.
+    private(set) var publishedSlotMap: SlotMap?
+    private(set) var monitors: [SessionAddress] = []
+    /// Whether clients want to be told about changes of keys with certain prefixes.
+    private(set) var isBroadcasting = false
+    private(set) var recorder: (any ChangeRecorder)?
+    private(set) var snapshot: Snapshot?
+    private(set) var slowScripts: [SlowScript] = []
+    /// Whether the running commands come from clients of a writable replica.
+    private(set) var isWritableReplica = false
+
+    private var pauses: [Pause] = []
+    /// Whether writes wait for a decision about the cluster (`Conditions.decisionCount`) or the end of a promotion.
+    private var awaitsDecision = false
+    private var writeRefusal: WriteRefusal?
+    /// Nil on a primary and in a cluster.
+    private var primaryAddress: String?
+    private var loadingDelayEnd: Int64 = 0
+    private var keepsOldData = false
+
+    static let ownObstacles: Session.Obstacles = [
+        .refusesWrites, .readOnly, .stale, .redirects, .loading, .staging, .inSnapshot, .paused, .besideScript,
+        .monitored,
+        .inTransit,
+    ]
+
+    init() {}
+
+    init(_ current: Conditions, version: Int, origin: CommandOrigin, isClusterEnabled: Bool) {
+        let conditions = origin.isClient ? current : current.whileReplaying
+        // The cluster sends clients to a replica that it has just promoted. Their writes wait until this node has left
+        // its former primary.
+        let isBeingPromoted = conditions.isReplica && conditions.slotMap?.isPrimary == true
+        self.version = version
+        (slotMap, publishedSlotMap) = (origin.importMap ?? conditions.slotMap, current.slotMap)
+        (monitors, isBroadcasting) = (conditions.monitors, conditions.isBroadcasting)
+        (recorder, snapshot, slowScripts) = (conditions.recorder, conditions.snapshot, conditions.slowScripts)
+        isWritableReplica = conditions.isReplica && !conditions.isReadOnly && origin.isClient
+        // A paused replica also delays the commands of its primary.
+        pauses = Array((origin.isPrimary ? current : conditions).pauses.values)
+        awaitsDecision = conditions.decisionCount > 0 || isBeingPromoted
+        writeRefusal = conditions.writeRefusal
+        primaryAddress = isClusterEnabled ? nil : conditions.primaryAddress
+        (loadingDelayEnd, keepsOldData) = (conditions.loadingDelayEnd, conditions.keepsOldData)
+
+        if writeRefusal != nil { obstacles.insert(.refusesWrites) }
+        if conditions.isReadOnly, !isBeingPromoted { obstacles.insert(.readOnly) }
+        if conditions.isStale, !isBeingPromoted { obstacles.insert(.stale) }
+        if primaryAddress != nil, origin.isClient { obstacles.insert(.redirects) }
+        if conditions.isLoading { obstacles.insert(.loading) }
+        if conditions.isStaging { obstacles.insert(.staging) }
+        if snapshot != nil { obstacles.insert(.inSnapshot) }
+        if !pauses.isEmpty || awaitsDecision { obstacles.insert(.paused) }
+        if !slowScripts.isEmpty { obstacles.insert(.besideScript) }
+        if !monitors.isEmpty { obstacles.insert(.monitored) }
+        if conditions.keysInTransit > 0 { obstacles.insert(.inTransit) }
+    }
+
+    mutating func invalidate() { version = -1 }
+
+    /// Stops serving slots, because other nodes may own them now. The lease is checked again with the next conditions.
+    mutating func leaseDidEnd() { (version, slotMap) = (-1, slotMap?.withoutLease) }
+
+    /// Applies a change of this worker's own to the commands that run under the present locks.
+    mutating func beginBroadcasting() { isBroadcasting = true }
+
+    // MARK: Pauses
+
+    func isPaused(at now: Int64) -> Bool { pauses.contains { now < $0.end } }
+
+    /// Returns why a command or transaction with these flags must wait; nil if it need not.
+    func postponement(of flags: CommandFlags, at now: Int64) -> Postponement? {
+        if pauses.contains(where: { $0.mode == .all && now < $0.end }) { return .pause }
+        guard !flags.isDisjoint(with: [.write, .mayReplicate]) else { return nil }
+        return isPaused(at: now) ? .pause : awaitsDecision ? .conditions : nil
+    }
+
+    // MARK: Verdicts
+
+    enum Verdict: Equatable {
+        case run
+        /// Replies with this error, which sends the client to the primary.
+        case redirect(String)
+        case refuse(String)
+        case postpone(Postponement)
+    }
+
+    static let staleText = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
+    static let loadingText = "LOADING Redis is loading the dataset in memory"
+
+    /// Decides whether the state of the node lets a command run. The first rule that applies decides, in the order of
+    /// Redis and Valkey:
+    ///
+    /// 1. A client that follows redirections is sent to the primary.
+    /// 2. A failing disk, a lack of replicas, and a read-only or stale replica refuse it.
+    /// 3. A subscriber with RESP2 may only send a few commands.
+    /// 4. A loading delays it for a moment, and then refuses it.
+    /// 5. A pause delays it.
+    func verdict(on command: Command, of session: Session, at now: Int64, followsRedis70: Bool) -> Verdict {
+        if let redirection = redirectionToPrimary(of: command, session) {
+            // During FAILOVER, the other node may not be the primary yet.
+            return postponement(of: .write, at: now).map { .postpone($0) } ?? .redirect(redirection)
+        }
+        if let refusal = refusal(of: command, session) { return .refuse(refusal) }
+        if session.obstacles.contains(.onlySubscribes), !command.isForSubscribers {
+            return .refuse(Self.refusalOfSubscriber(command))
+        }
+        // A replica may leave a synchronization only while its old data are complete.
+        func endsLoading(_ command: Command) -> Bool {
+            command.traits.contains(.endsLoading) && keepsOldData && !followsRedis70
+        }
+        // A container only replies that there is no such subcommand.
+        func needsData(_ command: Command) -> Bool {
+            !command.flags.contains(.loading) && command.subcommands.isEmpty && !endsLoading(command)
+        }
+        if obstacles.contains(.loading), session.runs(command, where: needsData) {
+            return now < loadingDelayEnd ? .postpone(.busy) : .refuse(Self.loadingText)
+        }
+        if obstacles.contains(.staging),
+            session.runs(command, where: { $0.flags.contains(.noAsyncLoading) && !endsLoading($0) })
+        {
+            return .refuse(Self.loadingText)
+        }
+        // Replicas must confirm their offsets during a pause, too.
+        guard obstacles.contains(.paused), session.replyMode != .forbidden else { return .run }
+        return postponement(of: session.flags(of: command), at: now).map { .postpone($0) } ?? .run
+    }
+
+    /// Returns the error of the first rule of `verdict`.
+    func redirectionToPrimary(of command: Command, _ session: Session) -> String? {
+        guard session.followsRedirections, let primaryAddress else { return nil }
+        let flags = session.flags(of: command)
+        return flags.contains(.write) || flags.contains(.readonly) && !session.isReadOnly
+            ? "REDIRECT \(primaryAddress)" : nil
+    }
+
+    /// Returns the error of the second rule of `verdict`.
+    func refusal(of command: Command, _ session: Session) -> String? {
+        guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
+        let writes = session.flags(of: command).contains(.write)
+        if let writeRefusal, writes || writeRefusal.isAboutDisk && command.traits.contains(.reportsDiskFailure) {
+            return writeRefusal.text
+        }
+        if obstacles.contains(.readOnly), writes { return "READONLY You can't write against a read only replica." }
+        let needsFreshData = obstacles.contains(.stale) && session.runs(command) { !$0.flags.contains(.stale) }
+        return needsFreshData ? Self.staleText : nil
+    }
+
+    private static func refusalOfSubscriber(_ command: Command) -> String {
+        // The refusal of EXEC is a part of another error.
+        "\(command.runsTransaction ? "" : "ERR ")Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / "
+            + "PING / QUIT / RESET are allowed in this context"
+    }
+}
+
+extension Session {
+    /// Whether `command` meets a condition. For EXEC, whether one of the queued commands does.
+    fileprivate func runs(_ command: Command, where condition: (Command) -> Bool) -> Bool {
+        guard command.runsTransaction, let transaction else { return condition(command) }
+        return transaction.queued.contains { condition($0.command) }
+    }
+}
+
+extension Executor {
+    public static let loadingText = ConditionView.loadingText
+
+    /// The owner of each slot. Nil outside a cluster, and while the commands of a file or of the primary run.
+    public var slotMap: SlotMap? { adopted.slotMap }
+    public var isInSnapshot: Bool { adopted.obstacles.contains(.inSnapshot) }
+    var snapshot: Snapshot? { adopted.snapshot }
+    var recorder: (any ChangeRecorder)? { adopted.recorder }
+    var isPaused: Bool { adopted.isPaused(at: now) }
+
+    /// Whether a command or transaction with these flags must wait for a pause or a decision.
+    func isHeldBack(_ flags: CommandFlags) -> Bool { adopted.postponement(of: flags, at: now) != nil }
+}
