@@ -118,6 +118,26 @@ def test_repeated_bursts_do_not_drain_the_cache(start):
     assert node.call("DBSIZE") > 0.95 * before
 
 
+@pytest.mark.parametrize(
+    "delays", [["DEBUG AOF-FLUSH-SLEEP 5000000"], ["CONFIG SET rdb-key-save-delay 1000", "BGSAVE"]]
+)
+def test_bytes_that_wait_for_the_disk_evict_few_keys(start, delays):
+    logs = "yes" if len(delays) == 1 else "no"
+    node = start(
+        "apus", *CACHE, "--appendonly", logs, "--auto-aof-rewrite-percentage", 0, "--enable-debug-command", "yes"
+    )
+    before = fill(node)
+    with node.wire(timeout=60) as wire:
+        keys = wire.call("KEYS", "*")
+        wire.pipeline([line.split() for line in delays])
+
+        for first in range(0, len(keys), 1000):
+            wire.pipeline([("SET", key, "y" * 800) for key in keys[first : first + 1000]])
+        time.sleep(3)  # The server measures its memory once per second, and needs two results.
+
+        assert wire.call("DBSIZE") > 0.95 * before
+
+
 def test_writes_wait_for_a_slow_disk(start, workers):
     node = start(
         "apus",

@@ -167,12 +167,11 @@ extension Worker {
     /// Measures the memory that neither partitions nor clients have counted. This is the base overhead of the process.
     ///
     /// Changes that wait for replicas or for the append-only file do not count. Each eviction adds such a change, so
-    /// counting them would cause more evictions. Messages on their way to workers or nodes do not count either.
+    /// counting them would cause more evictions. The memory of other queues is only known roughly, so the last result
+    /// stays while they are long.
     private func measureMemory() {
         let (log, file) = (node.storage.changeLog.memory, node.storage.appendOnlyFile.bufferedByteCount)
         var (counted, keys) = (core.memory.clientBytes + log.backlog + log.slowReplicas + file, 0)
-        counted += core.inboxes.reduce(0) { $0 + $1.byteCount }
-        counted += node.cluster.map { $0.unsentByteCount + $0.mailbox.byteCount } ?? 0
         for partition in 0..<core.partitions.count {
             let isFree = executor.tryWithPartitions(.only(partition)) {
                 let keyspace = executor.call.keyspace(ofSlot: partition)
@@ -184,8 +183,15 @@ extension Worker {
         node.storage.keyByteCount.store(keys, ordering: .relaxed)
         // The buffers of a loading are freed before keys may be evicted again.
         guard !node.storage.isLoading, !node.storage.isStaging else { return }
-        core.memory.noteBase(max(0, apus_allocated_bytes() - counted))
+        if queuedByteCount < 1 << 20 { core.memory.noteBase(max(0, apus_allocated_bytes() - counted)) }
         if core.memory.room >= 0 { core.memory.noteExceeded(false, at: Clock.monotonicNanoseconds()) }
+    }
+
+    /// The bytes on their way to workers, to other nodes and to the disk.
+    private var queuedByteCount: Int {
+        let bus = node.cluster.map { $0.unsentByteCount + $0.mailbox.byteCount } ?? 0
+        let disk = core.snapshotByteCount + node.storage.appendOnlyFile.unwrittenByteCount
+        return core.inboxes.reduce(bus + disk) { $0 + $1.byteCount }
     }
 
     // MARK: Defragmentation

@@ -119,9 +119,11 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// Whether changes were recorded that are not in the file yet.
     var hasUnwrittenChanges: Bool { endOffset > writtenCounter.load(ordering: .acquiring) }
 
+    var unwrittenByteCount: Int { Int(endOffset - writtenCounter.load(ordering: .acquiring)) }
+
     /// Pauses writes if too many changes wait for the disk. After an error they are refused instead.
     func slowDownWrites(until end: Int64, _ executor: Executor) {
-        guard endOffset - writtenCounter.load(ordering: .acquiring) > Self.mostUnwrittenBytes,
+        guard unwrittenByteCount > Self.mostUnwrittenBytes,
             status.withLock({ $0.isOn && $0.writeError == nil })
         else { return }
         executor.withPartitions(executor.core.partitions.all) {
@@ -130,7 +132,7 @@ final class AppendOnlyFile: @unchecked Sendable {
         }
     }
 
-    private static let mostUnwrittenBytes: Int64 = 128 << 20
+    private static let mostUnwrittenBytes = 128 << 20
 
     /// Whether the kernel has all changes before `offset`, or the log is off.
     func hasWritten(_ offset: Int64) -> Bool {
