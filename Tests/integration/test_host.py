@@ -38,6 +38,9 @@ int pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*
 int fsync(int file) {
     struct stat status;
     if (is_on("no-folder-sync") && !fstat(file, &status) && S_ISDIR(status.st_mode)) return errno = EINVAL, -1;
+    struct stat log;
+    if (is_on("unsynced") && !fstat(file, &status) && !stat("appendonlydir", &log) && status.st_ino == log.st_ino)
+        unlink("unsynced");
     return REAL(fsync)(file);
 }
 int clock_gettime(clockid_t clock, struct timespec *time) {
@@ -178,6 +181,16 @@ def test_files_are_saved_where_folders_cannot_be_synced(hosted):
     node = hosted("--appendonly", "yes", cluster=True, switches=["no-folder-sync"])
 
     assert [node.call("SAVE"), node.call("CLUSTER", "SAVECONFIG")] == ["OK", "OK"]
+
+
+def test_a_start_syncs_the_names_that_a_killed_server_may_have_left_unsynced(hosted, host):
+    node = hosted("--appendonly", "yes")
+    node.kill()
+    (node.folder / "unsynced").touch()
+
+    node.start(env=host)
+
+    assert not (node.folder / "unsynced").exists()
 
 
 def forbid_scheduling():

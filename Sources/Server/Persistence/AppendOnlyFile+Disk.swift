@@ -216,8 +216,9 @@ extension AppendOnlyFile {
         if disk.file >= 0 { close(disk.file) }
         (disk.file, disk.size, disk.sequence) = (file, Int(lseek(file, 0, SEEK_END)), part.sequence)
         disk.hasTornEnd = false
-        // A server must be able to start on a full disk.
-        if isNew { try saveManifest() }
+        // An existing part is in the manifest, which is not written again, so that a server starts on a full disk. But
+        // a process that was killed may not have synced the manifest's name.
+        if isNew { try saveManifest() } else { try Files.syncFolder(of: path) }
     }
 
     /// Writes the manifest, unless the base of the present parts does not exist yet.
