@@ -111,8 +111,10 @@ class TestFaults:
         request.node.watched = mixed
         lines = {id(node): len(node.log().splitlines()) for node in mixed + alone}
 
-        for nodes in clusters:
-            fail_and_return(nodes, fault)
+        fail_and_return(mixed, fault)
+        # This cluster only shows the usual warnings. A verdict needs the reports of all four remaining nodes at the same
+        # time, and one of the peers may miss it.
+        fail_and_return(alone, fault, needs_all_verdicts=False)
 
         # Apart from `EXPECTED_WARNINGS`, Redis and Valkey may only log warnings that they also log without Apus.
         usual = set().union(*(warnings(node, lines[id(node)]) for node in alone))
@@ -131,7 +133,7 @@ EXPECTED_WARNINGS = {
 }
 
 
-def fail_and_return(nodes, fault):
+def fail_and_return(nodes, fault, needs_all_verdicts=True):
     """Three nodes fail at the same time. All others mark them as failed, and trust them again after their return."""
     victims, watchers = nodes[:3], nodes[3:]
     identifiers = [node.id for node in victims]
@@ -142,6 +144,9 @@ def fail_and_return(nodes, fault):
                 lambda: all("fail" in watcher.flags(identifier) for identifier in identifiers), 30, 0.1,
                 f"{watcher} declares three members failed",
             )
+    except AssertionError:
+        if needs_all_verdicts:
+            raise
     finally:
         for heal in undo:
             heal()
