@@ -211,3 +211,26 @@ def test_a_table_that_contains_itself_too_often_is_not_packed(start, content):
     )
 
     assert "contains itself" in reply and node.peak_megabytes() < 100
+
+
+@pytest.mark.parametrize("limit", [("maxmemory-clients", "20mb"), ("client-output-buffer-limit", "normal 20mb 0 0")])
+@pytest.mark.parametrize("source", ["primary", "file"])
+def test_limits_of_replies_do_not_stop_changes_that_were_accepted_before(start, source, limit):
+    primary = start("apus", "--appendonly", "yes", "--auto-aof-rewrite-percentage", 0, "--repl-diskless-sync-delay", 0)
+    node = primary
+    if source == "primary":
+        node = start("apus", "--replicaof", "127.0.0.1", primary.port, f"--{limit[0]}", limit[1])
+        node.wait_for_link()
+    for _ in range(41):
+        primary.call("RPUSH", "list", "x" * 1_000_000)
+
+    assert len(primary.call("LPOP", "list", 40)) == 40
+    primary.call("SET", "last", "1")
+
+    if source == "file":
+        primary.stop()
+        node = start("apus", "--dir", primary.folder, "--appendonly", "yes", f"--{limit[0]}", limit[1])
+    wait_for_value(1, lambda: node.call("EXISTS", "last"))
+    assert node.call("LLEN", "list") == 1
+    if source == "primary":
+        assert primary.client().info("stats")["sync_full"] == 1

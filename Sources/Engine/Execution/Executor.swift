@@ -241,7 +241,9 @@ public final class Executor {
             }
             settle()
             offset = end
-            if reply.hasOverflowed || reply.unsent.count > settings.outputByteLimit { return (input.count, .closes) }
+            if reply.hasOverflowed || reply.unsent.count > settings.outputByteLimit && !isReplaying {
+                return (input.count, .closes)
+            }
             switch stop {
             case .more:
                 if reply.count > Self.replyLimitOfRun, offset < input.count { return (offset, .mustSendReplies) }
@@ -272,7 +274,8 @@ public final class Executor {
         frame.session = session
         (frame.hasRecorded, frame.hasUsedData) = (false, false)
         reply.version = session.version
-        reply.limit = settings.replyByteLimit(of: session)
+        // Nobody reads the replies to replayed commands, and a limit must not keep their changes from being applied.
+        reply.limit = isReplaying ? .max : settings.replyByteLimit(of: session)
         call.database = session.database
         call.notesAccess = !session.isNoTouch
         prepareToRun()
