@@ -90,11 +90,7 @@ private struct Conversion {
     func write(_ position: Int, of stack: LuaStack, to output: ReplyBuffer) throws(LuaError) {
         switch letter {
         case "s" where stack.kind(at: position) == .number:
-            let number = try stack.numberArgument(position)
-            unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: 32) { buffer in
-                let text = unsafe buffer.baseAddress.unsafelyUnwrapped
-                unsafe write(Bytes(base: text, count: Int(apus_lua_format(text, number, 14))), to: output)
-            }
+            try stack.numberArgument(position).withLuaText { write($0, to: output) }
         case "s": write(try stack.stringArgument(position), to: output)
         case "q": Self.quote(try stack.stringArgument(position), to: output)
         case "d" where head.count == 1:

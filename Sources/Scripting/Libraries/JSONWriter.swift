@@ -1,6 +1,5 @@
 // `cjson.encode`: writes a Lua value as JSON.
 
-internal import CLua
 internal import Protocol
 
 struct JSONWriter {
@@ -91,12 +90,7 @@ struct JSONWriter {
         case .off where !number.isFinite: throw refusal(of: position, "must not be NaN or Inf")
         case .null where !number.isFinite: output.append("null")
         case .on where number.isNaN: output.append("nan")
-        default:
-            unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: 32) { buffer in
-                let text = unsafe buffer.baseAddress.unsafelyUnwrapped
-                let count = unsafe apus_lua_format(text, number, Int32(settings.digitCount))
-                unsafe output.append(Bytes(base: text, count: Int(count)))
-            }
+        default: number.withLuaText(digitCount: settings.digitCount) { output.append($0) }
         }
     }
 
