@@ -7,7 +7,7 @@ internal import Commands
 struct ConditionView {
     /// The version on the board; −1 if the conditions must be read again.
     private(set) var version = 0
-    /// The bits that send commands to the slow path. They are a subset of `ownObstacles`.
+    /// The bits that send commands to the slow path.
     private(set) var obstacles: Session.Obstacles = []
     /// The owner of each slot. Nil outside a cluster, and while the commands of a file or of the primary run.
     private(set) var slotMap: SlotMap?
@@ -30,12 +30,6 @@ struct ConditionView {
     private var primaryAddress: String?
     private var loadingDelayEnd: Int64 = 0
     private var keepsOldData = false
-
-    static let ownObstacles: Session.Obstacles = [
-        .refusesWrites, .readOnly, .stale, .redirects, .loading, .staging, .inSnapshot, .paused, .besideScript,
-        .monitored,
-        .inTransit,
-    ]
 
     init() {}
 

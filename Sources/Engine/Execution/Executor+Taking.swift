@@ -273,6 +273,7 @@ extension Executor {
     @inline(never)
     public func learnConditions() {
         let (version, former) = (core.conditions.version, adopted.publishedSlotMap)
+        obstacles.subtract(adopted.obstacles.union(.besideScript))
         adopted = ConditionView(
             core.conditions.current,
             version: version,
@@ -283,7 +284,7 @@ extension Executor {
             forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
         }
         call.effects = recorder == nil ? nil : call.effects ?? Effects()
-        obstacles = obstacles.subtracting(ConditionView.ownObstacles).union(adopted.obstacles)
+        obstacles.formUnion(adopted.obstacles)
         if isStalled { obstacles.insert(.besideScript) }
         if core.isClusterEnabled { confirmLease() }
     }

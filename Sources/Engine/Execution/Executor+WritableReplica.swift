@@ -44,11 +44,10 @@ extension Executor {
     public var localKeyCount: Int { localKeys.count }
 
     /// Removes the keys in `localKeys` that have expired. Called `hz` times per second.
-    ///
-    /// - Parameter microseconds: the time after which the remaining keys wait for the next call.
-    public func expireLocalKeys(within microseconds: Int64 = 25_000) {
+    /// After 25 ms, the remaining keys wait for the next call.
+    public func expireLocalKeys() {
         guard localKeys.count > 0, !isPaused else { return }
-        let (start, limit) = (core.ticks.now(), core.ticks.ticks(microseconds: microseconds))
+        let (start, limit) = (core.ticks.now(), core.ticks.ticks(microseconds: 25_000))
         while let local = localKeys.due(at: unixNow - 1), core.ticks.now().since(start) <= limit {
             var next: Int64? = unixNow  // The partition may be busy.
             local.bytes.withBytes { bytes in
