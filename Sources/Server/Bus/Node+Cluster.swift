@@ -104,9 +104,9 @@ extension Node {
         let path = configuration.clusterConfigFile
         let clusterConfiguration = ClusterConfiguration(configuration)
         let seed = UInt64.random(in: .min ... .max)
-        let wallClock = Clock.steadyMilliseconds()
-        let offset = wallClock - Clock.bootMilliseconds()
-        let now = Instant(milliseconds: wallClock)
+        let steadyTime = Clock.steadyMilliseconds()
+        let offset = steadyTime - Clock.bootMilliseconds()
+        let now = Instant(milliseconds: steadyTime)
         do {
             guard let file = try NodesFile(path: path, log) else {
                 log.warning(

@@ -117,7 +117,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     var bufferedByteCount: Int { pending.withLock { $0.encoder.byteCount } }
 
     /// Whether changes were recorded that are not in the file yet.
-    var hasUnwrittenChanges: Bool { endOffset > writtenCounter.load(ordering: .acquiring) }
+    var hasUnwrittenChanges: Bool { unwrittenByteCount > 0 }
 
     var unwrittenByteCount: Int { Int(endOffset - writtenCounter.load(ordering: .acquiring)) }
 

@@ -6,16 +6,20 @@ internal import Protocol
 enum SystemMemory {
     static var pageByteCount: Int { sysconf(Int32(_SC_PAGESIZE)) }
     /// 0 if the kernel does not tell.
-    static let physicalByteCount =
-        number(in: "/proc/meminfo", after: "MemTotal:").map { min($0, .max >> 10) << 10 } ?? 0
+    static let physicalByteCount = machineByteCount("MemTotal:") ?? 0
     static var residentByteCount: Int { (number(in: "/proc/self/statm", at: 1) ?? 0) * pageByteCount }
 
     /// The bytes that the process can still allocate, within the memory of the machine and the limit of its container.
     /// `Int.max` if the kernel tells neither.
     static var availableByteCount: Int {
-        let machine = number(in: "/proc/meminfo", after: "MemAvailable:").map { min($0, .max >> 10) << 10 }
+        let machine = machineByteCount("MemAvailable:")
         let limit = limitFiles.compactMap { number(in: $0) }.min()
         return min(machine ?? .max, limit.map { $0 - residentByteCount } ?? .max)
+    }
+
+    /// Returns a figure of /proc/meminfo, which counts in KiB.
+    private static func machineByteCount(_ label: Substring) -> Int? {
+        number(in: "/proc/meminfo", after: label).map { min($0, .max >> 10) << 10 }
     }
 
     /// The files with the limits of the process's control group and of those above it, for both versions of cgroups.
