@@ -21,15 +21,13 @@ final class Client: Session {
     var isPeerClosed = false
     /// Whether a short read may leave bytes in the socket, because a read stops at TCP urgent data.
     var hasSentUrgentData = false
-    /// Whether the client is in the worker's list of clients with more to do.
-    var isReady = false
+    var agendaEntry = Agenda.Entry()
     var isClosed = false
     /// Replies that the socket did not take at once, or that are held back.
     var pending: ReplyBuffer?
     /// The conditions for sending the pending replies; nil if they need not wait.
     var held: HeldReplies?
-    /// Whether messages, such as those of channels, wait for the next batch.
-    var hasPushes = false
+    var pushEntry = PushBatch.Entry()
     /// Messages that follow `pending`.
     var pushes = PushQueue()
     /// Invalidations and other messages that must follow a reply that is not complete yet.
@@ -48,20 +46,7 @@ final class Client: Session {
     var isMonitor = false
     /// An offset in the change log after the client's last change.
     var changeOffset: Int64 = 0
-    /// Set when the client sends replica options with REPLCONF, or SYNC or PSYNC.
-    var replica: Replica?
-    /// The link to the primary whose changes arrive here; nil for other clients.
-    var primaryLink: PrimaryLink? { didSet { sendsChanges = isPrimary || slotImport != nil } }
-    var streamScanner = StreamScanner()
-    /// The migration whose source the client is; nil for other clients.
-    var slotImport: SlotImport? { didSet { sendsChanges = isPrimary || slotImport != nil } }
-    /// Whether the client is another node that sends changes instead of requests.
-    private(set) var sendsChanges = false
-    /// Changes of the primary that are not in the change log yet.
-    var unloggedChanges: [UInt8] = []
-    var syncProgress = SyncProgress()
-    /// Whether the client gets a notice when slots move.
-    var wantsTopology = false
+    var role = Role.ordinary
     var censusEntry = ClientCensus.Entry()
     /// Whether `enable-debug-command` allows DEBUG to the client. Updated when the configuration changes.
     var isDebugger = false
@@ -103,10 +88,6 @@ final class Client: Session {
     /// Whether the client connected over the Unix socket or from a loopback address.
     var isLocal: Bool { isUnixSocket || peer.isLoopback }
 
-    var isReplica: Bool { replica != nil }
-    /// Whether the client has sent SYNC or PSYNC. Replies would be mixed with the snapshot or the changes.
-    var isSynchronized: Bool { replica.map { $0.phase != .introducing } ?? false }
-    var isPrimary: Bool { primaryLink != nil }
     var hasOutput: Bool { pending != nil || !pushes.isEmpty }
     var pendingByteCount: Int { (pending?.count ?? 0) + pushes.byteCount + (deferredPushes?.count ?? 0) }
     /// The memory of the output. A shared message counts in full for each client that has not received it.

@@ -94,7 +94,7 @@ enum AtomicMigrationCommands {
         try call.requireCluster()
         let word = call.arguments[2].text.uppercased()
         // There is no client while an append-only file is replayed. The file contains these commands only for replicas.
-        guard let client = call.session as? Client else { return }
+        guard let client = call.client else { return }
         if client.slotImport != nil { return call.worker.receive(word, call.words(from: 3), from: client) }
         if client.isPrimary { return track(call, word) }
         switch word {
@@ -113,7 +113,7 @@ enum AtomicMigrationCommands {
         let (node, words) = (call.node, call.words(from: 3))
         if word == "ESTABLISH", let request = try? SlotImportRequest(words) {
             let migration = SlotMigration(tracking: request.name, request.ranges)
-            call.worker.importsOfPrimary.append(migration)
+            call.worker.primaryFeed.addImport(migration)
             node.core.post(.perform { node.slotMigrations.track(migration, $0) }, to: call.worker.index)
         } else if word == "FINISH", let result = SlotMigrationResult(words) {
             // The stream waits until the keys of a failed import are deleted, because a new attempt may follow.

@@ -7,14 +7,22 @@ internal import Engine
 internal import Protocol
 
 extension Call {
-    var client: Client { unsafe unsafeDowncast(session, to: Client.self) }
+    /// The connection that has sent the command. Nil for a command of an append-only file, which may be any command.
+    var client: Client? { session as? Client }
     var worker: Worker { executor.worker }
     var node: Node { worker.node }
     /// The current configuration.
     var configuration: Configuration { worker.configuration }
 
     /// An offset in the change log at or after the end of the client's last change.
-    var changeOffset: Int64 { executor.hasRecordedInRun ? node.storage.changeLog.endOffset : client.changeOffset }
+    var changeOffset: Int64 { executor.hasRecordedInRun ? node.storage.changeLog.endOffset : client?.changeOffset ?? 0 }
+
+    /// Lends the lists of names that the session has prepared with HIMPORT to `body`.
+    func withFieldsets<Result>(_ body: (inout Fieldsets) -> Result) throws(CommandError) -> Result {
+        if let client { return body(&client.fieldsets) }
+        guard let replay = session as? ReplaySession else { throw .text("ERR This command needs a connection") }
+        return body(&replay.fieldsets)
+    }
 
     // MARK: Workers
 
@@ -85,7 +93,7 @@ extension Call {
     func askClusterForView(
         _ body: @escaping @Sendable (any ClusterContext, ClientView, ReplyBuffer) -> Void
     ) throws(CommandError) {
-        let (view, localIP) = (client.view, client.isUnixSocket ? "127.0.0.1" : client.local.host)
+        let (view, localIP) = (session.view, client.map { $0.isUnixSocket ? "127.0.0.1" : $0.local.host } ?? "")
         try askCluster { context, reply in body(context, context.state.view(view, connectedTo: localIP), reply) }
     }
 

@@ -36,7 +36,7 @@ enum ClientCommands {
         since: "5.0.0",
         scope: .nothing
     ) { call throws(CommandError) in
-        call.reply.integer(call.client.id)
+        call.reply.integer(call.session.id)
     }
 
     static let info = Command(
@@ -49,7 +49,7 @@ enum ClientCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        call.reply.verbatim(call.client.line(now: call.executor.now) + "\n")
+        call.reply.verbatim(call.session.summary(now: call.executor.now) + "\n")
     }
 
     // MARK: Names
@@ -77,7 +77,7 @@ enum ClientCommands {
         syntax: "<connection-name>"
     ) { call throws(CommandError) in
         try checkName(call.arguments[2])
-        call.client.name = call.arguments[2].array
+        call.session.name = call.arguments[2].array
         call.reply.ok()
     }
 
@@ -90,8 +90,8 @@ enum ClientCommands {
         since: "2.6.9",
         scope: .nothing
     ) { call throws(CommandError) in
-        if call.client.name.isEmpty { return call.reply.null() }
-        call.client.name.withBytes { call.reply.bulk($0) }
+        if call.session.name.isEmpty { return call.reply.null() }
+        call.session.name.withBytes { call.reply.bulk($0) }
     }
 
     static let setInfo = Command(
@@ -113,7 +113,7 @@ enum ClientCommands {
         guard isPrintable(value) else {
             return call.reply.error("ERR \(field.text) cannot contain spaces, newlines or special characters.")
         }
-        if isName { call.client.libraryName = value.array } else { call.client.libraryVersion = value.array }
+        if isName { call.client?.libraryName = value.array } else { call.client?.libraryVersion = value.array }
         call.reply.ok()
     }
 
@@ -129,8 +129,8 @@ enum ClientCommands {
         scope: .nothing,
         syntax: "enabled(ON | OFF)"
     ) { call throws(CommandError) in
-        call.client.isNoEvict = try isOn(call.arguments[2])
-        call.reply.limit = call.executor.settings.replyByteLimit(of: call.client)
+        call.session.isNoEvict = try isOn(call.arguments[2])
+        call.reply.limit = call.executor.settings.replyByteLimit(of: call.session)
         call.reply.ok()
     }
 
@@ -144,8 +144,8 @@ enum ClientCommands {
         scope: .nothing,
         syntax: "enabled(ON | OFF)"
     ) { call throws(CommandError) in
-        call.client.isNoTouch = try isOn(call.arguments[2])
-        call.notesAccess = !call.client.isNoTouch
+        call.session.isNoTouch = try isOn(call.arguments[2])
+        call.notesAccess = !call.session.isNoTouch
         call.reply.ok()
     }
 
@@ -163,9 +163,9 @@ enum ClientCommands {
             throw .text("ERR Server is not in import mode")
         }
         if try isOn(call.arguments[2]) {
-            call.client.obstacles.insert(.importSource)
+            call.session.obstacles.insert(.importSource)
         } else {
-            call.client.obstacles.remove(.importSource)
+            call.session.obstacles.remove(.importSource)
         }
         call.reply.ok()
     }
@@ -181,7 +181,7 @@ enum ClientCommands {
         syntax: "<capability>..."
     ) { call throws(CommandError) in
         for index in 2..<call.arguments.count where call.arguments[index].isWord("REDIRECT") {
-            call.client.followsRedirections = true
+            call.session.followsRedirections = true
         }
         call.reply.ok()
     }
@@ -202,19 +202,19 @@ enum ClientCommands {
         scope: .nothing,
         syntax: "action(ON | OFF | SKIP)"
     ) { call throws(CommandError) in
-        let (word, client) = (call.arguments[2], call.client)
-        guard !client.isSynchronized else { return }
+        let (word, session) = (call.arguments[2], call.session)
+        guard call.client?.isSynchronized != true else { return }
         if word.isWord("ON") {
-            client.replyMode = .on
-            client.obstacles.remove(.repliesOff)
+            session.replyMode = .on
+            session.obstacles.remove(.repliesOff)
             call.reply.ok()
         } else if word.isWord("OFF") {
-            client.replyMode = .off
-            client.obstacles.insert(.repliesOff)
+            session.replyMode = .off
+            session.obstacles.insert(.repliesOff)
         } else if word.isWord("SKIP") {
-            guard client.replyMode != .off else { return }
-            client.replyMode = .skipNext
-            client.obstacles.insert(.repliesOff)
+            guard session.replyMode != .off else { return }
+            session.replyMode = .skipNext
+            session.obstacles.insert(.repliesOff)
         } else {
             throw .syntax
         }
@@ -328,7 +328,7 @@ enum ClientCommands {
     ) { call throws(CommandError) in
         guard let filter = filter(call, skipsCaller: false) else { return }
         call.askWorkers { worker in
-            worker.clients.values.filter(filter.matches).map { ($0.id, $0.line(now: worker.executor.now)) }
+            worker.clients.all.filter(filter.matches).map { ($0.id, $0.line(now: worker.executor.now)) }
         } _: { lines, reply in
             reply.verbatim(lines.joined().sorted { $0.0 < $1.0 }.map { $0.1 + "\n" }.joined())
         }
@@ -359,7 +359,7 @@ enum ClientCommands {
     ) { call throws(CommandError) in
         // Only existing connections are closed. Otherwise a killed client could reconnect to a worker that has not
         // handled this command yet, and be killed again.
-        let (caller, newest) = (call.client.id, call.node.newestClientID)
+        let (caller, newest) = (call.session.id, call.node.newestClientID)
         guard call.arguments.count > 3 else {
             let address = call.arguments[2].text
             return call.askWorkers(pausesTransaction: true) { worker in
@@ -380,7 +380,7 @@ enum ClientCommands {
     ///
     /// - Returns: the number of matching connections.
     private static func kill(on worker: Worker, by caller: Int64, where matches: (Client) -> Bool) -> Int {
-        let clients = worker.clients.values.filter(matches)
+        let clients = worker.clients.all.filter(matches)
         for client in clients {
             if client.id == caller {
                 client.obstacles.insert(.closing)

@@ -135,7 +135,7 @@ enum ClusterAdministrationCommands {
     }
 
     private static func replyReplicas(_ call: Call) throws(CommandError) {
-        let (name, view) = (call.arguments[2].text, call.client.view)
+        let (name, view) = (call.arguments[2].text, call.session.view)
         try call.askCluster { context, reply in
             do throws(ClusterError) {
                 let replicas = try context.state.replicas(of: name)

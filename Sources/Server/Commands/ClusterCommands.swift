@@ -28,8 +28,8 @@ enum ClusterCommands {
         categories: ["connection"],
         scope: .nothing
     ) { call throws(CommandError) in
-        if !call.client.followsRedirections { try call.requireCluster() }
-        call.client.isReadOnly = true
+        if !call.session.followsRedirections { try call.requireCluster() }
+        call.session.isReadOnly = true
         call.reply.ok()
     }
 
@@ -43,8 +43,8 @@ enum ClusterCommands {
         categories: ["connection"],
         scope: .nothing
     ) { call throws(CommandError) in
-        if !call.client.followsRedirections { try call.requireCluster() }
-        call.client.isReadOnly = false
+        if !call.session.followsRedirections { try call.requireCluster() }
+        call.session.isReadOnly = false
         call.reply.ok()
     }
 
@@ -60,7 +60,7 @@ enum ClusterCommands {
         scope: .nothing
     ) { call throws(CommandError) in
         try call.requireCluster()
-        call.client.obstacles.insert(.asking)
+        call.session.obstacles.insert(.asking)
         call.reply.ok()
     }
 }

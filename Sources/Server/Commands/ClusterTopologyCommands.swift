@@ -20,11 +20,11 @@ enum ClusterTopologyCommands {
         scope: .nothing
     ) { call throws(CommandError) in
         try call.requireCluster()
-        guard call.client.version == 3 else {
+        guard call.session.version == 3 else {
             throw .text("ERR CLUSTER SUBSCRIBE-TOPOLOGY needs RESP3. Send HELLO 3 first")
         }
         guard let map = call.executor.slotMap else { return call.reply.bulk("") }
-        call.worker.subscribeToTopology(call.client, knowing: map.topologyHash)
+        if let client = call.client { call.worker.subscribeToTopology(client, knowing: map.topologyHash) }
         call.reply.bulk(map.topologyText)
     }
 
@@ -38,7 +38,7 @@ enum ClusterTopologyCommands {
         scope: .nothing
     ) { call throws(CommandError) in
         try call.requireCluster()
-        call.worker.unsubscribeFromTopology(call.client)
+        if let client = call.client { call.worker.unsubscribeFromTopology(client) }
         call.reply.ok()
     }
 }

@@ -143,7 +143,7 @@ enum ConfigCommands {
 extension Node {
     /// Changes directives and applies them to all partitions, which must be locked. The caller must notify the workers.
     func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError) {
-        let isLocal = call.client.isLocal
+        let isLocal = call.client?.isLocal ?? false
         let result = configuration.withLock { configuration -> Result<Configuration, ChangeError> in
             // The change is made on a copy, because the old configuration is still needed below.
             var changed = configuration
@@ -256,8 +256,7 @@ extension Node {
 extension Worker {
     fileprivate func resetStatistics() {
         executor.resetStatistics()
-        counters = ConnectionCounters()
-        rates = Rates()
+        traffic = TrafficMeter()
         housekeeping.defragmenter.resetStatistics(at: Clock.monotonicNanoseconds())
     }
 }

@@ -57,7 +57,7 @@ enum ConnectionCommands {
         since: "1.0.0",
         scope: .nothing
     ) { call throws(CommandError) in
-        call.client.obstacles.insert(.closing)
+        call.session.obstacles.insert(.closing)
         call.reply.ok()
     }
 
@@ -131,8 +131,8 @@ enum ConnectionCommands {
         syntax: "[arguments{<protover:integer> [AUTH auth{<username> <password>}] [SETNAME <clientname>]}]",
         secrets: .after("AUTH", count: 2)
     ) { call throws(CommandError) in
-        let (arguments, client) = (call.arguments, call.client)
-        var version = Int64(client.version)
+        let (arguments, session) = (call.arguments, call.session)
+        var version = Int64(session.version)
         if arguments.count > 1 {
             version = try call.integer(1, orThrow: .text("ERR Protocol version is not an integer or out of range"))
             guard version == 2 || version == 3 else { throw .text("NOPROTO unsupported protocol version") }
@@ -160,7 +160,7 @@ enum ConnectionCommands {
             }
         }
         if let login { try authenticate(call, user: login.user, password: login.password) }
-        guard client.isAuthenticated else {
+        guard session.isAuthenticated else {
             throw .text(
                 """
                 NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH \
@@ -169,10 +169,10 @@ enum ConnectionCommands {
                 """
             )
         }
-        if let name { client.name = name.array }
-        client.version = UInt8(version)
-        call.reply.version = client.version
-        if client.version == 2 { call.worker.unsubscribeFromTopology(client) }
+        if let name { session.name = name.array }
+        session.version = UInt8(version)
+        call.reply.version = session.version
+        if version == 2, let client = call.client { call.worker.unsubscribeFromTopology(client) }
         replyHello(call)
     }
 
@@ -189,7 +189,7 @@ enum ConnectionCommands {
         reply.bulk("proto")
         reply.integer(Int(reply.version))
         reply.bulk("id")
-        reply.integer(call.client.id)
+        reply.integer(call.session.id)
         reply.bulk("mode")
         reply.bulk(call.isClusterEnabled ? "cluster" : "standalone")
         reply.bulk("role")
@@ -216,28 +216,30 @@ enum ConnectionCommands {
         since: "6.2.0",
         scope: .nothing
     ) { call throws(CommandError) in
-        let client = call.client
-        guard !client.isSynchronized, !client.sendsChanges else {
+        let session = call.session
+        if let client = call.client, client.isSynchronized || client.sendsChanges {
             throw .text("ERR can only reset normal client connections")
         }
-        call.executor.endTransaction(client)
-        call.executor.endSubscriptions(of: client)
-        if client.tracking != nil { call.executor.setTracking(nil, for: client) }
-        call.worker.removeMonitor(client)
-        client.obstacles = []
-        call.worker.resetUser(of: client)
-        client.database = 0
+        call.executor.endTransaction(session)
+        call.executor.endSubscriptions(of: session)
+        if session.tracking != nil { call.executor.setTracking(nil, for: session) }
+        if let client = call.client {
+            call.worker.removeMonitor(client)
+            call.worker.unsubscribeFromTopology(client)
+        }
+        session.obstacles = []
+        call.worker.resetUser(of: session)
+        session.database = 0
         call.database = 0
-        client.version = 2
+        session.version = 2
         call.reply.version = 2
-        client.name = []
-        client.fieldsets = Fieldsets()
-        client.isReadOnly = false
-        call.worker.unsubscribeFromTopology(client)
-        client.isNoEvict = false
-        client.isNoTouch = false
+        session.name = []
+        try call.withFieldsets { $0 = Fieldsets() }
+        session.isReadOnly = false
+        session.isNoEvict = false
+        session.isNoTouch = false
         call.notesAccess = true
-        client.replyMode = .on
+        session.replyMode = .on
         call.reply.simple("RESET")
     }
 }

@@ -34,7 +34,7 @@ enum HashImportCommands {
     ) { call throws(CommandError) in
         let fields = call.arguments.from(3).arrays
         guard Set(fields).count == fields.count else { throw .text("ERR duplicate field name") }
-        call.client.fieldsets.insert(fields, under: call.arguments[2])
+        try call.withFieldsets { $0.insert(fields, under: call.arguments[2]) }
         call.reply.ok()
     }
 
@@ -49,7 +49,9 @@ enum HashImportCommands {
         complexity: "O(N) where N is the number of fields",
         syntax: "<key:key> <fieldset-name> <value>..."
     ) { call throws(CommandError) in
-        guard let fields = call.client.fieldsets[call.arguments[3]] else { throw .text("ERR no such fieldset") }
+        guard let fields = try call.withFieldsets({ $0[call.arguments[3]] }) else {
+            throw .text("ERR no such fieldset")
+        }
         guard fields.count == call.arguments.count - 4 else {
             throw .text("ERR value count does not match fieldset field count")
         }
@@ -91,7 +93,7 @@ enum HashImportCommands {
         scope: .nothing,
         syntax: "<fieldset-name>"
     ) { call throws(CommandError) in
-        call.reply.integer(call.client.fieldsets.remove(call.arguments[2]) ? 1 : 0)
+        call.reply.integer(try call.withFieldsets { $0.remove(call.arguments[2]) } ? 1 : 0)
     }
 
     private static let discardAll = Command(
@@ -105,7 +107,6 @@ enum HashImportCommands {
         tips: ["request_policy:all_shards"],
         scope: .nothing
     ) { call throws(CommandError) in
-        call.reply.integer(call.client.fieldsets.count)
-        call.client.fieldsets = Fieldsets()
+        call.reply.integer(try call.withFieldsets { exchange(&$0, with: Fieldsets()).count })
     }
 }

@@ -42,13 +42,14 @@ enum ReplicationCommands {
         guard !call.isClusterEnabled else { throw .text("ERR REPLICAOF not allowed in cluster mode.") }
         let (node, arguments) = (call.node, call.arguments)
         guard node.replication.failover == nil else { throw .text("ERR REPLICAOF not allowed while failing over.") }
+        var client: String { call.client?.description(for: node.log) ?? "append-only file" }
         if arguments[1].isWord("NO"), arguments[2].isWord("ONE") {
             guard node.replication.primary != nil else { return call.reply.ok() }
-            node.log.notice("MASTER MODE enabled (user request from '\(call.client.description(for: node.log))')")
+            node.log.notice("MASTER MODE enabled (user request from '\(client)')")
             node.replication.announce(nil)
             return answer(call) { node.replication.follow(nil, then: $0) }
         }
-        guard !call.client.isReplica else { throw .text("ERR Command is not valid when client is a replica.") }
+        guard call.client?.isReplica != true else { throw .text("ERR Command is not valid when client is a replica.") }
         guard let port = parseInteger(arguments[2]), (0...65535).contains(port) else {
             throw .text("ERR Invalid master port")
         }
@@ -56,7 +57,6 @@ enum ReplicationCommands {
         guard node.replication.primary != address else {
             return call.reply.simple("OK Already connected to specified master")
         }
-        let client = call.client.description(for: node.log)
         node.log.notice("REPLICAOF \(address.description) enabled (user request from '\(client)')")
         node.replication.announce(address)
         answer(call) { node.replication.follow(address, then: $0) }
@@ -149,20 +149,20 @@ enum ReplicationCommands {
         syntax: "<replicationid> <offset:integer>"
     ) { call throws(CommandError) in
         guard let next = parseInteger(call.arguments[2]) else {
-            call.node.log.warning("Replica \(call.client.address) asks for synchronization but with a wrong offset")
+            call.node.log.warning("Replica \(call.session.address) asks for synchronization but with a wrong offset")
             throw .notAnInteger
         }
         if call.arguments.count > 3, call.arguments[3].isWord("FAILOVER") { return try promote(call, next: next) }
         guard try becomeReplica(call) else { return }
-        let (id, worker, log) = (call.client.id, call.worker.index, call.node.storage.changeLog)
+        let (id, worker, log) = (call.session.id, call.worker.index, call.node.storage.changeLog)
         let name = call.arguments[1].text
         if next > 0, let history = log.addReader(id, continuing: name, from: next - 1, worker: worker) {
             call.node.replication.count(\.partial)
-            call.node.log.notice("Partial resynchronization request from \(call.client.address) accepted.")
+            call.node.log.notice("Partial resynchronization request from \(call.session.address) accepted.")
             return confirm(history + catchUp(call), from: next - 1, to: id, call.leaveGap(), call.node)
         }
         // A replica may have less than a member that takes it for a primary.
-        guard call.client.replica?.knownEpoch == nil || call.node.replication.primary == nil else {
+        guard call.client?.replica?.knownEpoch == nil || call.node.replication.primary == nil else {
             throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }
         if name != "?" { call.node.replication.count(\.refusedPartial) }
@@ -171,7 +171,7 @@ enum ReplicationCommands {
 
     /// The last word of +CONTINUE for a member of the cluster: the offset at which it has caught up with this primary.
     private static func catchUp(_ call: Call) -> String {
-        guard let replica = call.client.replica, replica.knownEpoch != nil else { return "" }
+        guard let replica = call.client?.replica, replica.knownEpoch != nil else { return "" }
         let isPrimary = call.node.replication.primary == nil
         replica.catchUpOffset = isPrimary ? call.node.storage.changeLog.endOffset : ChangeLog.validOffsets.upperBound
         return " \(replica.catchUpOffset)"
@@ -189,7 +189,7 @@ enum ReplicationCommands {
         }
         guard try becomeReplica(call) else { return }
         node.log.notice("Failover request received for replid \(name).")
-        let (id, worker, ticket) = (call.client.id, call.worker.index, call.leaveGap())
+        let (id, worker, ticket) = (call.session.id, call.worker.index, call.leaveGap())
         node.replication.follow(nil) {
             guard let history = node.storage.changeLog.addReader(id, continuing: name, from: next - 1, worker: worker)
             else {
@@ -227,10 +227,10 @@ enum ReplicationCommands {
     }
 
     /// Checks that the client may synchronize, and gives it a `Replica`. Returns false if the client has already begun
-    /// to synchronize.
+    /// to synchronize, or if the command comes from a file, from the primary or from the source of a migration.
     private static func becomeReplica(_ call: Call) throws(CommandError) -> Bool {
-        let (client, replication) = (call.client, call.node.replication)
-        guard !client.isSynchronized else { return false }
+        guard let client = call.client, !client.isSynchronized, !client.sendsChanges else { return false }
+        let replication = call.node.replication
         if replication.primary != nil && replication.status.phase != .connected
             || !replication.writeQuorum.admits(replicaKnowing: client.replica?.knownEpoch)
             || client.replica?.nodeID.flatMap({ replication.core.conditions.current.slotMap?.admitsReplica($0) })
@@ -241,24 +241,23 @@ enum ReplicationCommands {
         guard !client.hasOutput, call.reply.isEmpty else {
             throw .text("ERR SYNC and PSYNC are invalid with pending output")
         }
-        client.replica = client.replica ?? Replica()
-        return true
+        return client.becomeReplica() != nil
     }
 
     /// Sends an RDB file without keys. The changes follow, as for `redis-cli --replica`, unless the client has set
     /// `rdb-only`, as for `redis-cli --functions-rdb`.
     private static func sendFileWithoutKeys(_ call: Call, wantsPosition: Bool) {
-        guard let replica = call.client.replica else { return }
+        guard let replica = call.client?.replica else { return }
         let (node, includesFunctions) = (call.node, replica.wantedContent == .functions)
         guard !replica.wantsOnlySnapshot else {
             fileWithoutKeys(includesFunctions: includesFunctions, node).withBytes { call.reply.append($0) }
-            call.client.obstacles.insert(.closing)
+            call.session.obstacles.insert(.closing)
             return
         }
         // With PSYNC, the client would take itself for a complete copy.
         guard !wantsPosition else { return call.reply.error("ERR Filtered replica requires rdb-only") }
         replica.confirmsOffsets = false
-        let (id, ticket, log) = (call.client.id, call.leaveGap(), node.storage.changeLog)
+        let (id, ticket, log) = (call.session.id, call.leaveGap(), node.storage.changeLog)
         let begin: @Sendable (Executor) -> Void = { executor in
             var (offset, file): (Int64, [UInt8]) = (0, [])
             executor.withPartitions(node.core.partitions.all) {
@@ -287,13 +286,12 @@ enum ReplicationCommands {
     }
 
     private static func requestSnapshot(for call: Call, wantsPosition: Bool) {
-        let (client, worker) = (call.client, call.worker)
-        guard client.replica?.wantedContent == .everything else {
+        guard let client = call.client, client.replica?.wantedContent == .everything else {
             return sendFileWithoutKeys(call, wantsPosition: wantsPosition)
         }
         call.node.log.notice("Replica \(client.address) asks for synchronization")
         call.node.replication.count(\.full)
-        worker.requestSnapshot(for: client.id, wantsPosition: wantsPosition)
+        call.worker.requestSnapshot(for: client.id, wantsPosition: wantsPosition)
     }
 
     static let replconf = Command(
@@ -306,11 +304,11 @@ enum ReplicationCommands {
         status: .system,
         scope: .nothing
     ) { call throws(CommandError) in
-        let (arguments, client) = (call.arguments, call.client)
+        let arguments = call.arguments
         guard arguments.count % 2 == 1 else { throw .syntax }
         if arguments.count > 1, arguments[1].isWord("ACK") { return confirm(call) }
         if arguments.count > 1, arguments[1].isWord("GETACK") {
-            if client.isPrimary { call.worker.mustConfirmOffset = true }
+            if call.client?.isPrimary == true { call.worker.primaryFeed.requestConfirmation() }
             return
         }
         for index in stride(from: 1, to: arguments.count, by: 2) {
@@ -331,9 +329,8 @@ enum ReplicationCommands {
     private static func setOption(_ call: Call, at index: Int) throws(CommandError) -> Bool {
         let (option, value) = (call.arguments[index], call.arguments[index + 1])
         func replica() -> Replica {
-            let replica = call.client.replica ?? Replica()
-            call.client.replica = replica
-            return replica
+            // The options of a session that cannot be a replica are only checked.
+            call.client?.becomeReplica() ?? Replica()
         }
         if option.isWord("listening-port") {
             replica().port = try call.integer(index + 1, in: 0...65535, orThrow: .notAnInteger)
@@ -379,9 +376,10 @@ enum ReplicationCommands {
     /// Handles `REPLCONF ACK <offset> [FACK <offset>]`, which has no reply.
     private static func confirm(_ call: Call) {
         let arguments = call.arguments
-        guard call.client.isReplica, let offset = parseInteger(arguments[2]), ChangeLog.validOffsets.contains(offset)
+        guard let client = call.client, client.isReplica, let offset = parseInteger(arguments[2]),
+            ChangeLog.validOffsets.contains(offset)
         else { return }
         let synced = arguments.count > 4 && arguments[3].isWord("FACK") ? parseInteger(arguments[4]) : nil
-        call.worker.replicaDidConfirm(call.client, offset: offset, syncedOffset: synced)
+        call.worker.replicaDidConfirm(client, offset: offset, syncedOffset: synced)
     }
 }

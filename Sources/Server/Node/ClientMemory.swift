@@ -34,7 +34,7 @@ extension Worker {
     /// Recounts the memory of a client, and may evict clients. Call this wherever the memory may have changed.
     @inline(__always)
     func noteMemory(of client: Client) {
-        census.noteActivity(of: client)
+        clients.noteActivity(of: client)
         if client.memoryByteCount != client.countedByteCount, !client.isClosed { recountMemory(of: client) }
     }
 
@@ -55,7 +55,7 @@ extension Worker {
     func checkClientMemory() {
         let limit = executor.settings.clientByteCount
         guard core.memory.clientBytes >= limit else { return core.memory.setClientLimit(limit) }
-        var candidates = clients.values.filter(\.isEvictable).sorted { $0.sizeClass < $1.sizeClass }
+        var candidates = clients.all.filter(\.isEvictable).sorted { $0.sizeClass < $1.sizeClass }
         while core.memory.clientBytes >= limit {
             largestClientClass.store(candidates.last?.sizeClass ?? 0, ordering: .relaxed)
             if let other = node.workers.first(where: { $0.largestClass > largestClass }) {
@@ -69,7 +69,7 @@ extension Worker {
 
     func noteEviction(of client: Client) {
         node.log.notice("Evicting client: \(client.description(for: node.log))")
-        counters.evicted += 1
+        traffic.noteDisconnection(for: .memory)
     }
 
     private var largestClass: Int { largestClientClass.load(ordering: .relaxed) }

@@ -17,27 +17,12 @@ extension Node: StorageHost {
         return receivers.isEmpty ? nil : SnapshotDelivery(to: receivers, replication, configuration)
     }
 
-    func makeReplaySession() -> Session {
-        // The bodies of server commands expect a `Client`, and a damaged file may contain any command.
-        let nowhere = SocketAddress(host: "", port: 0)
-        let session = Client(
-            id: 0,
-            worker: 0,
-            transport: Transport(file: -1),
-            peer: nowhere,
-            local: nowhere,
-            isUnixSocket: false,
-            now: Clock.steadyMilliseconds(),
-            isAuthenticated: true
-        )
-        session.isClosed = true
-        return session
-    }
+    func makeReplaySession() -> Session { ReplaySession(id: 0, worker: 0, now: Clock.steadyMilliseconds()) }
 }
 
 extension Node: ReplicationHost {
     func adopt(_ stream: PrimaryStream, _ executor: Executor) { executor.worker.adopt(stream) }
-    func disconnectPrimary(_ executor: Executor) { executor.worker.primary.map(executor.worker.close) }
+    func disconnectPrimary(_ executor: Executor) { executor.worker.primaryFeed.client.map(executor.worker.close) }
     func disconnectReplicas() { onAllWorkers { $0.disconnectReplicas() } }
     func dataWereReplaced() { slotMigrations.forgetTracked() }
 
@@ -48,6 +33,6 @@ extension Node: ReplicationHost {
     func roleDidChange(isReplica: Bool, _ executor: Executor) {
         oomScore.setRole(isReplica: isReplica)
         applyMemoryLimit(executor.worker.configuration, executor)
-        if isReplica { onAllWorkers { worker in worker.clients.values.forEach(worker.executor.endWrite) } }
+        if isReplica { onAllWorkers { worker in worker.clients.all.forEach(worker.executor.endWrite) } }
     }
 }

@@ -45,9 +45,9 @@ extension Node {
 
 extension Worker {
     /// Gives a client the user of a new connection.
-    func resetUser(of client: Client) {
+    func resetUser(of session: Session) {
         let user = node.defaultUser
-        client.setUser(user, isAuthenticated: user.isOpen)
+        session.setUser(user, isAuthenticated: user.isOpen)
     }
 
     /// Limits or closes the clients whose users have changed. The client `caller` gets its reply first.
@@ -56,7 +56,7 @@ extension Worker {
     func usersDidChange(_ names: [[UInt8]]?, by caller: Int64) {
         let users = node.users.withLock { $0 }
         updateCensus()
-        let concerned = names.map { $0.flatMap(census.clients).compactMap { clients[$0] } } ?? Array(clients.values)
+        let concerned = names.map { $0.flatMap(census.clients).compactMap { clients[$0] } } ?? Array(clients.all)
         for client in concerned where !executor.renewUser(of: client, from: users) {
             if client.id == caller { client.obstacles.insert(.closing) } else { close(client) }
         }

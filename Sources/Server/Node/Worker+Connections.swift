@@ -11,7 +11,7 @@ extension Worker {
 
     /// Accepts waiting connections, and distributes them to the workers. Only the first worker gets these events.
     func acceptClients(from token: Poller.Token) {
-        guard !busyListeners.contains(token) else { return }
+        guard !acceptor.isPaused(token) else { return }
         for count in 1... {
             do {
                 guard let (file, kind) = try node.listeners.accept(token) else { return }
@@ -21,17 +21,17 @@ extension Worker {
             } catch {
                 // The poller reports only new connections. The waiting ones are accepted later by `tick`, when
                 // descriptors are free again.
-                isAcceptingLate = true
+                acceptor.noteFailure()
                 return node.log.warning("Accepting client connection: \(error.reason)")
             }
         }
         // More connections may wait, and the poller reports them only once.
-        busyListeners.insert(token)
+        acceptor.pause(token)
         core.post(.performWithoutKeys { $0.worker.continueAccepting(from: token) }, to: index)
     }
 
     private func continueAccepting(from token: Poller.Token) {
-        busyListeners.remove(token)
+        acceptor.resume(token)
         acceptClients(from: token)
     }
 
@@ -63,7 +63,7 @@ extension Worker {
             return
         }
         if let refusal = node.refusal(of: peer, isUnixSocket: isUnixSocket, configuration) {
-            counters.refused += 1
+            traffic.noteRefused()
             transport.offer(refusal)
             return transport.close()
         }
@@ -83,14 +83,13 @@ extension Worker {
         )
         resetUser(of: client)
         client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
-        counters.accepted += 1
+        traffic.noteAccepted()
         guard poller.watch(file, token: client.token) else {
             Glibc.close(file)
             node.clientDidClose()
             return
         }
-        clients[client.id] = client
-        census.noteActivity(of: client)
+        clients.add(client)
         node.clientWorkers.withLock { $0[client.id] = index }
         if let tls = transport.tls {
             authenticate(client, byCertificateOf: tls)
@@ -111,7 +110,7 @@ extension Worker {
         if readiness.contains(.peerClosed) || readiness.contains(.failed) { client.isPeerClosed = true }
         if readiness.contains(.urgent) { client.hasSentUrgentData = true }
         if readiness.contains(.readable) || client.isPeerClosed { client.isReadable = true }
-        if readiness.contains(.writable) { client.replica?.isSocketFull = false }
+        if readiness.contains(.writable), client.isReplica { client.replica?.isSocketFull = false }
         if readiness.contains(.writable), client.hasOutput {
             flush(client)
             if client.isClosed { return }
@@ -172,16 +171,11 @@ extension Worker {
         // A short read has emptied the socket. The end of the stream may still follow, and a read stops at urgent data.
         client.isReadable = count == wanted || client.isPeerClosed || client.hasSentUrgentData
         client.receivedByteCount &+= Int64(count)
-        counters.receivedBytes &+= Int64(count)
-        counters.readCount &+= 1
+        traffic.noteRead(byteCount: count)
         client.lastInteraction = executor.now
     }
 
-    func makeReady(_ client: Client) {
-        guard !client.isReady else { return }
-        client.isReady = true
-        ready.append(client)
-    }
+    func makeReady(_ client: Client) { agenda.makeReady(client) }
 
     // MARK: Running
 
@@ -194,7 +188,8 @@ extension Worker {
     }
 
     private func runChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
-        client.isPrimary ? applyChanges(of: client, input) : runImport(of: client, input)
+        guard case .primary(let primary) = client.role else { return runImport(of: client, input) }
+        return applyChanges(of: primary, on: client, input)
     }
 
     /// Runs bytes from the read buffer, and keeps only those that cannot run yet.
@@ -217,9 +212,9 @@ extension Worker {
     }
 
     private func finish(_ client: Client, _ interruption: Interruption?) {
-        census.noteActivity(of: client)
+        clients.noteActivity(of: client)
         if executor.hasRecordedInRun { client.changeOffset = node.storage.changeLog.endOffset }
-        sendReplies(to: client, mayWait: hasMoreEvents && interruption == nil)
+        sendReplies(to: client, mayWait: agenda.hasEvents && interruption == nil)
         pushDeferred(to: client)
         if client.isClosed { return }
         // A ready client is counted in the next turn, after the replies that wait for it were sent.
@@ -243,7 +238,7 @@ extension Worker {
         let queued = client.obstacles.contains(.transaction) && !executor.followsRedis70 ? client.transaction : nil
         let byteCount = client.input.count + (queued?.byteCount ?? 0)
         guard byteCount > executor.settings.queryBufferByteCount, !client.sendsChanges else { return }
-        counters.queryLimitDisconnections += 1
+        traffic.noteDisconnection(for: .query)
         node.log.warning(
             "Closing client that reached max query buffer length: \(client.description(for: node.log)) (qbuf initial bytes: "
                 + "\(node.log.userData(quoted(client.input.bytes, limit: 64))))"
@@ -268,18 +263,18 @@ extension Worker {
             return core.post(.perform { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }, to: index)
         }
         client.isClosed = true
-        census.noteActivity(of: client)
         if client.waitsForConfirmation { node.storage.confirmationWaits.remove(client.id) }
         executor.abandon(client)
-        clients[client.id] = nil
+        clients.remove(client)
         node.clientWorkers.withLock { $0[client.id] = nil }
         core.memory.clientsDidGrow(by: -client.countedByteCount)
-        topologySubscribers.remove(client.id)
         if client.isMonitor { removeMonitor(client) }
-        if client.isReplica { unregister(client) }
-        if let link = client.primaryLink { primaryDidClose(client, link) }
-        if let current = client.slotImport { node.slotMigrations.abandonImport(current.migration, .lostSource) }
-        closed.append(client)
+        switch client.role {
+        case .ordinary: break
+        case .replica: unregister(client)
+        case .primary(let primary): primaryDidClose(client, primary.link)
+        case .importSource(let current): node.slotMigrations.abandonImport(current.migration, .lostSource)
+        }
         // Events may refer to the object until the turn ends. Its query and reply buffers are freed now.
         client.discardOutput()
         client.input.release()
@@ -290,8 +285,9 @@ extension Worker {
 
     // MARK: Monitors
 
-    func addMonitor(_ client: Client) {
-        guard !client.isMonitor else { return }
+    /// - Parameter client: nil for a command of an append-only file, which has no effect.
+    func addMonitor(_ client: Client?) {
+        guard let client, !client.isMonitor else { return }
         client.isMonitor = true
         client.obstacles.insert(.onlyListens)
         let address = client.sessionAddress

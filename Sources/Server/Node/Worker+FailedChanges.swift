@@ -9,8 +9,6 @@ internal import Protocol
 internal import Synchronization
 
 extension Worker {
-    private static let loggedFailuresPerSecond = 10
-
     /// Applies `propagation-error-behavior` after a command of the primary or of the append-only file has failed. The
     /// error must still be in the executor's reply.
     ///
@@ -33,10 +31,7 @@ extension Worker {
             case .panic: !isFromPrimary || configuration.isReplicaReadOnly
             case .panicOnReplicas: isFromPrimary && configuration.isReplicaReadOnly
             }
-        if failedChangeSecond != executor.now / 1000 { failedChangeCount = 0 }
-        failedChangeSecond = executor.now / 1000
-        failedChangeCount += 1
-        guard mustEnd || failedChangeCount <= Self.loggedFailuresPerSecond else { return }
+        guard failedChangeLog.admit(at: executor.now) || mustEnd else { return }
         let error = executor.reply.unsent.firstError
         var subject = "A command"
         // Several commands may have failed, so the name must belong to this error.

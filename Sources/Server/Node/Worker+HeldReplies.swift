@@ -13,8 +13,8 @@ extension Worker {
     ///   as that of PING,
     ///   do not wait for replicas: a replica could not connect otherwise.
     func mustHoldReplies(usesData: Bool) -> Bool {
-        guard mayHoldReplies else { return false }
-        let waitsForDisk = !isDiskFailing && node.storage.appendOnlyFile.holdsReplies
+        guard replyGate.isOn else { return false }
+        let waitsForDisk = !replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies
         return waitsForDisk || usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
     }
 
@@ -26,51 +26,31 @@ extension Worker {
     func hold(_ client: Client, usesData: Bool, followsOthers: Bool) {
         // A replica holds replies only for its disk.
         let waitsForReplicas = usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
-        let log = waitsForReplicas ? node.storage.changeLog.lastChangeOffset : client.held?.logOffset ?? 0
-        let file =
-            node.storage.appendOnlyFile.holdsReplies
-            ? node.storage.appendOnlyFile.endOffset : client.held?.fileOffset ?? 0
-        if client.held == nil {
-            heldClients.append(client)
-            client.held = HeldReplies(
-                fileOffset: file,
-                logOffset: log,
-                deadline: executor.now + Int64(configuration.replicaWriteQuorumMilliseconds),
-                followsOthers: followsOthers
-            )
-        } else {
-            client.held?.fileOffset = file
-            client.held?.logOffset = log
-        }
+        let log = waitsForReplicas ? node.storage.changeLog.lastChangeOffset : nil
+        let file = node.storage.appendOnlyFile.holdsReplies ? node.storage.appendOnlyFile.endOffset : nil
+        let deadline = executor.now + Int64(configuration.replicaWriteQuorumMilliseconds)
+        replyGate.hold(client, fileOffset: file, logOffset: log, deadline: deadline, followsOthers: followsOthers)
         node.replication.writeQuorum.askReplicas(node.replication)
     }
 
     /// Whether the replies of a waiting client may leave.
-    var canReleaseReplies: Bool { @inline(__always) get { !heldClients.isEmpty && mayReleaseAny() } }
+    var canReleaseReplies: Bool { @inline(__always) get { !replyGate.isEmpty && mayReleaseAny() } }
 
     private func mayReleaseAny() -> Bool {
-        // The disk confirms the changes in their order. Replies that wait only for the disk may overtake others.
-        node.replication.writeQuorum.isOn ? heldClients.contains(where: mayRelease) : mayRelease(heldClients[0])
-    }
-
-    private func mayRelease(_ client: Client) -> Bool {
-        guard let held = client.held else { return true }
-        let isOnDisk = isDiskFailing || held.fileOffset <= node.storage.appendOnlyFile.syncedOffset
-        return isOnDisk && node.replication.writeQuorum.hasConfirmed(held.logOffset)
+        replyGate.canRelease(
+            syncedOffset: node.storage.appendOnlyFile.syncedOffset,
+            hasQuorum: node.replication.writeQuorum.isOn
+        ) { node.replication.writeQuorum.hasConfirmed($0) }
     }
 
     /// Sends the replies that need not wait any more.
     func releaseReplies() {
         // Another node may have replaced this one, without the last changes.
         guard !node.replication.writeQuorum.isOn || !executor.hasLeaseEnded else {
-            return abandonReplies(of: heldClients)
+            return abandonReplies(of: replyGate.takeAll())
         }
-        // Each client is examined only once, because other threads may confirm more changes meanwhile.
-        var released: [Client] = []
-        heldClients.removeAll { client in
-            guard client.isClosed || mayRelease(client) else { return false }
-            released.append(client)
-            return true
+        let released = replyGate.takeReleased(syncedOffset: node.storage.appendOnlyFile.syncedOffset) {
+            node.replication.writeQuorum.hasConfirmed($0)
         }
         for client in released where !client.isClosed {
             client.held = nil
@@ -81,34 +61,30 @@ extension Worker {
     /// Disconnects the clients that have waited too long for replicas, or whose changes may be lost because another node
     /// has replaced this one. Called at every tick.
     func checkHeldReplies() {
-        guard !heldClients.isEmpty else { return }
+        guard !replyGate.isEmpty else { return }
         node.replication.writeQuorum.askReplicas(node.replication, isRepeated: true)
         let isReplaced = core.conditions.current.isReplica || executor.hasLeaseEnded
-        abandonReplies(
-            of: heldClients.filter { client in
-                guard let held = client.held, !node.replication.writeQuorum.hasConfirmed(held.logOffset) else {
-                    return false
-                }
-                return isReplaced || held.deadline <= executor.now
-            }
-        )
+        let overdue = replyGate.overdueClients(at: isReplaced ? .max : executor.now) {
+            node.replication.writeQuorum.hasConfirmed($0)
+        }
+        abandonReplies(of: overdue)
     }
 
     /// Learns whether the append-only file can be written. If not, all clients with held replies are disconnected,
     /// since nobody knows whether their changes will be saved.
     func diskStateDidChange() {
-        isDiskFailing = node.storage.appendOnlyFile.status.withLock { $0.writeError != nil }
-        guard isDiskFailing, !heldClients.isEmpty else { return }
-        node.log.warning("\(heldClients.count) clients are disconnected, because their changes cannot be saved")
-        heldClients.forEach(close)
-        heldClients = []
+        replyGate.noteDisk(isFailing: node.storage.appendOnlyFile.status.withLock { $0.writeError != nil })
+        guard replyGate.isDiskFailing, !replyGate.isEmpty else { return }
+        let held = replyGate.takeAll()
+        node.log.warning("\(held.count) clients are disconnected, because their changes cannot be saved")
+        held.forEach(close)
     }
 
     /// Drops the held replies and closes the connections. Sends an error first, unless older replies were pending.
     private func abandonReplies(of clients: [Client]) {
         // The descriptors of clients that were closed meanwhile may belong to new connections.
         let clients = clients.filter { !$0.isClosed }
-        heldClients.removeAll(where: \.isClosed)
+        replyGate.removeClosed()
         guard !clients.isEmpty else { return }
         node.log.warning("\(clients.count) clients are disconnected, because too few replicas have their changes")
         for client in clients {
@@ -120,7 +96,7 @@ extension Worker {
             }
             close(client)
         }
-        heldClients.removeAll(where: \.isClosed)
+        replyGate.removeClosed()
     }
 
     private static let unconfirmed = Array(

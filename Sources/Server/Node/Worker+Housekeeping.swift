@@ -50,7 +50,7 @@ extension Worker {
         let configuration = configuration  // Otherwise, each call below would make a copy of its own.
         housekeeping.nextTick = executor.now + Int64(1000 / max(1, configuration.hz))
         guard !node.areTicksPaused.load(ordering: .relaxed) else { return }
-        if exchange(&isAcceptingLate, with: false) { node.listeners.tokens.forEach { acceptClients(from: $0) } }
+        if acceptor.takeRetry() { node.listeners.tokens.forEach { acceptClients(from: $0) } }
         executor.reply.clear(keeping: 64 << 10)  // A buffer that large replies have grown counts towards `maxmemory`.
         executor.runWorkOfTick()
         checkHeldReplies()
@@ -78,7 +78,7 @@ extension Worker {
         if executor.now / 1000 != housekeeping.lastSecond {
             housekeeping.lastSecond = executor.now / 1000
             closeIdleClients()
-            if !replicas.isEmpty { checkReplicas() }
+            if !replicaFeeds.isEmpty { checkReplicas() }
             confirmToPrimary()
             checkImports()
             if index == 0 { measureMemory() }
@@ -86,7 +86,7 @@ extension Worker {
         }
         checkClientMemory()
         updateCensus()
-        rates.note(commands: executor.statistics.total, counters, at: executor.now)
+        traffic.updateRates(commandCount: executor.statistics.total, at: executor.now)
     }
 
     // MARK: Partitions
@@ -151,7 +151,7 @@ extension Worker {
     private func closeIdleClients() {
         let limit = configuration.timeoutSeconds
         updateCensus()
-        for client in limit > 0 ? Array(clients.values) : census.clientsWithBuffers {
+        for client in limit > 0 ? Array(clients.all) : census.clientsWithBuffers {
             if client.hasOutput { checkOutputLimit(client) }
             guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
                 !client.isSubscriber, client.suspension == nil,
@@ -268,9 +268,9 @@ extension Worker {
         executor.payloadRules = node.storage.readingRules(configuration)
         executor.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
         housekeeping.defragmenter.policy = DefragmentationPolicy(configuration, workerCount: core.workerCount)
-        mayHoldReplies = configuration.savesEachChange || configuration.replicaWriteQuorum > 0
+        replyGate.adopt(configuration)
         if configuration.debugCommandPermission != permission {
-            for client in clients.values {
+            for client in clients.all {
                 client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
             }
         }

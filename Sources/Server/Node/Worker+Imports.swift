@@ -27,8 +27,11 @@ extension Worker {
             node.storage.changeLog.append(words: migration.beginning)
         }
         executor.wakeReaders()
-        guard let client = clients[id] else { return node.slotMigrations.abandonImport(migration, .lostSource) }
-        client.slotImport = SlotImport(migration)
+        // A replica must keep its role until it is closed. The reply to its command closes it.
+        guard let client = clients[id], !client.isSynchronized else {
+            return node.slotMigrations.abandonImport(migration, .lostSource)
+        }
+        client.role = .importSource(SlotImport(migration))
     }
 
     /// Runs commands of the source.
@@ -86,7 +89,7 @@ extension Worker {
     }
 
     func closeSource(of migration: SlotMigration) {
-        if let client = clients.values.first(where: { $0.slotImport?.migration === migration }) { close(client) }
+        if let client = clients.all.first(where: { $0.slotImport?.migration === migration }) { close(client) }
     }
 
     // MARK: Steps
@@ -156,7 +159,7 @@ extension Worker {
     /// Tells each source that this node is still alive, and ends migrations whose source is silent. Called once per
     /// second.
     func checkImports() {
-        for client in clients.values.filter(\.sendsChanges) {
+        for client in clients.all.filter(\.sendsChanges) {
             guard let migration = client.slotImport?.migration else { continue }
             if migration.hasEnded {
                 close(client)

@@ -26,7 +26,7 @@ extension Worker {
         if stream.isNew {
             let imports = node.storage.loading.withLock { $0.slotImports }.compactMap { SlotMigration(fact: $0) }
             for migration in imports { node.slotMigrations.track(migration, executor) }
-            importsOfPrimary = imports
+            primaryFeed.replaceImports(with: imports)
             let openSlots = OpenSlots(text: node.storage.loading.withLock { $0.openSlots })
             node.cluster?.tell { $0.state.adopt(openSlots) }
         }
@@ -65,18 +65,22 @@ extension Worker {
         )
         guard poller.watch(stream.transport.file, token: client.token) else { return nil }
         node.clientDidOpen()
-        client.primaryLink = stream.link
+        client.role = .primary(FollowedPrimary(stream.link))
         stream.received.withBytes { client.input.append($0) }
-        clients[client.id] = client
-        census.noteActivity(of: client)
-        primary = client
+        clients.add(client)
+        clients.noteActivity(of: client)
+        primaryFeed.didConnect(client)
         return client
     }
 
     // MARK: The stream
 
     /// Runs commands of the primary, and adds them to the change log as they were received.
-    func applyChanges(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+    func applyChanges(
+        of primary: FollowedPrimary,
+        on client: Client,
+        _ input: Bytes
+    ) -> (consumed: Int, interruption: Interruption?) {
         executor.origin = .primary
         defer { executor.origin = .client }
         node.storage.appendOnlyFile.holdChanges()
@@ -85,11 +89,11 @@ extension Worker {
         var hasWritten = false
         while interruption == nil {
             let rest = input[offset..<input.count]
-            let count = client.streamScanner.nextPart(of: rest, isInTransaction: client.transaction != nil)
+            let count = primary.scanner.nextPart(of: rest, isInTransaction: client.transaction != nil)
             guard count > 0 else { break }
             let errorCount = executor.errorCount
             let result = executor.run(client, rest[0..<count])
-            if executor.errorCount > errorCount { changeDidFail(of: client.primaryLink) }
+            if executor.errorCount > errorCount { changeDidFail(of: primary.link) }
             hasWritten = hasWritten || executor.hasRecordedInRun
             executor.reply.clear()
             interruption = result.interruption
@@ -98,7 +102,7 @@ extension Worker {
                 node.storage.changeLog.renameHistory()
                 return (input.count, interruption)
             }
-            log(rest[0..<result.consumed], of: client)
+            log(rest[0..<result.consumed], of: primary, on: client)
             offset += result.consumed
             // The end of the line has not arrived yet.
             if result.consumed == 0 { break }
@@ -110,65 +114,64 @@ extension Worker {
             markReceivedPosition()
             endIfDiskFails()
         }
-        let waitingByteCount = client.unloggedChanges.count + input.count - offset
+        let waitingByteCount = primary.unloggedChanges.count + input.count - offset
         node.replication.receivedOffset.store(
             node.storage.changeLog.endOffset + Int64(waitingByteCount),
             ordering: .relaxed
         )
-        if !replicas.isEmpty { feedReplicas() }
+        if !replicaFeeds.isEmpty { feedReplicas() }
         executor.wakeReaders()
-        if mustConfirmOffset { confirmToPrimary() }
+        if primaryFeed.owesConfirmation { confirmToPrimary() }
         return (offset, interruption)
     }
 
     /// Adds commands that have run to the change log. A transaction is added only after its EXEC has run. So if the
     /// connection breaks before that, the primary sends the whole transaction again.
-    private func log(_ changes: Bytes, of client: Client) {
-        client.unloggedChanges.append(changes)
+    private func log(_ changes: Bytes, of primary: FollowedPrimary, on client: Client) {
+        primary.unloggedChanges.append(changes)
         guard client.transaction == nil else { return }
-        client.unloggedChanges.withBytes { node.storage.changeLog.append(received: $0, selected: client.database) }
-        client.unloggedChanges.removeAll(keepingCapacity: true)
+        primary.unloggedChanges.withBytes { node.storage.changeLog.append(received: $0, selected: client.database) }
+        primary.unloggedChanges.removeAll(keepingCapacity: true)
     }
 
     /// Notes the position of a replica in its append-only file, so that it can continue there after a restart. On a
     /// replica, only the first worker may call this, while no command of the primary is running.
     func markReceivedPosition() {
-        importsOfPrimary.removeAll { $0.current.isFinal }
-        // A command that awaits its reply is in the change log, but has not ended. The file does not tell which slots
-        // are hidden.
-        guard primary?.awaitsReply != true, importsOfPrimary.isEmpty else { return }
-        node.storage.changeLog.markReceivedPosition()
+        primaryFeed.removeEndedImports()
+        if primaryFeed.isResumable { node.storage.changeLog.markReceivedPosition() }
     }
 
     /// Sends REPLCONF ACK to the primary, or closes the connection after `repl-timeout` of silence. Called after
     /// connecting, once per second, and when the primary asks.
     func confirmToPrimary() {
-        guard let primary, !primary.isClosed, let link = primary.primaryLink else { return }
-        let (now, contact) = (executor.now, primary.lastInteraction)
+        guard let client = primaryFeed.client, !client.isClosed, case .primary(let primary) = client.role else {
+            return
+        }
+        let (now, contact) = (executor.now, client.lastInteraction)
         // While this node does not read, as during CLIENT PAUSE, the silence is not the primary's fault.
-        let isListening = primary.suspension == nil && !primary.isReadable
+        let isListening = client.suspension == nil && !client.isReadable
         if isListening, (now - contact) / 1000 > Int64(configuration.replicationTimeoutSeconds) {
             node.log.warning("MASTER timeout: no data nor PING received...")
-            return close(primary)
+            return close(client)
         }
         var (offset, mustResync) = (node.storage.changeLog.endOffset, false)
-        node.replication.changeStatus(link) { status in
+        node.replication.changeStatus(primary.link) { status in
             status.lastContact = contact
             if let intact = status.divergence.intactOffset { offset = intact } else { status.upToDateAt = contact }
             mustResync = status.divergence.takeResync(at: Clock.coarseMonotonicMilliseconds())
         }
-        mustConfirmOffset = false
+        primaryFeed.didConfirm()
         // The connection must not be closed while its commands are running.
-        if mustResync { executor.afterNextTick { [id = primary.id] in $0.worker.clients[id].map($0.worker.close) } }
+        if mustResync { executor.afterNextTick { [id = client.id] in $0.worker.clients[id].map($0.worker.close) } }
         var words = ["REPLCONF", "ACK", "\(offset)"]
         primary.syncProgress.update(node.storage.appendOnlyFile, streamOffset: offset)
         if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }
-        ChangeGroup.command(words).withBytes { primary.keep($0) }
-        flush(primary)
+        ChangeGroup.command(words).withBytes { client.keep($0) }
+        flush(client)
     }
 
     func primaryDidClose(_ client: Client, _ link: PrimaryLink) {
-        if primary === client { primary = nil }
+        primaryFeed.didClose(client)
         let now = executor.now
         node.log.warning("Connection with master lost.")
         node.replication.changeStatus(link) { ($0.phase, $0.downSince) = (.connect, now) }

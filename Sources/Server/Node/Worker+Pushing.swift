@@ -12,9 +12,8 @@ internal import Protocol
 extension Worker {
     /// Sends a message to a client with the next batch.
     func push(_ frame: PushedFrame, to session: Session) {
-        let client = unsafe unsafeDowncast(session, to: Client.self)
-        guard !client.isClosed else { return }
-        addToBatch(client)
+        guard let client = session as? Client, !client.isClosed else { return }
+        pushBatch.add(client)
         if client.deferredPushes != nil || hasIncompleteReply(client) {
             let deferred = client.deferredPushes ?? ReplyBuffer(capacity: 256)
             frame.bytes(version: client.version).withBytes { deferred.append($0) }
@@ -36,10 +35,6 @@ extension Worker {
         if !client.isClosed { checkOutputLimit(client) }
     }
 
-    private func addToBatch(_ client: Client) {
-        if !exchange(&client.hasPushes, with: true) { pushedClients.append(client) }
-    }
-
     /// Whether commands have run whose replies the client gets only later. A message must not overtake the reply to
     /// SUBSCRIBE, and an invalidation must not overtake the old value.
     private func hasIncompleteReply(_ client: Client) -> Bool {
@@ -55,40 +50,32 @@ extension Worker {
         guard let deferred = client.deferredPushes, !hasIncompleteReply(client) else { return }
         client.deferredPushes = nil
         client.keep(allOf: deferred)
-        addToBatch(client)
+        pushBatch.add(client)
     }
-
-    /// No pause follows a batch for fewer clients than this.
-    private static let largeBatch = 100
-    /// The longest pause between two batches, in nanoseconds.
-    private static let longestPause: Int64 = 10_000_000
 
     /// Sends the messages that wait, unless the last batch was large and has just ended.
     func sendPushes() {
         guard timeToNextPushes == 0 else { return }
-        guard pushedClients.count >= Self.largeBatch else {
-            nextPushTime = 0
+        guard pushBatch.isLarge else {
+            pushBatch.endPause()
             return sendBatch()
         }
         let start = Clock.monotonicNanoseconds()
         sendBatch()
-        let end = Clock.monotonicNanoseconds()
-        nextPushTime = end + min(end - start, Self.longestPause)
+        pushBatch.pause(afterBatchFrom: start, to: Clock.monotonicNanoseconds())
     }
 
     /// The time until the next batch may be sent, in nanoseconds.
-    var timeToNextPushes: Int64 { nextPushTime == 0 ? 0 : max(0, nextPushTime - Clock.monotonicNanoseconds()) }
+    var timeToNextPushes: Int64 { pushBatch.remainingPause(at: Clock.monotonicNanoseconds()) }
 
     private func sendBatch() {
-        for client in pushedClients {
-            client.hasPushes = false
+        while let client = pushBatch.next() {
             if client.deferredPushes != nil, !client.isClosed {
                 checkOutputLimit(client)
                 noteMemory(of: client)
             }
             flush(client)
         }
-        pushedClients.removeAll(keepingCapacity: true)
     }
 
     func session(_ id: Int64) -> Session? { clients[id] }

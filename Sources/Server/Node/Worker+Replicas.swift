@@ -9,16 +9,13 @@ internal import Synchronization
 extension Worker {
     /// Sends new changes to this worker's online replicas, as far as their sockets take them.
     func feedReplicas() {
-        for client in replicas where !client.isClosed { feed(client) }
+        for client in replicaFeeds.clients where !client.isClosed { feed(client) }
     }
 
     /// Whether a replica can get changes now.
     var canFeedReplicas: Bool {
-        if replicas.isEmpty { return false }  // Saves time, because this is asked after each turn.
-        return replicas.contains { client in
-            guard let replica = client.replica else { return false }
-            return replica.isOnline && !replica.isSocketFull && replica.offset < node.storage.changeLog.endOffset
-        }
+        if replicaFeeds.isEmpty { return false }  // Saves time, because this is asked after each turn.
+        return replicaFeeds.canFeed(upTo: node.storage.changeLog.endOffset)
     }
 
     private func feed(_ client: Client) {
@@ -39,8 +36,7 @@ extension Worker {
                 }
                 replica.offset += Int64(count)
                 client.sentByteCount += Int64(count)
-                counters.sentBytes += Int64(count)
-                counters.writeCount += 1
+                traffic.noteWrite(byteCount: count)
                 node.replication.sentBytes.add(count, ordering: .relaxed)
             }
         }
@@ -79,7 +75,7 @@ extension Worker {
         if configuration.delaysReplicationPackets { Socket.joinSmallPackets(client.file) }
         client.replyMode = .forbidden
         client.obstacles.formUnion([.onlyListens, .repliesOff])
-        if !replicas.contains(where: { $0 === client }) { replicas.append(client) }
+        replicaFeeds.add(client)
         let host = replica.announcedHost.isEmpty ? client.peer.host : replica.announcedHost
         node.replication.note(
             ReplicaReport(
@@ -98,7 +94,7 @@ extension Worker {
     func unregister(_ client: Client) {
         guard let replica = client.replica else { return }
         replica.receiver?.disconnect()
-        replicas.removeAll { $0 === client }
+        replicaFeeds.remove(client)
         node.storage.changeLog.removeReader(client.id)
         node.replication.removeReplica(client.id, now: executor.now)
     }
@@ -146,12 +142,12 @@ extension Worker {
 
     /// Closes the connections of replicas, because the replication ID is new. They connect again, and continue if they
     /// can.
-    func disconnectReplicas() { replicas.forEach(close) }
+    func disconnectReplicas() { replicaFeeds.clients.forEach(close) }
 
     /// Keeps the connections of replicas that wait for a snapshot alive, and closes those that are silent or too far behind.
     /// Called once per second.
     func checkReplicas() {
-        for client in replicas {
+        for client in replicaFeeds.clients {
             guard let replica = client.replica else { continue }
             let silence = (executor.now - client.lastInteraction) / 1000
             switch replica.phase {

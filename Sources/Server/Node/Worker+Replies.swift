@@ -95,9 +95,7 @@ extension Worker {
     /// Like `write`, for the messages of a client.
     private func writePushes(of client: Client) -> Bool {
         while !client.pushes.isEmpty {
-            let (sent, offered) = client.pushes.withNextBytes(joiningIn: joinedPushes) {
-                (transmit($0, to: client), $0.count)
-            }
+            let (sent, offered) = pushBatch.withNextBytes(of: client) { (transmit($0, to: client), $0.count) }
             guard let sent else { return false }
             client.pushes.removeFirst(byteCount: sent)
             if sent < offered { break }
@@ -114,8 +112,7 @@ extension Worker {
                 if count < 0, errno == EINTR { continue }
                 return count < 0 && errno == EAGAIN ? 0 : nil
             }
-            counters.sentBytes &+= Int64(count)
-            counters.writeCount &+= 1
+            traffic.noteWrite(byteCount: count)
             client.sentByteCount &+= Int64(count)
             // Confirmations to another node do not prove that it is alive.
             if !client.sendsChanges { client.lastInteraction = executor.now }
@@ -151,7 +148,7 @@ extension Worker {
     }
 
     private func noteOutputLimit(_ client: Client) {
-        counters.outputLimitDisconnections += 1
+        traffic.noteDisconnection(for: .output)
         node.log.warning(
             "Client \(client.description(for: node.log)) scheduled to be closed ASAP for overcoming of output buffer limits."
         )

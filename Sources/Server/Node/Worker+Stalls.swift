@@ -22,7 +22,7 @@ extension Worker {
         handleEvents()  // These are the remaining events of the stalled turn.
         continueWithClients()
         executor.handleDueWaits()
-        waitForEvents(milliseconds: sleeps && ready.isEmpty ? 1 : 0)
+        waitForEvents(milliseconds: sleeps && !agenda.hasReadyClients ? 1 : 0)
         handleEvents()
     }
 

@@ -13,8 +13,7 @@ internal import Protocol
 extension Worker {
     /// - Parameter known: the hash of the topology in the command's reply.
     func subscribeToTopology(_ client: Client, knowing known: UInt64) {
-        client.wantsTopology = true
-        topologySubscribers.insert(client.id)
+        clients.subscribeToTopology(client)
         // The topology may have changed since the reply was written, and the client may have missed that notice.
         if let map = core.conditions.current.slotMap, map.topologyHash != known {
             let id = client.id
@@ -22,21 +21,18 @@ extension Worker {
         }
     }
 
-    func unsubscribeFromTopology(_ client: Client) {
-        client.wantsTopology = false
-        topologySubscribers.remove(client.id)
-    }
+    func unsubscribeFromTopology(_ client: Client) { clients.unsubscribeFromTopology(client) }
 
     func tellTopology(_ map: SlotMap, since previous: SlotMap) {
-        guard !topologySubscribers.isEmpty else { return }
+        let subscribers = clients.topologySubscribers
+        guard !subscribers.isEmpty else { return }
         let changes = map.changes(since: previous)
         var notices: [ClientView: [UInt8]] = [:]
-        for id in topologySubscribers.sorted() {
-            guard let client = clients[id] else { continue }
+        for client in subscribers {
             let view = client.view
             let notice = notices[view] ?? Self.notice(map, changes, for: view)
             notices[view] = notice
-            deliver(notice, to: id)
+            deliver(notice, to: client.id)
         }
     }
 

@@ -1,0 +1,61 @@
+// Counts the connections, bytes and turns of one worker, for INFO.
+
+/// Thread: the worker's.
+struct TrafficMeter {
+    /// Why the worker has closed a client.
+    enum Limit { case output, query, memory }
+
+    private(set) var counters = ConnectionCounters()
+    private(set) var rates = Rates()
+
+    mutating func noteAccepted() { counters.accepted += 1 }
+    mutating func noteRefused() { counters.refused += 1 }
+
+    mutating func noteDisconnection(for limit: Limit) {
+        switch limit {
+        case .output: counters.outputLimitDisconnections += 1
+        case .query: counters.queryLimitDisconnections += 1
+        case .memory: counters.evicted += 1
+        }
+    }
+
+    @inline(__always)
+    mutating func noteRead(byteCount: Int) {
+        counters.receivedBytes &+= Int64(byteCount)
+        counters.readCount &+= 1
+    }
+
+    @inline(__always)
+    mutating func noteWrite(byteCount: Int) {
+        counters.sentBytes &+= Int64(byteCount)
+        counters.writeCount &+= 1
+    }
+
+    @inline(__always)
+    mutating func noteTurn(busyTicks: UInt64) {
+        counters.turnCount &+= 1
+        counters.busyTicks &+= Int64(truncatingIfNeeded: busyTicks)
+    }
+
+    /// - Parameter commandCount: all commands that the worker has run.
+    mutating func updateRates(commandCount: Int64, at milliseconds: Int64) {
+        rates.note(commands: commandCount, counters, at: milliseconds)
+    }
+}
+
+/// Counters of one worker's connections.
+struct ConnectionCounters: Sendable {
+    var accepted: Int64 = 0
+    var refused: Int64 = 0
+    var receivedBytes: Int64 = 0
+    var sentBytes: Int64 = 0
+    var outputLimitDisconnections: Int64 = 0
+    var queryLimitDisconnections: Int64 = 0
+    var evicted: Int64 = 0
+    /// The system calls that have received or sent bytes.
+    var readCount: Int64 = 0
+    var writeCount: Int64 = 0
+    /// The turns of the event loop, and their time without sleep.
+    var turnCount: Int64 = 0
+    var busyTicks: Int64 = 0
+}
