@@ -273,6 +273,13 @@ def join(nodes):
         nodes[0].meet(node)
     give_out_slots(nodes)
     wait_for_cluster(nodes)
+    wait_for(lambda: have_settled_epochs(nodes), 30, 0.1, "all agree on the epochs")
+
+
+def have_settled_epochs(nodes):
+    """Whether no two nodes have the same epoch, and all know this. Until then, a new claim of a slot can be lost."""
+    views = {tuple(sorted((line[0], line[6]) for line in node.nodes().values())) for node in nodes}
+    return len(views) == 1 and len({epoch for _, epoch in views.pop()}) == len(nodes)
 
 
 def give_out_slots(nodes):

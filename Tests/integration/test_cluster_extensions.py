@@ -98,8 +98,8 @@ class TestTopology:
             assert known.decode() in hashes(cluster)
 
             # The new owner claims the slot with a new epoch. The old owner and the other nodes learn this from the bus.
+            assert target.call("CLUSTER", "SETSLOT", "0", "IMPORTING", cluster[0].id) == "OK"
             assert target.call("CLUSTER", "SETSLOT", "0", "NODE", target.id) == "OK"
-            assert target.call("CLUSTER", "BUMPEPOCH").startswith(("BUMPED", "STILL"))
 
             notice = watcher.read()
             assert isinstance(notice, Push)

@@ -233,6 +233,8 @@ def test_a_failed_shutdown_is_reported_and_loses_nothing(disk, options):
             assert reply == "ERR Errors trying to SHUTDOWN. Check logs."
         machine.repair()
         if reply is not None:
+            # A write may still succeed just after the error, so it does not show that the error is over.
+            wait_for(lambda: b"aof_last_write_status:ok" in node.call("INFO", "persistence"), what="the log is mended")
             write_again(node)
             assert call(node, "SHUTDOWN") is None
             assert node.wait() == 0
