@@ -33,6 +33,7 @@ func tests(of floor: String, with others: Target.Dependency...) -> Target {
 
 let package = Package(
     name: "apus",
+    products: [.executable(name: "apus", targets: ["ApusProgram"])],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0")
     ],
@@ -87,9 +88,11 @@ let package = Package(
             "Commands",
             "Engine"
         ),
+        .target(name: "CProcess", dependencies: ["CSystem"]),
         .executableTarget(
-            name: "apus",
-            dependencies: ["Server"],
+            name: "ApusProgram",
+            dependencies: ["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"],
+            path: "Sources/apus",
             swiftSettings: rules,
             // With Swift's libraries in the executable, an empty server needs less memory, and no toolchain.
             linkerSettings: [.unsafeFlags(["-static-stdlib"] + compactLinking, .when(configuration: .release))]

@@ -1,24 +1,18 @@
-// Wrappers for glibc and jemalloc: sockets, threads, syslog, process settings and allocator controls. Swift cannot call
-// some of these functions, because they are variadic or need `_GNU_SOURCE`.
+// Wrappers for glibc and jemalloc: sockets, threads, syslog and allocator controls. Swift cannot call some of these
+// functions, because they are variadic or need `_GNU_SOURCE`.
 #define _GNU_SOURCE
 #include "CSystem.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <sched.h>
 #include <stdbool.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <syslog.h>
 #include <unistd.h>
-
-/// jemalloc reads its options here. By default it caches blocks up to 32 KiB, which can add a megabyte for each thread.
-const char *malloc_conf = "tcache_max:1024";
 
 bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds) {
     // This is `struct sched_attr`, which glibc declares only since 2.41.
@@ -31,24 +25,7 @@ bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds) {
     return syscall(SYS_sched_setattr, 0, &attributes, 0) == 0;
 }
 
-bool apus_survives_scheduling(void) {
-    if (prctl(PR_GET_SECCOMP) <= 0) return true;
-    pid_t child = fork();
-    if (child == 0) {
-        prctl(PR_SET_DUMPABLE, 0);  // No core file
-        cpu_set_t none;
-        CPU_ZERO(&none);
-        sched_setaffinity(0, sizeof none, &none);
-        apus_schedule_as_batch(10, 0);
-        setpriority(PRIO_PROCESS, 0, 10);
-        _exit(0);
-    }
-    int status = 0;
-    while (child > 0 && waitpid(child, &status, 0) < 0) {
-        if (errno != EINTR) return false;
-    }
-    return child > 0 && WIFEXITED(status);
-}
+bool apus_has_call_filter(void) { return prctl(PR_GET_SECCOMP) > 0; }
 
 void apus_start_writeback(int file) { sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WRITE); }
 
@@ -66,15 +43,6 @@ bool apus_bind_thread(const int *processors, size_t count) {
 void apus_open_syslog(const char *name, int facility) { openlog(strdup(name), LOG_PID | LOG_NDELAY, facility << 3); }
 
 void apus_syslog(int severity, const char *message) { syslog(severity, "%s", message); }
-
-void apus_refuse_huge_pages(void) { prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0); }
-
-void apus_move_environment(void) {
-    for (char **entry = environ; entry && *entry; entry++) {
-        char *copy = strdup(*entry);
-        if (copy) *entry = copy;
-    }
-}
 
 void apus_refresh_allocator_statistics(void) {
     uint64_t epoch = 1;

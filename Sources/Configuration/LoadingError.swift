@@ -42,6 +42,17 @@ public enum LoadingError: Error, Equatable {
         return "\n*** FATAL CONFIG FILE ERROR (\(product)) ***\n" + lines.compactMap { $0.map { $0 + "\n" } }.joined()
     }
 
+    /// The error in one line. It names the directive, but not its value, which may be a password.
+    public var summary: String {
+        switch self {
+        case .line(_, _, let text, let reason):
+            let name = splitArguments(text)?.first.map(lowercased) ?? ""
+            return "'\(name)': \(reason)" + (Self.nearestName(to: name).map { ". Did you mean '\($0)'?" } ?? "")
+        case .contradiction(let reason): return reason
+        case .unreadable(let path, let reason): return "Cannot read '\(path)': \(reason)"
+        }
+    }
+
     private static func hint(for line: [UInt8]) -> String? {
         if let cause = SavedText.likelyCauseOfRefusal(line) { return cause }
         guard let name = splitArguments(line)?.first.map(lowercased) else { return nil }

@@ -78,6 +78,8 @@ public struct Conditions: Sendable {
     /// Receives all changes; nil while they are not recorded.
     var recorder: (any ChangeRecorder)?
 
+    public var hasSlowScript: Bool { !slowScripts.isEmpty }
+
     /// How lookups treat expired keys. When a log is loaded, its commands may use keys that have expired in the
     /// meantime. During a pause, the data must not change. On a replica, the primary decides when a key is removed.
     public var lazyExpiry: LazyExpiry {

@@ -13,16 +13,22 @@ private let oldID = String(repeating: "a", count: 40)
 private let newID = String(repeating: "b", count: 40)
 private let ping = "*1\r\n$4\r\nPING\r\n"
 
-/// The only command of these nodes. A table of all commands would renumber those that concurrent tests use.
+/// The only command of these nodes.
 private let idle = Command("idle", "", arity: .exactly(1), flags: [], group: .generic, since: "1", scope: .nothing) {
     _ in
 }
 
 /// A node without threads that follows `oldID`. It has one replica, and both are at offset 100.
 private final class Chain {
-    private let node = Node(configuration: Configuration(), families: [[idle]], log: Log())
+    private let node: Node
 
-    init() {
+    init() throws {
+        node = try Node(
+            configuration: Configuration(),
+            table: CommandTable(families: [[idle]]),
+            log: Log(),
+            host: IdleHost()
+        )
         follow(oldID, snapshotDatabase: 0)
         log.addReader(1, from: 100, worker: 0)
     }
@@ -52,8 +58,8 @@ private final class Chain {
 }
 
 @Suite(.serialized) struct `A reader of the change log` {
-    @Test func `must learn the new ID after a promotion`() {
-        let chain = Chain()
+    @Test func `must learn the new ID after a promotion`() throws {
+        let chain = try Chain()
 
         chain.log.lead()
         chain.log.append(command: "PING")
@@ -64,8 +70,8 @@ private final class Chain {
         #expect(chain.read() == ping)
     }
 
-    @Test func `must learn the new ID of the primary`() {
-        let chain = Chain()
+    @Test func `must learn the new ID of the primary`() throws {
+        let chain = try Chain()
 
         chain.follow(newID)
         chain.receivePing()
@@ -75,8 +81,8 @@ private final class Chain {
         #expect(chain.read() == ping)
     }
 
-    @Test func `goes on if the primary keeps its ID`() {
-        let chain = Chain()
+    @Test func `goes on if the primary keeps its ID`() throws {
+        let chain = try Chain()
 
         chain.follow(oldID)
         chain.receivePing()

@@ -43,12 +43,12 @@ import Testing
     @Test func `of nodes is locked for one process, even after it was replaced`() throws {
         let path = "/tmp/apus-nodes-test-\(UInt64.random(in: .min ... .max))"
         defer { Files.remove(path) }
-        let first = try #require(try NodesFile(path: path, Log()))
+        let first = try #require(try NodesFile(path: path, Lifecycle { _ in }, Log()))
 
-        #expect(try NodesFile(path: path, Log()) == nil)
+        #expect(try NodesFile(path: path, Lifecycle { _ in }, Log()) == nil)
         _ = try first.load()
         first.write(Array("x".utf8))
         first.sync()
-        #expect(try NodesFile(path: path, Log()) == nil)
+        #expect(try NodesFile(path: path, Lifecycle { _ in }, Log()) == nil)
     }
 }

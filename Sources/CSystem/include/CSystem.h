@@ -1,4 +1,4 @@
-// The C functions that the server needs: processor instructions, jemalloc, some system calls, and crash reports.
+// The C functions that the server needs: processor instructions, jemalloc, and some system calls.
 #pragma once
 
 #include <stdbool.h>
@@ -52,9 +52,8 @@ int apus_accept(int listener);
 /// Names the calling thread. The name may have at most 15 bytes.
 void apus_name_thread(const char *name);
 
-/// Whether `sched_setattr`, `setpriority` and `sched_setaffinity` return. Under a filter of system calls, a child
-/// process tries them.
-bool apus_survives_scheduling(void);
+/// Whether a filter of system calls (seccomp) applies to the process.
+bool apus_has_call_filter(void);
 
 /// Gives the calling thread the policy SCHED_BATCH, a nice value and a time slice. Returns false if the system refuses.
 bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds);
@@ -65,26 +64,9 @@ void apus_start_writeback(int file);
 /// Lets the calling thread run only on these processors. Returns false if the system refuses.
 bool apus_bind_thread(const int *processors, size_t count);
 
-/// Installs the handlers that write a stack trace after a crash, and when a thread gets SIGALRM. Call this once.
-/// `log_path` is empty for standard output.
-void apus_install_reports(const char *product, const char *log_path);
-
-/// Sets whether a crash is reported.
-void apus_report_crashes(bool wanted);
-
-/// Gives the calling thread a second stack, so that an overflow of the first can be reported. It is never freed.
-void apus_add_signal_stack(void);
-
 /// Connects to the system's log, and writes to it. Facilities and severities are the numbers of RFC 5424.
 void apus_open_syslog(const char *name, int facility);
 void apus_syslog(int severity, const char *message);
-
-/// Disables transparent huge pages for this process, whatever the system's setting is.
-void apus_refuse_huge_pages(void);
-
-/// Copies the strings of the environment to the heap, so that their original memory can be overwritten. Call this once,
-/// at the start.
-void apus_move_environment(void);
 
 /// Updates jemalloc's statistics. `apus_allocator_statistic` then reads one value, or returns 0 for an unknown name.
 void apus_refresh_allocator_statistics(void);

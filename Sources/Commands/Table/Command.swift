@@ -262,7 +262,7 @@ public final class Command: Sendable {
         isQuick = false
     }
 
-    /// The number under which workers count the command's calls. The command table assigns it.
+    /// The number under which workers count the command's calls. The first table that has it assigns it.
     public internal(set) var index: Int {
         get { number.load(ordering: .relaxed) }
         set { number.store(newValue, ordering: .relaxed) }

@@ -1,15 +1,18 @@
 // Finds the command of a request, usually with one probe of a hash table.
 
 public import Protocol
+internal import Synchronization
 
 /// All commands that a server knows, by name.
 ///
 /// Memory: owns the hash table, which only `init` writes. Thread: any.
 @safe
 public final class CommandTable: @unchecked Sendable {
-    /// All commands and subcommands, ordered by `Command.index`. Hidden subcommands are left out, and share the index
-    /// of their parent command.
+    /// All commands and subcommands, ordered by name. Hidden subcommands are left out, and share the index of their
+    /// parent command.
     public let all: [Command]
+    /// The size of an array that has an element for each `Command.index` of this table.
+    public let indexCount: Int
     /// The top-level commands by the names that clients use.
     public let named: [String: Command]
     private let slots: UnsafeMutablePointer<Slot>
@@ -32,23 +35,20 @@ public final class CommandTable: @unchecked Sendable {
         var isPlain: Bool { plainName == name }
     }
 
-    /// - Parameters:
-    ///   - extras: commands that are numbered last. A command has one `index` in the whole process, so tables that exist
-    ///     at the same time, as in tests, must not give it a number that another table lacks.
-    ///   - renamings: the `rename-command` lines in their order. An empty new name removes the command.
-    public init(families: [[Command]], extras: [Command] = [], renamings: [(old: String, new: String)] = []) {
+    /// The commands that have a number. It holds in the whole process, because several nodes can share a command.
+    private static let numbered = Mutex<[ObjectIdentifier: Command]>([:])
+
+    /// - Parameter renamings: the `rename-command` lines in their order. An empty new name removes the command.
+    public init(families: [[Command]], renamings: [(old: String, new: String)] = []) {
         var named: [String: Command] = [:]
-        let declared = families.joined().sorted { $0.name < $1.name } + extras
+        let declared = families.joined().sorted { $0.name < $1.name }
         for command in declared { named[command.name] = command }
         for (old, new) in renamings {
             let command = named.removeValue(forKey: old)
             if !new.isEmpty { named[new] = command }
         }
         all = declared.flatMap { [$0] + $0.shownSubcommands.sorted { $0.name < $1.name } }
-        for (index, command) in all.enumerated() {
-            command.index = index
-            for subcommand in command.subcommands where subcommand.isHidden { subcommand.index = index }
-        }
+        indexCount = Self.number(all)
 
         // The table has many slots, so a multiplier with few or no collisions is soon found.
         var capacity = 64
@@ -75,6 +75,17 @@ public final class CommandTable: @unchecked Sendable {
     }
 
     deinit { unsafe slots.deallocate() }
+
+    /// Numbers the commands that no table has had yet. Returns the highest number of `commands`, plus one.
+    private static func number(_ commands: [Command]) -> Int {
+        numbered.withLock { numbered in
+            for command in commands where numbered[ObjectIdentifier(command)] == nil {
+                for each in [command] + command.subcommands.filter(\.isHidden) { each.index = numbered.count }
+                numbered[ObjectIdentifier(command)] = command
+            }
+            return commands.reduce(0) { max($0, $1.index + 1) }
+        }
+    }
 
     /// Returns the first tried multiplier that causes no collision, or else the one that causes the fewest.
     private static func multiplier(spreading names: [FoldedName], over capacity: Int) -> UInt64 {

@@ -17,7 +17,7 @@ struct CommandRights {
     private static let absentCommands: Set<String> = ["module|load", "module|loadex", "module|unload"]
 
     init(allowingAll: Bool, _ table: CommandTable) {
-        isAllowed = [Bool](repeating: allowingAll, count: table.all.count)
+        isAllowed = [Bool](repeating: allowingAll, count: table.indexCount)
         rules = [Rule(word: allowingAll ? "+@all" : "-@all")]
     }
 

@@ -50,6 +50,8 @@ public protocol ExecutorHost: AnyObject {
     func publishOnBus(_ publication: Publication, sharded: Bool)
     /// Whether publishers must wait, because the cluster bus has not sent their earlier messages.
     var isBusCongested: Bool { get }
+    /// Whether the node has ended, so that a running script must be aborted.
+    var hasEnded: Bool { get }
     /// Runs `body` on a new thread.
     func startThread(_ body: @escaping @Sendable () -> Void)
     /// FLUSHALL is about to remove all keys.
@@ -69,6 +71,7 @@ public protocol ExecutorHost: AnyObject {
 extension ExecutorHost {
     public var steadyMilliseconds: Int64 { unixMicroseconds / 1000 }
     public var isBusCongested: Bool { false }
+    public var hasEnded: Bool { false }
 }
 
 /// Runs commands on one worker.
@@ -184,7 +187,7 @@ public final class Executor {
         self.settings = settings
         mustTake = core.partitions.isShared || core.isClusterEnabled
         latestSlowTicks = min(settings.slowTicks, core.ticks.ticks(microseconds: 1000))
-        statistics = CommandStatistics(commandCount: core.table.all.count)
+        statistics = CommandStatistics(commandCount: core.table.indexCount)
         call = Call(partitions: core.partitions, reply: reply, idle: core.table.all[0])
         call.connect(to: self)
     }

@@ -63,9 +63,8 @@ public final class TestNode {
             families: [
                 StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
                 HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
-                SortCommands.all, TransactionCommands.all, PubSubCommands.all,
-            ],
-            extras: others
+                SortCommands.all, TransactionCommands.all, PubSubCommands.all, others,
+            ]
         )
     }
 

@@ -33,7 +33,7 @@ final class BusNetwork: @unchecked Sendable {
 
     init(_ context: any ClusterContext, _ node: Node, _ port: ClusterPort, _ configuration: Configuration) {
         (self.context, self.node, self.port, self.configuration) = (context, node, port, configuration)
-        (resolver, secrets) = (HostResolver(port), ClusterSecrets(configuration))
+        (resolver, secrets) = (HostResolver(port, node.lifecycle), ClusterSecrets(configuration))
     }
 
     var hasSecret: Bool { secrets.present != nil }
@@ -98,6 +98,11 @@ final class BusNetwork: @unchecked Sendable {
         unresolved.remove(link)
         flow.forget(link)
         sockets.removeValue(forKey: link)?.close(port.poller)
+    }
+
+    func closeAll() {
+        Array(sockets.keys).forEach(close)
+        resolver.removeAll()
     }
 
     private func add(_ socket: BusSocket, as link: LinkID) {

@@ -10,7 +10,7 @@ internal import Glibc
 internal import Protocol
 internal import Synchronization
 
-/// Runs the cluster's state machine. Thread: its own, from `run` on.
+/// Runs the cluster's state machine. Thread: its own, from `start` on.
 final class ClusterThread: ClusterContext, @unchecked Sendable {
     @safe unowned(unsafe) let node: Node
     var state: ClusterState
@@ -82,8 +82,18 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         file.sync()
     }
 
-    func run() {
-        while true {
+    /// Returns false if the system refuses.
+    func start() -> Bool {
+        node.lifecycle.start("cluster", interrupt: { [poller] in poller.wake() }) { [self] in
+            run()
+            node.lifecycle.linger(handleMessages)
+            handleMessages()
+            network.closeAll()
+        }
+    }
+
+    private func run() {
+        while !node.lifecycle.hasEnded {
             let monotonic = Clock.monotonicNanoseconds() / 1_000_000
             if monotonic >= nextTick { tick(monotonic) }
             handleMessages()
@@ -157,7 +167,11 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             request.body(self, reply)
             settle()
             if request.holdsWrites { node.core.conditions.change { $0.decisionCount -= 1 } }
-            finish(request, with: reply.unsent.array)
+            // After the end, the effects were not carried out.
+            finish(
+                request,
+                with: node.lifecycle.hasEnded ? Array("-ERR The node has stopped\r\n".utf8) : reply.unsent.array
+            )
             reply.clear()
         }
         mail.removeAll(keepingCapacity: true)
@@ -184,7 +198,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             node.replication.writeQuorum.shardEpoch = state.shardEpoch
             let batch = effects
             effects.removeAll(keepingCapacity: true)
-            for effect in batch { carryOut(effect) }
+            for effect in batch where !node.lifecycle.hasEnded { carryOut(effect) }
             state.settle(at: now, into: &effects)
         }
         node.replication.writeQuorum.isYielding = state.isYielding
@@ -250,7 +264,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
 
     /// Resolves a host name on another thread, because the resolver may block.
     private func resolve(_ seed: SeedNode) {
-        let isStarted = Thread.tryStart("resolver") { [port] in
+        let isStarted = node.lifecycle.start("resolver") { [port] in
             let addresses = Socket.addresses(of: seed.host)
             port.tell { $0.state.handle(.resolved(seed, addresses), at: $0.now) }
         }

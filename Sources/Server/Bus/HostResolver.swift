@@ -18,11 +18,12 @@ final class HostResolver: @unchecked Sendable {
     private static let threadLimit = 4
 
     private let port: ClusterPort
+    private let lifecycle: Lifecycle
     private var entries: [String: Entry] = [:]
     private var queue: [String] = []
     private var threadCount = 0
 
-    init(_ port: ClusterPort) { self.port = port }
+    init(_ port: ClusterPort, _ lifecycle: Lifecycle) { (self.port, self.lifecycle) = (port, lifecycle) }
 
     /// Calls `next` with an address of `host`, now or later; with nil if it has none. Calls for a name with several
     /// addresses get them in turn.
@@ -37,6 +38,9 @@ final class HostResolver: @unchecked Sendable {
         entries[host]?.waiting?.append(next)
         startLookups()
     }
+
+    /// Forgets all names, and the calls that wait for them.
+    func removeAll() { (entries, queue) = ([:], []) }
 
     /// Forgets the names that were not needed for a minute.
     func removeUnused() {
@@ -54,7 +58,7 @@ final class HostResolver: @unchecked Sendable {
         while threadCount < Self.threadLimit, !queue.isEmpty {
             let host = queue.removeFirst()
             threadCount += 1
-            let isStarted = Thread.tryStart("resolver") { [self] in
+            let isStarted = lifecycle.start("resolver") { [self] in
                 let addresses = Socket.addresses(of: host)
                 port.tell { [self] _ in finish(host, with: addresses) }
             }

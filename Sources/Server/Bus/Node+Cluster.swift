@@ -4,7 +4,6 @@ internal import Cluster
 internal import Commands
 internal import Configuration
 internal import Engine
-internal import Glibc
 internal import Keyspace
 internal import Protocol
 internal import Synchronization
@@ -98,9 +97,8 @@ extension Node {
     /// Ends the pause that `pauseWrites` has begun, or is about to begin.
     func resumeWrites() { core.post(.perform { $0.core.endPause(for: .failover) }, to: 0) }
 
-    /// Restores the cluster's state from nodes.conf, or creates a new node if the file is empty. Ends the process if
-    /// the file cannot be used.
-    func makeClusterThread(_ port: ClusterPort, _ configuration: Configuration) -> ClusterThread {
+    /// Restores the cluster's state from nodes.conf, or creates a new node if the file is empty.
+    func makeClusterThread(_ port: ClusterPort, _ configuration: Configuration) throws(StartFailure) -> ClusterThread {
         let path = configuration.clusterConfigFile
         let clusterConfiguration = ClusterConfiguration(configuration)
         let seed = UInt64.random(in: .min ... .max)
@@ -108,12 +106,11 @@ extension Node {
         let offset = steadyTime - Clock.bootMilliseconds()
         let now = Instant(milliseconds: steadyTime)
         do {
-            guard let file = try NodesFile(path: path, log) else {
-                log.warning(
+            guard let file = try NodesFile(path: path, lifecycle, log) else {
+                throw StartFailure(
                     "Sorry, the cluster configuration file \(path) is already used by a different Redis Cluster node. "
                         + "Please make sure that different nodes use different cluster configuration files."
                 )
-                exit(1)
             }
             let random = SeededGenerator(seed: seed)
             var state: ClusterState
@@ -130,13 +127,13 @@ extension Node {
                 log.notice("No cluster configuration found, I'm \(state.myself.id)")
             }
             return ClusterThread(node: self, port: port, file: file, state: state, clockOffset: offset, configuration)
+        } catch let error as StartFailure {
+            throw error
         } catch let error as SystemError {
-            log.warning("Cannot use the cluster config file \(path): \(error)")
-            exit(1)
+            throw StartFailure("Cannot use the cluster config file \(path): \(error)")
         } catch {
             let reason = (error as? NodesConfigurationError)?.text ?? "\(error)"
-            log.warning("Unrecoverable error: corrupted or unreadable cluster config file \(path): \(reason)")
-            exit(1)
+            throw StartFailure("Unrecoverable error: corrupted or unreadable cluster config file \(path): \(reason)")
         }
     }
 }

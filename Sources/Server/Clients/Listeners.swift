@@ -12,12 +12,46 @@ final class Listeners: Sendable {
         let token: Poller.Token
         let file: Int32
         let kind: Kind
+        /// The file of a Unix socket.
+        let path: String?
     }
 
     private let listeners = Mutex<[Listener]>([])
     private let poller: Poller
 
     init(poller: Poller) { self.poller = poller }
+
+    /// Opens a listening socket for each address of `bind`. An address with a minus sign may be missing on this
+    /// machine.
+    ///
+    /// - Parameter port: 0 lets the system choose one.
+    static func open(on port: Int, _ configuration: Configuration, _ log: Log) throws(SystemError) -> [Int32] {
+        var (files, port): ([Int32], Int) = ([], port)
+        do throws(SystemError) {
+            for bind in configuration.binds {
+                let isOptional = bind.hasPrefix("-")
+                let host = isOptional ? String(bind.dropFirst()) : bind
+                do throws(SystemError) {
+                    files.append(
+                        try Socket.listen(host: host, port: port, ListeningOptions(configuration))
+                    )
+                    if port == 0 { port = Socket.local(of: files[0])?.port ?? 0 }
+                } catch {
+                    guard isOptional, error.isAboutMissingAddress else {
+                        log.warning(
+                            "Warning: Could not create server TCP listening socket \(host):\(port): "
+                                + error.description
+                        )
+                        throw error
+                    }
+                }
+            }
+        } catch {
+            files.forEach { Glibc.close($0) }
+            throw error
+        }
+        return files
+    }
 
     var tokens: [Poller.Token] { listeners.withLock { $0.map(\.token) } }
 
@@ -37,11 +71,11 @@ final class Listeners: Sendable {
     /// Whether other machines can reach one of the sockets.
     var areExposed: Bool { listeners.withLock { $0.contains { Socket.local(of: $0.file)?.isLoopback == false } } }
 
-    func add(_ files: [Int32], kind: Kind) {
+    func add(_ files: [Int32], kind: Kind, path: String? = nil) {
         listeners.withLock { listeners in
             for file in files {
                 let token = (listeners.map(\.token).max() ?? 0) + 1
-                listeners.append(Listener(token: token, file: file, kind: kind))
+                listeners.append(Listener(token: token, file: file, kind: kind, path: path))
                 _ = poller.watch(file, token: token, for: .readable)
             }
         }
@@ -52,6 +86,7 @@ final class Listeners: Sendable {
             for listener in listeners where !(keepingUnixSocket && listener.kind == .unix) {
                 poller.unwatch(listener.file)
                 Glibc.close(listener.file)
+                listener.path.map(Files.remove)
             }
             listeners.removeAll { !(keepingUnixSocket && $0.kind == .unix) }
         }

@@ -1,7 +1,6 @@
 // CONFIG, which reads and changes the configuration for all workers, rewrites the configuration file, and resets
 // statistics.
 
-internal import CSystem
 internal import Cluster
 internal import Commands
 internal import Configuration
@@ -179,19 +178,9 @@ extension Node {
                     throw ApplyError(directive: name, reason: Thread.refusalReason)
                 }
             case "dir":
-                // When a refused change is undone, `old` has the refused directory, which the process is not in.
-                let present = Files.workingDirectory() ?? old.directory
-                guard unsafe chdir(new.directory) == 0, let path = Files.workingDirectory() else {
-                    throw ApplyError(directive: name, reason: unsafe String(cString: strerror(errno)))
+                do throws(Refusal) { new.directory = try enterDirectory(old, new) } catch {
+                    throw ApplyError(directive: name, reason: error.reason)
                 }
-                guard path == present || !old.isAppendOnly || !new.isAppendOnly else {
-                    unsafe chdir(present)
-                    throw ApplyError(
-                        directive: name,
-                        reason: "The append-only file is in the present directory. Switch appendonly off first."
-                    )
-                }
-                new.directory = path
             case "cluster-secret", "cluster-secret-file":
                 do throws(ApplyError) { try new.readClusterSecretFile() } catch {
                     throw ApplyError(directive: name, reason: error.reason)
@@ -223,19 +212,28 @@ extension Node {
                         + "usage (\(used)). This will result in key eviction and/or the inability to accept new write "
                         + "commands depending on the maxmemory-policy."
                 )
-            case "oom-score-adj", "oom-score-adj-values":
-                guard oomScore.adopt(new) else {
-                    throw ApplyError(directive: name, reason: "Failed to set current oom_score_adj. Check server logs.")
-                }
-            case "watchdog-period", "hz": stallReporter.adopt(new, log)
-            case "jemalloc-bg-thread": apus_allocate_in_background(new.purgesInBackground)
             default:
+                do throws(Refusal) { try host.apply(name, of: new) } catch {
+                    throw ApplyError(directive: name, reason: error.reason)
+                }
                 if Directive.named(name)?.isEffective == false { log.warning(Directive.warning(withoutEffect: name)) }
             }
         }
-        if let name = changed.first(where: { $0.hasPrefix("tls-") }), !encryption.configure(new.tls) {
+        if let name = changed.first(where: { $0.hasPrefix("tls-") }), (try? encryption.configure(new.tls)) == nil {
             throw ApplyError(directive: name, reason: "Unable to update TLS configuration. Check server logs.")
         }
+    }
+
+    /// Moves to the folder of `new`, and returns its absolute path.
+    private func enterDirectory(_ old: Configuration, _ new: Configuration) throws(Refusal) -> String {
+        // When a refused change is undone, `old` has the refused directory, which the node is not in.
+        let present = host.directory ?? old.directory
+        let path = try host.enterDirectory(new.directory)
+        guard path == present || !old.isAppendOnly || !new.isAppendOnly else {
+            _ = try? host.enterDirectory(present)
+            throw Refusal("The append-only file is in the present directory. Switch appendonly off first.")
+        }
+        return path
     }
 
     /// Replaces the file at `path` by one with the current configuration.

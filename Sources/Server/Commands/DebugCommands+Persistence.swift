@@ -74,7 +74,7 @@ extension DebugCommands {
     ) {
         let (node, ticket) = (call.node, call.leaveGap(pausesTransaction: true))
         let isPrepared = Semaphore()
-        let isStarted = Thread.tryStart("loading") {
+        let isStarted = node.lifecycle.start("loading") {
             isPrepared.wait()
             var reply = "+OK\r\n"
             do throws(LoadingFailure) {

@@ -155,7 +155,7 @@ struct InfoReport {
             ("arch_bits", "64"),
             ("monotonic_clock", "processor counter, \(Int(node.core.ticks.perMicrosecond)) per us"),
             ("multiplexing_api", "epoll"), ("process_id", "\(getpid())"),
-            ("process_supervised", node.supervisor.kind.rawValue),
+            ("process_supervised", node.host.supervision.rawValue),
             ("run_id", node.runID), ("tcp_port", "\(configuration.shownPort)"),
             ("server_time_usec", "\(Clock.unixMicroseconds())"), ("uptime_in_seconds", "\(uptime)"),
             ("uptime_in_days", "\(uptime / 86_400)"), ("hz", "\(configuration.hz)"),

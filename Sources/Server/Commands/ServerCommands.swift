@@ -97,7 +97,8 @@ enum ServerCommands {
         }
         if let busyText = call.executor.busyText {
             guard options.contains(.noSave) else { return call.reply.error(busyText) }
-            call.node.shutDownBesideScript(call.configuration)
+            call.session.obstacles.insert(.killed)
+            return call.node.shutDownBesideScript()
         }
         call.node.shutDown(options, for: call.leaveGap(), call.executor)
     }

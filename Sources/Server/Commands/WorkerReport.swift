@@ -40,7 +40,7 @@ struct WorkerReport: Sendable {
         statistics = executor.statistics.snapshot
         histograms =
             withHistograms
-            ? executor.core.table.all.map { executor.statistics.histogram($0.index)?.copy } : []
+            ? (0..<executor.core.table.indexCount).map { executor.statistics.histogram($0)?.copy } : []
         maintenanceSlices = executor.maintenanceSlices.copy
         (counters, rates) = (worker.counters, worker.rates)
         defragmentationEffort = worker.housekeeping.defragmenter.effortShown(at: clock)

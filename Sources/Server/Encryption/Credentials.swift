@@ -70,13 +70,13 @@ final class CredentialStore: Sendable {
     }
 
     /// Looks for changed files on another thread, if `tls-auto-reload-interval` has passed.
-    func reloadIfDue(_ settings: TLSSettings, log: Log) {
+    func reloadIfDue(_ settings: TLSSettings, _ lifecycle: Lifecycle, log: Log) {
         guard settings.isUsed, settings.reloadSeconds > 0 else { return }
         let now = Clock.coarseMonotonicMilliseconds()
         state.withLock { state in
             guard !state.isReloading, now - state.checkedAt >= Int64(settings.reloadSeconds) * 1000 else { return }
             state.checkedAt = now
-            state.isReloading = Thread.tryStart("tls-reload") { self.reload(log: log) }
+            state.isReloading = lifecycle.start("tls-reload") { self.reload(log: log) }
         }
     }
 

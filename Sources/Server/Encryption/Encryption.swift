@@ -17,27 +17,34 @@ final class Encryption: Sendable {
     let credentials = CredentialStore()
     private let handshakeThreads = Mutex(HandshakeThreads())
     private let core: Core
+    private let lifecycle: Lifecycle
     private let log: Log
 
-    init(_ core: Core, _ log: Log) { (self.core, self.log) = (core, log) }
+    init(_ core: Core, _ lifecycle: Lifecycle, _ log: Log) {
+        (self.core, self.lifecycle, self.log) = (core, lifecycle, log)
+    }
 
-    /// Loads the certificates and starts the threads that `settings` need. Logs the reason if it returns false.
-    func configure(_ settings: TLSSettings) -> Bool {
-        do throws(TLSError) { try credentials.load(settings) } catch {
+    /// Loads the certificates and starts the threads that `settings` need. Logs the reason of a failure.
+    func configure(_ settings: TLSSettings) throws(TLSError) {
+        do throws(TLSError) {
+            try credentials.load(settings)
+            guard startThreads(settings) else { throw TLSError("Cannot start TLS: \(Thread.refusalReason)") }
+        } catch {
             log.warning(error.description)
-            return false
+            throw error
         }
-        let areStarted = handshakeThreads.withLock { threads in
+    }
+
+    private func startThreads(_ settings: TLSSettings) -> Bool {
+        handshakeThreads.withLock { threads in
             while settings.port != 0, threads.clients.count < core.workerCount {
-                guard let thread = HandshakeThread(credentials, log: log) else { return false }
+                guard let thread = HandshakeThread(credentials, lifecycle, log: log) else { return false }
                 threads.clients.append(thread)
             }
             guard settings.encryptsCluster, core.isClusterEnabled, threads.bus == nil else { return true }
-            threads.bus = HandshakeThread(credentials, log: log)
+            threads.bus = HandshakeThread(credentials, lifecycle, log: log)
             return threads.bus != nil
         }
-        if !areStarted { log.warning("Cannot start TLS: \(Thread.refusalReason)") }
-        return areStarted
     }
 
     // MARK: Incoming connections

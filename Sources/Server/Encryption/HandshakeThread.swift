@@ -32,12 +32,20 @@ final class HandshakeThread: @unchecked Sendable {
     private var limit = 0
 
     /// Starts the thread. Returns nil if the system refuses.
-    init?(_ credentials: CredentialStore, log: Log) {
+    init?(_ credentials: CredentialStore, _ lifecycle: Lifecycle, log: Log) {
         (self.credentials, self.log) = (credentials, log)
         guard let poller = Poller() else { return nil }
         self.poller = poller
         mailbox = Mailbox { poller.wake() }
-        guard Thread.tryStart("tls-handshake", { [self] in run() }) else { return nil }
+        guard lifecycle.start("tls-handshake", interrupt: { poller.wake() }, { [self] in run(lifecycle) }) else {
+            return nil
+        }
+    }
+
+    deinit {
+        var mail: [Handshake] = []
+        mailbox.takeAll(swapping: &mail)
+        for handshake in mail + handshakes.values { close(handshake.file) }
     }
 
     /// Calls `done` on the handshake thread after a successful handshake, and closes `file` otherwise. The receiver
@@ -57,9 +65,9 @@ final class HandshakeThread: @unchecked Sendable {
         mailbox.post(Handshake(file: file, tls: tls, deadline: deadline, limit: limit, done: done))
     }
 
-    private func run() {
+    private func run(_ lifecycle: Lifecycle) {
         var mail: [Handshake] = []
-        while true {
+        while !lifecycle.hasEnded {
             mailbox.takeAll(swapping: &mail)
             mail.forEach(begin)
             mail.removeAll(keepingCapacity: true)

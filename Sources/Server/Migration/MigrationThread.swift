@@ -7,7 +7,7 @@ internal import Synchronization
 
 /// Sends the keys of many transfers at the same time. Connections are kept for up to ten seconds after a transfer.
 ///
-/// Thread: its own, from `run` on, except for `send` and `connectionCount`. It touches no client and no key: it gets
+/// Thread: its own, from `start` on, except for `send` and `connectionCount`. It touches no client and no key: it gets
 /// copies, and returns the transfer with the target's answers. It also looks up host names, which may delay other
 /// transfers.
 final class MigrationThread: @unchecked Sendable {
@@ -22,16 +22,30 @@ final class MigrationThread: @unchecked Sendable {
     private static let mostConnections = 64
 
     private let mailbox: Mailbox<Order>
-    private let poller = Poller.needed()
+    private let poller: Poller
     private var mail: [Order] = []
     private var connections: [Poller.Token: TargetConnection] = [:]
     private var lastToken: Poller.Token = 0
     private let connectionCounter = Atomic<Int>(0)
     private var received = [UInt8](repeating: 0, count: 64 * 1024)
 
-    init() {
-        let poller = poller
+    init(_ poller: Poller) {
+        self.poller = poller
         mailbox = Mailbox { poller.wake() }
+    }
+
+    /// Returns false if the system refuses.
+    func start(_ lifecycle: Lifecycle) -> Bool {
+        lifecycle.start("migration", interrupt: { [poller] in poller.wake() }) { [self] in
+            while !lifecycle.hasEnded { doTurn() }
+        }
+    }
+
+    /// Closes the connections and drops the transfers. The node's threads must have ended.
+    func dispose() {
+        connections.values.forEach(discard)
+        mailbox.takeAll(swapping: &mail)
+        mail = []
     }
 
     /// The number of open connections. Thread: any.
@@ -44,20 +58,18 @@ final class MigrationThread: @unchecked Sendable {
 
     // MARK: The loop
 
-    func run() {
-        while true {
-            mailbox.takeAll(swapping: &mail)
-            for order in mail { begin(order) }
-            mail.removeAll(keepingCapacity: true)
-            lookAtClock()
-            let count = poller.wait(milliseconds: mailbox.prepareToSleep() ? timeToSleep() : 0)
-            mailbox.didWake()
-            for index in 0..<count {
-                guard let (token, readiness) = poller.event(at: index), let connection = connections[token] else {
-                    continue
-                }
-                handle(connection, readiness)
+    private func doTurn() {
+        mailbox.takeAll(swapping: &mail)
+        for order in mail { begin(order) }
+        mail.removeAll(keepingCapacity: true)
+        lookAtClock()
+        let count = poller.wait(milliseconds: mailbox.prepareToSleep() ? timeToSleep() : 0)
+        mailbox.didWake()
+        for index in 0..<count {
+            guard let (token, readiness) = poller.event(at: index), let connection = connections[token] else {
+                continue
             }
+            handle(connection, readiness)
         }
     }
 

@@ -43,7 +43,8 @@ final class SlotExport: Sendable {
 
     /// Returns false, and fails the migration, if no thread can be started.
     func start() -> Bool {
-        let isStarted = poller.map { poller in Thread.tryStart("slot-export") { [self] in run(poller) } } ?? false
+        let lifecycle = migrations.storage.lifecycle
+        let isStarted = poller.map { poller in lifecycle.start("slot-export") { [self] in run(poller) } } ?? false
         if !isStarted { migration.move(to: .failed, "Unable to start a thread") }
         return isStarted
     }

@@ -54,6 +54,7 @@ final class SlotExportConversation {
         var batch: [SlotExport.Event] = []
         while !migration.current.isFinal {
             events.takeAll(swapping: &batch)
+            guard !migrations.storage.lifecycle.hasEnded else { throw SlotMigrationFailure("The node has stopped") }
             for event in batch { try handle(event) }
             batch.removeAll(keepingCapacity: true)
             for message in try connection.receive() { try handle(message) }

@@ -31,7 +31,7 @@ extension Node: ReplicationHost {
     }
 
     func roleDidChange(isReplica: Bool, _ executor: Executor) {
-        oomScore.setRole(isReplica: isReplica)
+        host.roleDidChange(isReplica: isReplica)
         applyMemoryLimit(executor.worker.configuration, executor)
         if isReplica { onAllWorkers { worker in worker.clients.all.forEach(worker.executor.endWrite) } }
     }

@@ -1,10 +1,9 @@
-// Ends the process. Before that, replicas get the last changes, the data are saved, and a replica takes over this node's
+// Shuts the node down. Before that, replicas get the last changes, the data are saved, and a replica takes over this node's
 // slots if that is wanted.
 
 internal import Cluster
-internal import Configuration
+package import Configuration
 internal import Engine
-internal import Glibc
 internal import Keyspace
 internal import Protocol
 internal import Synchronization
@@ -16,17 +15,28 @@ struct PlannedShutdown: Sendable {
     let options: ShutdownOptions
     /// When the shutdown stops waiting for replicas, in steady milliseconds.
     let deadline: Int64
-    /// The clients that have sent SHUTDOWN. They get a reply only if the process goes on.
+    /// The clients that have sent SHUTDOWN. They get a reply only if the node goes on.
     var clients: [Ticket]
     /// Whether the shutdown is past the step that saves the data, and cannot be aborted any more.
     var isFinal = false
 }
 
 extension Node {
-    /// Calls `shutDown` as soon as no long command or MIGRATE is using keys.
-    func shutDownWhenPossible(_ options: ShutdownOptions, _ executor: Executor) {
-        whenAllValuesAreHere(executor) { $0.shutDown(options, for: nil, $1) }
+    /// Begins a shutdown as soon as no long command or MIGRATE is using keys. Thread: any.
+    ///
+    /// - Returns: false if an earlier request is still being carried out.
+    package func requestShutdown(_ options: (Configuration) -> ShutdownOptions) -> Bool {
+        guard !isShutdownRequested.exchange(true, ordering: .relaxed) else { return false }
+        let options = options(configuration.current)
+        core.post(.perform { $0.worker.node.whenAllValuesAreHere($0) { $0.shutDown(options, for: nil, $1) } }, to: 0)
+        return true
     }
+
+    /// Ends the node if a slow script runs, because that keeps a shutdown from beginning. Thread: any.
+    package func shutDownIfScriptIsSlow() { if core.conditions.current.hasSlowScript { shutDownBesideScript() } }
+
+    /// Deletes the files that are being written, before the process exits without a shutdown.
+    package func removeIncompleteFiles() { storage.incompleteFiles.remove() }
 
     /// Begins a shutdown. Without NOW, it first pauses writes until the replicas have all changes, for at most
     /// `shutdown-timeout`. All partitions must be locked, so that no command is interrupted.
@@ -51,11 +61,11 @@ extension Node {
         waitForReplicas(new, executor)
     }
 
-    /// Ends the process while a slow script runs. Its changes were not recorded, so the files have none of them.
-    func shutDownBesideScript(_ configuration: Configuration) -> Never {
+    /// Ends the node while a slow script runs. Its changes were not recorded, so the files have none of them.
+    func shutDownBesideScript() {
         log.warning("User requested shutdown...")
         if let reason = storage.appendOnlyFile.finish(seconds: 10) { log.warning(reason) }
-        endProcess(configuration)
+        end()
     }
 
     /// Waits until the replicas have all changes, or until the deadline. All partitions must be locked.
@@ -91,7 +101,7 @@ extension Node {
         }
     }
 
-    /// Lets the process go on. Returns false if no shutdown has begun, or if it is too late.
+    /// Lets the node go on. Returns false if no shutdown has begun, or if it is too late.
     func abortShutdown() -> Bool {
         guard shutdown.withLock({ $0?.isFinal == false }) else { return false }
         log.warning("Shutdown manually aborted.")
@@ -114,7 +124,7 @@ extension Node {
         executor.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, body) }
     }
 
-    /// Saves the data, lets a replica take over if that is wanted, and ends the process. Without FORCE, the process
+    /// Saves the data, lets a replica take over if that is wanted, and ends the node. Without FORCE, the node
     /// goes on if saving fails, or with SAFE on a primary that has slots. All partitions must be locked.
     private func finish(_ plan: PlannedShutdown, _ executor: Executor) {
         guard executor.seesExactOffset else {
@@ -133,12 +143,12 @@ extension Node {
             return cancelShutdown()
         }
         shutdown.withLock { $0?.isFinal = true }
-        guard options.contains(.failover), let successor = appointSuccessor() else { endProcess(configuration) }
+        guard options.contains(.failover), let successor = appointSuccessor() else { return end() }
         let position = storage.changeLog.endOffset
         let hasHeard: @Sendable (Node) -> Bool = { node in
             node.replication.replicas.allSatisfy { $0.nodeID != successor || $0.offset >= position }
         }
-        wait(plan, until: executor.now + 1000, for: hasHeard, executor) { node, _ in node.endProcess(configuration) }
+        wait(plan, until: executor.now + 1000, for: hasHeard, executor) { node, _ in node.end() }
     }
 
     /// Asks a replica with all changes to take over this node's slots. Returns its node ID, or nil if none was asked.
@@ -156,18 +166,11 @@ extension Node {
         return id
     }
 
-    private func endProcess(_ configuration: Configuration) -> Never {
-        supervisor.reportEnd(log)
-        ReplacementFile.removeIncomplete()
+    private func end() {
+        storage.incompleteFiles.remove()
         nodesFile?.sync()
         listeners.close()
-        if !configuration.unixSocket.isEmpty { Files.remove(configuration.unixSocket) }
-        if isPIDFileWritten.load(ordering: .relaxed) {
-            log.notice("Removing the pid file.")
-            Files.remove(configuration.pidFilePath)
-        }
-        log.warning("\(Product.name) is now ready to exit, bye bye...")
-        _exit(0)  // Not exit(): it would destroy objects that other threads still use.
+        lifecycle.end()
     }
 
     private func reportReplicas(now: Int64) {
@@ -212,14 +215,9 @@ extension Node {
             return shutdown?.clients ?? []
         }
         storage.confirmationWaits.remove(Self.shutdownWait)
-        isEnding.store(false, ordering: .relaxed)
+        isShutdownRequested.store(false, ordering: .relaxed)
         core.endPause(for: .shutdown)
         let reply = Array("-ERR Errors trying to SHUTDOWN. Check logs.\r\n".utf8)
         for client in clients { core.post(.answer(client, reply), to: client.worker) }
     }
-}
-
-extension Configuration {
-    /// The path of the PID file. Like Redis, a daemon has a default path.
-    var pidFilePath: String { pidFile.isEmpty && daemonizes ? "/var/run/redis.pid" : pidFile }
 }

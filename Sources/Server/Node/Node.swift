@@ -1,25 +1,21 @@
-// The node: one process, its workers, and their shared state besides the keys.
+// The node: its workers, and their shared state besides the keys.
 
-internal import CSystem
 internal import Commands
 internal import Configuration
 internal import Engine
-internal import Glibc
 internal import Keyspace
 internal import Protocol
 internal import Synchronization
 
-/// The objects that exist once per process.
+/// The objects that exist once per node.
 ///
 /// Thread: any. Properties are constant, atomic, or guarded by a lock once the threads have started.
-final class Node: @unchecked Sendable {
+package final class Node: @unchecked Sendable {
     /// The absolute path of redis.conf; nil without one.
     let configurationPath: String?
     let log: Log
-    let supervisor: Supervisor
-    let oomScore: OOMScore
-    let stallReporter = StallReporter()
-    private let title: ProcessTitle?
+    let host: any NodeHost
+    package let lifecycle: Lifecycle
     let startedAt = Clock.steadyMilliseconds()
     /// 40 hexadecimal digits, new at every start.
     let runID: String
@@ -29,11 +25,12 @@ final class Node: @unchecked Sendable {
     /// The listening sockets of the cluster bus; nil without cluster mode.
     let busListeners: Listeners?
     let encryption: Encryption
-    let migrationThread = MigrationThread()
+    let migrationThread: MigrationThread
     /// Whether the workers skip their ticks (DEBUG PAUSE-CRON).
     let areTicksPaused = Atomic<Bool>(false)
+    private let storagePollers: (snapshot: Poller, disk: Poller)
     // These three are created in `init`, because two threads could otherwise create one at the same time.
-    private(set) lazy var storage = Storage(core, log, configuration, host: self)
+    private(set) lazy var storage = Storage(core, lifecycle, log, configuration, pollers: storagePollers, host: self)
     private(set) lazy var replication = Replication(storage, encryption, cluster, host: self)
     private(set) lazy var slotMigrations = SlotMigrations(replication) { $1.worker.closeSource(of: $0) }
     /// The channel for requests to the cluster's thread; nil without cluster mode.
@@ -47,10 +44,9 @@ final class Node: @unchecked Sendable {
     let usersFileLock = Mutex(())
     /// The worker of each accepted client, by the client's id.
     let clientWorkers = Mutex<[Int64: Int]>([:])
-    let isPIDFileWritten = Atomic<Bool>(false)
     let hasWarnedOfOpenBus = Atomic<Bool>(false)
-    /// Whether a signal has asked the process to end.
-    let isEnding = Atomic<Bool>(false)
+    /// Whether the host has asked for a shutdown.
+    let isShutdownRequested = Atomic<Bool>(false)
     /// The shutdown that has begun; nil if there is none.
     let shutdown = Mutex<PlannedShutdown?>(nil)
     /// The highest used memory that a `MemoryReport` has seen.
@@ -60,29 +56,24 @@ final class Node: @unchecked Sendable {
     private let clientCount = Atomic<Int>(0)
     private let lastWorker = Atomic<Int>(0)
 
-    /// - Parameters:
-    ///   - families: all commands.
-    ///   - title: the process's title; nil to leave it unchanged.
     init(
         configuration: Configuration,
         path: String? = nil,
-        families: [[Command]],
+        table: CommandTable,
         log: Log,
-        title: ProcessTitle? = nil
-    ) {
+        host: any NodeHost
+    ) throws(StartFailure) {
         self.configuration = ConfigurationStore(configuration)
-        configurationPath = path
-        self.log = log
-        supervisor = Supervisor(configuration.supervision)
-        oomScore = OOMScore(log: log)
-        self.title = title
+        (configurationPath, self.log, self.host) = (path, log, host)
         runID = randomID()
 
-        let renamed = configuration.renamedCommands.map { ($0.from, $0.to) }
-        let pollers = (0..<configuration.workerCount).map { _ in Poller.needed() }
+        let pollers = try (0..<configuration.workerCount).map { _ throws(StartFailure) in try Poller.needed() }
+        storagePollers = (try .needed(), try .needed())
+        migrationThread = MigrationThread(try .needed())
+        cluster = configuration.isClusterEnabled ? ClusterPort(try .needed()) : nil
         core = Core(
-            table: CommandTable(families: families, renamings: renamed),
-            ticks: .calibrated(),
+            table: table,
+            ticks: .processor,
             databaseCount: configuration.databases,
             clusterDatabaseCount: configuration.clusterDatabases,
             isClusterEnabled: configuration.isClusterEnabled,
@@ -92,8 +83,12 @@ final class Node: @unchecked Sendable {
             readClock: { Clock.unixMilliseconds() },
             wakeups: pollers.map { poller in { poller.wake() } }
         )
-        encryption = Encryption(core, log)
-        cluster = configuration.isClusterEnabled ? ClusterPort() : nil
+        lifecycle = Lifecycle { [conditions = core.conditions] failure in
+            // The workers finish their turns, in which no command may be confirmed any more.
+            conditions.change { $0.pauses[.shutdown] = Pause(mode: .all, end: .max) }
+            host.nodeDidEnd(failure: failure)
+        }
+        encryption = Encryption(core, lifecycle, log)
         busListeners = cluster.map { Listeners(poller: $0.poller) }
         users = Mutex(UserTable(RuleContext(core.table, configuration)))
         core.conditions.change { $0.isLoading = true }
@@ -106,14 +101,11 @@ final class Node: @unchecked Sendable {
         _ = slotMigrations
     }
 
-    /// Applies `configuration` to the keys and the process. The workers adopt it themselves. All partitions must be
+    /// Applies `configuration` to the keys and the host. The workers adopt it themselves. All partitions must be
     /// locked.
     func apply(_ configuration: Configuration, _ executor: Executor) {
         log.adopt(configuration)
-        apus_report_crashes(configuration.reportsCrashes)
-        title?.show(
-            configuration.processTitle(program: CommandLine.arguments[0], configurationPath: configurationPath)
-        )
+        host.configurationDidChange(configuration)
         for keyspace in executor.call.keyspaces { keyspace.apply(configuration) }
         executor.setKeyEvents(configuration.keyspaceEvents)
         executor.setImportMode(configuration.isImportModeOn)

@@ -3,11 +3,11 @@
 internal import Synchronization
 
 /// When a worker last passed through its event loop, in monotonic milliseconds. Thread: any.
-final class Pulse: Sendable {
+package final class Pulse: Sendable {
     private let beat = Atomic<Int64>(0)
 
     func mark(_ milliseconds: Int64) { beat.store(milliseconds, ordering: .relaxed) }
-    var last: Int64 { beat.load(ordering: .relaxed) }
+    package var last: Int64 { beat.load(ordering: .relaxed) }
 }
 
 /// Compares the workers' pulses with a limit. Times are monotonic milliseconds.

@@ -71,6 +71,26 @@ extension Worker {
             Socket.tune(file, keepAlive: configuration.tcpKeepAliveSeconds)
             if peer.isLoopback { Socket.expectNoCongestion(file) }
         }
+        guard let client = add(transport, peer: peer, local: local, isUnixSocket: isUnixSocket) else { return }
+        if let tls = transport.tls {
+            authenticate(client, byCertificateOf: tls)
+            // The first request may have come with the handshake. No event reports it.
+            client.isReadable = true
+            makeReady(client)
+        }
+        noteMemory(of: client)
+    }
+
+    /// Takes over a connection of the program around the node. The rules for strangers do not apply to it.
+    func adoptInProcess(_ transport: Transport) {
+        node.clientDidOpen()
+        let client = add(transport, peer: .inProcess, local: .inProcess, isUnixSocket: true)
+        client?.setUser(node.defaultUser, isAuthenticated: true)
+        client?.version = 3
+    }
+
+    /// Returns the new client, which the node has counted already; nil if the poller refuses it.
+    private func add(_ transport: Transport, peer: SocketAddress, local: SocketAddress, isUnixSocket: Bool) -> Client? {
         let client = Client(
             id: node.nextClientID(),
             worker: index,
@@ -84,20 +104,14 @@ extension Worker {
         resetUser(of: client)
         client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
         traffic.noteAccepted()
-        guard poller.watch(file, token: client.token) else {
-            Glibc.close(file)
+        guard poller.watch(transport.file, token: client.token) else {
+            Glibc.close(transport.file)
             node.clientDidClose()
-            return
+            return nil
         }
         clients.add(client)
         node.clientWorkers.withLock { $0[client.id] = index }
-        if let tls = transport.tls {
-            authenticate(client, byCertificateOf: tls)
-            // The first request may have come with the handshake. No event reports it.
-            client.isReadable = true
-            makeReady(client)
-        }
-        noteMemory(of: client)
+        return client
     }
 
     // MARK: Events

@@ -4,7 +4,6 @@
 internal import Cluster
 internal import Configuration
 internal import Engine
-internal import Glibc
 internal import Protocol
 internal import Synchronization
 
@@ -76,8 +75,9 @@ extension Worker {
         end(because: "this replica cannot write to its disk, and replica-ignore-disk-write-errors is off")
     }
 
-    private func end(because reason: String) -> Never {
-        node.log.warning("The server ends, because \(reason).")
-        _exit(1)  // Not exit(): it would destroy objects that other threads still use.
+    private func end(because reason: String) {
+        let line = "The server ends, because \(reason)."
+        node.log.warning(line)
+        node.lifecycle.end(failure: line)
     }
 }

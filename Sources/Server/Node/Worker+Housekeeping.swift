@@ -2,7 +2,6 @@
 // The first worker also starts saves and does the periodic work of replication. In idle turns a worker continues with
 // unfinished work. Maintenance locks one partition at a time, for a short slice of work.
 
-internal import CSystem
 internal import Commands
 internal import Configuration
 internal import Engine
@@ -61,7 +60,7 @@ extension Worker {
             node.storage.appendOnlyFile.slowDownWrites(until: housekeeping.nextTick + 50, executor)
             executor.endDuePauses()
             core.memory.noteKeys()
-            node.encryption.credentials.reloadIfDue(configuration.tls, log: node.log)
+            node.encryption.credentials.reloadIfDue(configuration.tls, node.lifecycle, log: node.log)
             maintainWorkspaces()
             node.storage.confirmationWaits.answer(now: executor.now)
             if !node.storage.isLoading {
@@ -154,7 +153,7 @@ extension Worker {
         for client in limit > 0 ? Array(clients.all) : census.clientsWithBuffers {
             if client.hasOutput { checkOutputLimit(client) }
             guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
-                !client.isSubscriber, client.suspension == nil,
+                !client.isSubscriber, client.suspension == nil, client.peer != .inProcess,
                 (executor.now - client.lastInteraction) / 1000 > Int64(limit)
             else { continue }
             node.log.verbose("Closing idle client")
@@ -183,7 +182,9 @@ extension Worker {
         node.storage.keyByteCount.store(keys, ordering: .relaxed)
         // The buffers of a loading are freed before keys may be evicted again.
         guard !node.storage.isLoading, !node.storage.isStaging else { return }
-        if queuedByteCount < 1 << 20 { core.memory.noteBase(max(0, apus_allocated_bytes() - counted)) }
+        if queuedByteCount < 1 << 20, let heap = node.host.heapByteCount {
+            core.memory.noteBase(max(0, heap - counted))
+        }
         if core.memory.room >= 0 { core.memory.noteExceeded(false, at: Clock.monotonicNanoseconds()) }
     }
 

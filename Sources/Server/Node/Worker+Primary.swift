@@ -144,9 +144,8 @@ extension Worker {
     /// Sends REPLCONF ACK to the primary, or closes the connection after `repl-timeout` of silence. Called after
     /// connecting, once per second, and when the primary asks.
     func confirmToPrimary() {
-        guard let client = primaryFeed.client, !client.isClosed, case .primary(let primary) = client.role else {
-            return
-        }
+        guard let client = primaryFeed.client, !client.isClosed, case .primary(let primary) = client.role, !hasEnded
+        else { return }
         let (now, contact) = (executor.now, client.lastInteraction)
         // While this node does not read, as during CLIENT PAUSE, the silence is not the primary's fault.
         let isListening = client.suspension == nil && !client.isReadable

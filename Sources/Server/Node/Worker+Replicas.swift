@@ -19,7 +19,7 @@ extension Worker {
     }
 
     private func feed(_ client: Client) {
-        guard let replica = client.replica, replica.isOnline, !replica.isSocketFull, !client.hasOutput else {
+        guard let replica = client.replica, replica.isOnline, !replica.isSocketFull, !client.hasOutput, !hasEnded else {
             return
         }
         while true {

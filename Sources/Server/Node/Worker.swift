@@ -11,7 +11,7 @@ internal import Glibc
 internal import Protocol
 internal import Synchronization
 
-/// Memory: owns its read buffer. Thread: its mutable state belongs to its own thread, from `run` on.
+/// Memory: owns its read buffer. Thread: its mutable state belongs to its own thread, from `start` on.
 @safe
 final class Worker: @unchecked Sendable {
     let index: Int
@@ -60,11 +60,19 @@ final class Worker: @unchecked Sendable {
 
     deinit { unsafe readBuffer.deallocate() }
 
+    /// Returns false if the system refuses.
+    func start() -> Bool {
+        node.lifecycle.start("worker-\(index)", interrupt: { [poller] in poller.wake() }) { [self] in
+            node.host.workerDidStart(pulse)
+            run(during: node.lifecycle)
+            node.lifecycle.linger(handleMessages)
+        }
+    }
+
     /// The event loop.
-    func run() -> Never {
-        node.stallReporter.watchThisThread(pulse)
+    private func run(during lifecycle: Lifecycle) {
         updateClock()
-        while true {
+        while !lifecycle.hasEnded {
             handleMessages()
             continueWithClients()
             executor.removeEndedRegistrations()
@@ -183,6 +191,7 @@ extension Worker: ExecutorHost {
     var steadyMilliseconds: Int64 { Clock.steadyMilliseconds() }
     var bootMilliseconds: Int64 { Clock.bootMilliseconds() }
     var monotonicNanoseconds: Int64 { Clock.monotonicNanoseconds() }
+    var hasEnded: Bool { node.lifecycle.hasEnded }
 
     func resume(_ session: Session, with reply: ReplyBuffer?) {
         guard let client = session as? Client, !client.isClosed else { return }
@@ -205,7 +214,7 @@ extension Worker: ExecutorHost {
     }
 
     func startThread(_ body: @escaping @Sendable () -> Void) {
-        let isStarted = Thread.tryStart("long-command") {
+        let isStarted = node.lifecycle.start("long-command") {
             Thread.yieldToWorkers()
             body()
         }

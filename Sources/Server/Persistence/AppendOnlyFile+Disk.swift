@@ -50,6 +50,8 @@ extension AppendOnlyFile {
     func run() {
         while true {
             let (steps, changeCount) = takeSteps()
+            // This check comes second, so that the changes of a script that the end has aborted are not written.
+            if storage.lifecycle.hasEnded { return }
             disk.steps += steps
             disk.changeCount = changeCount
             var hasFailed = false

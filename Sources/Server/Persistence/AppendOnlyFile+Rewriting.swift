@@ -30,8 +30,8 @@ extension AppendOnlyFile {
         storage.log.notice("Background append only file rewriting started by pid \(getpid())")
         unsafe mkdir(folder, 0o755)
         let path = "\(folder)/\(base.name)"
-        let thread = SnapshotThread(storage, configuration, isBase: true) {
-            ReplacementFile(path, temporaryName: "temp-rewriteaof-bg-\(getpid()).aof")
+        let thread = SnapshotThread(storage, configuration, isBase: true) { [files = storage.incompleteFiles] in
+            ReplacementFile(path, temporaryName: "temp-rewriteaof-bg-\(getpid()).aof", listedIn: files)
         }
         guard hasRoom else {
             storage.releaseSnapshot()

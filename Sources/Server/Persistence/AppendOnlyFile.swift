@@ -60,7 +60,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     private let isDiskThreadStarted = Atomic<Bool>(false)
     /// Whether the disk thread has carried out `finish`.
     let isFinished = Atomic<Bool>(false)
-    let poller = Poller.needed()
+    let poller: Poller
     let policy: Mutex<AppendSync>
     let hasTimestamps: Atomic<Bool>
 
@@ -83,13 +83,15 @@ final class AppendOnlyFile: @unchecked Sendable {
     var disk = DiskState()
 
     init(_ storage: Storage, _ configuration: Configuration) {
-        self.storage = storage
+        (self.storage, poller) = (storage, storage.diskPoller)
         location = Mutex(Self.folder(configuration))
         fileName = configuration.appendFileName
         policy = Mutex(configuration.appendSync)
         hasTimestamps = Atomic(configuration.appendsTimestamps)
         pending = Mutex(Pending(encoder: AOFEncoder(hasTimestamps: configuration.appendsTimestamps)))
     }
+
+    deinit { if disk.file >= 0 { close(disk.file) } }
 
     private static func folder(_ configuration: Configuration) -> String {
         "\(configuration.directory)/\(configuration.appendFolderName)"
@@ -232,7 +234,7 @@ final class AppendOnlyFile: @unchecked Sendable {
     /// Starts the disk thread, unless it is running. Returns false if the system refuses.
     func startDiskThread() -> Bool {
         guard !isDiskThreadStarted.exchange(true, ordering: .relaxed) else { return true }
-        let isStarted = Thread.tryStart("disk") { [self] in
+        let isStarted = storage.lifecycle.start("disk", interrupt: { [poller] in poller.wake() }) { [self] in
             Thread.bind(to: storage.configuration.withLock { $0.diskProcessors }, storage.log)
             run()
         }
@@ -265,7 +267,7 @@ final class AppendOnlyFile: @unchecked Sendable {
         add(.finish)
         for _ in 0..<seconds * 1000 {
             if isFinished.load(ordering: .acquiring) { return nil }
-            if self.status.withLock({ $0.writeError != nil }) { break }
+            if self.status.withLock({ $0.writeError != nil }) || storage.lifecycle.hasEnded { break }
             usleep(1000)
         }
         return "The last changes cannot be written to the AOF file"

@@ -62,6 +62,8 @@ final class ConfirmationWaits: Sendable {
     /// Removes the waits of `clientID` without answering them.
     func remove(_ clientID: Int64) { waits.withLock { $0.removeAll { $0.clientID == clientID } } }
 
+    func removeAll() { waits.withLock { $0 = [] } }
+
     /// Ends the waits whose changes are confirmed, and those whose time is over.
     func answer(now: Int64) { waits.withLock { $0.removeAll { $0.attempt($0.deadline <= now) } } }
 }

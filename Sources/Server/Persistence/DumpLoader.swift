@@ -38,6 +38,7 @@ struct DumpLoader {
         defer { keys.waitForWorkers() }
         storage.loading.withLock { $0.totalBytes = Files.size(name) }
         while true {
+            try storage.requireRunningNode()
             let count = unsafe reader.fill(atMost: 256 << 10) { unsafe read(file, $0, $1) }
             guard count >= 0 || errno == EINTR else { throw .system(SystemError("read \(name)")) }
             try passKeys(after: max(0, count))
@@ -48,6 +49,7 @@ struct DumpLoader {
 
     /// Loads the next piece of the file.
     func append(_ bytes: Bytes) throws(LoadingFailure) {
+        try storage.requireRunningNode()
         reader.append(bytes)
         try passKeys(after: bytes.count)
     }

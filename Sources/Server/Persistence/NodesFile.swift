@@ -13,7 +13,7 @@ internal import Glibc
 internal import Protocol
 internal import Synchronization
 
-/// A failed write ends the process, because the node must not announce a vote or an epoch that is not on the disk.
+/// A failed write ends the node, because the node must not announce a vote or an epoch that is not on the disk.
 ///
 /// Thread: any.
 final class NodesFile: Sendable {
@@ -28,6 +28,7 @@ final class NodesFile: Sendable {
     }
 
     private let path: String
+    private let lifecycle: Lifecycle
     private let log: Log
     /// The descriptor that locks nodes.conf against other processes. The mutex allows one sync at a time.
     private let lock: Mutex<Int32>
@@ -35,13 +36,16 @@ final class NodesFile: Sendable {
     private var draftPath: String { path + ".draft" }
 
     /// Opens and locks the file, and creates it if necessary. Returns nil if another process has locked it.
-    init?(path: String, _ log: Log) throws(SystemError) {
+    init?(path: String, _ lifecycle: Lifecycle, _ log: Log) throws(SystemError) {
         guard let file = try Self.locked(path) else { return nil }
-        (self.path, self.log) = (path, log)
+        (self.path, self.lifecycle, self.log) = (path, lifecycle, log)
         lock = Mutex(file)
     }
 
-    deinit { lock.withLock { _ = close($0) } }
+    deinit {
+        draft.withLock { if $0.file >= 0 { close($0.file) } }
+        lock.withLock { _ = close($0) }
+    }
 
     /// Returns the newest text, from the draft or from nodes.conf. Call this once, before `write`.
     func load() throws(SystemError) -> [UInt8] {
@@ -49,7 +53,7 @@ final class NodesFile: Sendable {
         let newer = saved.isEmpty ? nil : readDraft(after: Self.checksum(saved))
         draft.withLock { ($0.text, $0.predecessors) = (newer, [Self.checksum(saved)]) }
         sync()
-        Files.remove(draftPath)
+        if !lifecycle.hasEnded { Files.remove(draftPath) }
         return newer ?? saved
     }
 
@@ -57,7 +61,9 @@ final class NodesFile: Sendable {
     func write(_ text: [UInt8]) {
         draft.withLock { draft in
             if draft.file < 0 { draft.file = unsafe open(draftPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o644) }
-            guard draft.file >= 0, lseek(draft.file, 0, SEEK_SET) == 0 else { fail(SystemError("open \(draftPath)")) }
+            guard draft.file >= 0, lseek(draft.file, 0, SEEK_SET) == 0 else {
+                return fail(SystemError("open \(draftPath)"))
+            }
             let numbers = [Self.checksum(text), UInt64(text.count)] + draft.predecessors
             let line = numbers.map { String($0) }.joined(separator: " ") + "\n"
             (Array(line.utf8) + text).withBytes {
@@ -79,7 +85,7 @@ final class NodesFile: Sendable {
                 try Files.replace(path, with: text)
                 if let next = try Self.locked(path) { close(exchange(&lock, with: next)) }
             } catch {
-                fail(error)
+                return fail(error)
             }
             draft.withLock { draft in
                 draft.predecessors.removeFirst()
@@ -93,10 +99,10 @@ final class NodesFile: Sendable {
     /// Like `sync`, but on a thread that ends when nothing is left to sync. If no thread can start, the caller syncs.
     func syncInBackground() {
         guard !draft.withLock({ exchange(&$0.hasThread, with: true) }) else { return }
-        let isStarted = Thread.tryStart("nodes.conf") { [self] in
+        let isStarted = lifecycle.start("nodes.conf") { [self] in
             while keepsThread() {
                 sync()
-                usleep(50_000)
+                for _ in 0..<10 where !lifecycle.hasEnded { usleep(5000) }
             }
         }
         while !isStarted, keepsThread() { sync() }
@@ -118,9 +124,10 @@ final class NodesFile: Sendable {
         return Self.checksum(text) == numbers[0] ? text : nil
     }
 
-    private func fail(_ error: SystemError) -> Never {
-        log.warning("Fatal: can't update cluster config file: \(error)")
-        _exit(1)  // Not exit(): it would destroy objects that other threads still use.
+    private func fail(_ error: SystemError) {
+        let reason = "Fatal: can't update cluster config file: \(error)"
+        log.warning(reason)
+        lifecycle.end(failure: reason)
     }
 
     private static func checksum(_ text: [UInt8]) -> UInt64 { text.withBytes { CRC64.checksum(of: $0) } }

@@ -9,6 +9,7 @@ internal import Synchronization
 final class ReplacementFile: SnapshotDestination {
     let path: String
     let temporaryPath: String
+    private let list: IncompleteFiles
     private(set) var file: Int32
     private(set) var byteCount = 0
     /// The size up to which the file was synced.
@@ -22,29 +23,19 @@ final class ReplacementFile: SnapshotDestination {
     /// The disk gets the file in pieces of this size. Handing over more at once can delay a worker on the same core.
     private static let writebackInterval = 1 << 20
 
-    /// The temporary paths of the existing instances.
-    private static let incomplete = Mutex<Set<String>>([])
-
-    /// Deletes incomplete files, so that they cannot replace anything any more. Thread: any.
-    ///
-    /// - Parameter name: their temporary name; nil for all.
-    static func removeIncomplete(named name: String? = nil) {
-        for path in incomplete.withLock({ $0 }) where name.map(path.hasSuffix) ?? true { Files.remove(path) }
-    }
-
     /// - Parameter temporaryName: the name of the incomplete file, in the same folder.
-    init(_ path: String, temporaryName: String) {
-        self.path = path
+    init(_ path: String, temporaryName: String, listedIn list: IncompleteFiles) {
+        (self.path, self.list) = (path, list)
         let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
         temporaryPath = folder + temporaryName
-        Self.incomplete.withLock { _ = $0.insert(folder + temporaryName) }
+        list.paths.withLock { _ = $0.insert(folder + temporaryName) }
         file = unsafe open(temporaryPath, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         if file < 0 { failure = SystemError("open \(temporaryPath)") }
     }
 
     deinit {
         discard()
-        Self.incomplete.withLock { _ = $0.remove(temporaryPath) }
+        list.paths.withLock { _ = $0.remove(temporaryPath) }
     }
 
     func write(_ bytes: Bytes) {
@@ -88,5 +79,17 @@ final class ReplacementFile: SnapshotDestination {
         close(file)
         file = -1
         unsafe unlink(temporaryPath)
+    }
+}
+
+/// The files that one node is writing. Thread: any.
+final class IncompleteFiles: Sendable {
+    fileprivate let paths = Mutex<Set<String>>([])
+
+    /// Deletes the files, so that they cannot replace anything any more.
+    ///
+    /// - Parameter name: their temporary name; nil for all.
+    func remove(named name: String? = nil) {
+        for path in paths.withLock({ $0 }) where name.map(path.hasSuffix) ?? true { Files.remove(path) }
     }
 }

@@ -98,7 +98,7 @@ final class Saver: Sendable {
     func discardRunningSave() {
         guard let thread = thread.withLock({ $0 }) else { return }
         thread.cancel()
-        ReplacementFile.removeIncomplete(named: Self.temporaryName)
+        storage.incompleteFiles.remove(named: Self.temporaryName)
     }
 
     /// Notes that all data were replaced. If an RDB file exists or is wanted, saves are tried until one has succeeded.
@@ -126,8 +126,8 @@ final class Saver: Sendable {
         // Saves that fail again and again must not keep replicas from getting a snapshot of their own.
         let isRetry = state.withLock { $0.hasFailed || $0.wasGivenUp }
         let delivery = isRetry ? nil : storage.host.takeWaitingReplicas(configuration)
-        let thread = SnapshotThread(storage, configuration) {
-            let file = ReplacementFile(configuration.dumpPath, temporaryName: Self.temporaryName)
+        let thread = SnapshotThread(storage, configuration) { [files = storage.incompleteFiles] in
+            let file = ReplacementFile(configuration.dumpPath, temporaryName: Self.temporaryName, listedIn: files)
             delivery?.keepOpen(file)
             return file
         }
@@ -183,7 +183,8 @@ final class Saver: Sendable {
         // Like a snapshot, the file also gets the keys that have expired. A primary skips them when it loads the file.
         let modes = executor.call.keyspaces.map { exchange(&$0.lazyExpiry, with: .ignore) }
         defer { for (keyspace, mode) in zip(executor.call.keyspaces, modes) { keyspace.lazyExpiry = mode } }
-        let file = ReplacementFile(configuration.dumpPath, temporaryName: "temp-\(getpid())-now.rdb")
+        let name = "temp-\(getpid())-now.rdb"
+        let file = ReplacementFile(configuration.dumpPath, temporaryName: name, listedIn: storage.incompleteFiles)
         var writer = DumpWriter(DumpHeader(executor.call, storage, configuration, hasPosition: hasPosition), file.write)
         writer.writeEverything(executor.call)
         writer.finish()

@@ -69,7 +69,7 @@ final class SnapshotThread: Sendable {
         atStart: @escaping @Sendable (Executor) -> Void,
         atEnd: @escaping @Sendable (Result<Int, SystemError>) -> Void
     ) {
-        let isStarted = Thread.tryStart("snapshot") { [self] in
+        let isStarted = storage.lifecycle.start("snapshot", interrupt: cancel) { [self] in
             Thread.yieldToWorkers()
             Thread.bind(to: isBase ? configuration.rewriteProcessors : configuration.saveProcessors, storage.log)
             for _ in 0..<attemptLimit where !isCancelled.load(ordering: .relaxed) {
@@ -96,7 +96,7 @@ final class SnapshotThread: Sendable {
     }
 
     /// Ends the snapshot soon, without a file.
-    func cancel() {
+    @Sendable func cancel() {
         isCancelled.store(true, ordering: .relaxed)
         current.withLock { $0 }?.cancel()
     }
@@ -138,7 +138,7 @@ final class SnapshotThread: Sendable {
         while true {
             snapshot.parts.takeAll(swapping: &parts)
             for part in parts {
-                if snapshot.wasAbandoned, case .complete = part { return nil }
+                if snapshot.wasAbandoned || storage.lifecycle.hasEnded, case .complete = part { return nil }
                 // The header was stored before the first part was sent.
                 if writer == nil, let header = header.withLock({ $0 }) {
                     file.begin()

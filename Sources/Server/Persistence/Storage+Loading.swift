@@ -4,7 +4,6 @@
 internal import Commands
 internal import Configuration
 internal import Engine
-internal import Glibc
 internal import Keyspace
 internal import Persistence
 internal import Protocol
@@ -33,20 +32,14 @@ extension Storage {
     /// Whether new data are being loaded beside the present ones, which clients can use meanwhile.
     var isStaging: Bool { core.conditions.current.isStaging }
 
-    /// Loads the data when the server starts. Ends the process if they cannot be read. Thread: `loading`.
-    func loadAtStart(_ configuration: Configuration) {
-        do throws(LoadingFailure) {
-            try loadManifest()
-            if configuration.isAppendOnly {
-                try loadAppendOnlyFile(configuration)
-            } else {
-                try loadDump(configuration)
-            }
-        } catch {
-            log.warning("Fatal error loading the DB, check server logs. Exiting. \(error)")
-            _exit(1)  // Not exit(): it would destroy objects that other threads still use.
-        }
+    /// Loads the data when the server starts. Thread: `loading`.
+    func loadAtStart(_ configuration: Configuration) throws(LoadingFailure) {
+        try loadManifest()
+        if configuration.isAppendOnly { try loadAppendOnlyFile(configuration) } else { try loadDump(configuration) }
     }
+
+    /// Ends a loading if the node has ended.
+    func requireRunningNode() throws(LoadingFailure) { if lifecycle.hasEnded { throw .text("the node has stopped") } }
 
     /// What happens to the present data during a loading.
     enum OldData { case removed, kept, served }

@@ -34,7 +34,7 @@ extension Storage {
         recordToFile()
         log.status.withLock { ($0.isOn, $0.hasBase) = (true, true) }
         log.updateHoldsReplies()
-        if !log.startDiskThread() { Thread.endProcess(lacking: "disk") }
+        guard log.startDiskThread() else { throw .text(StartFailure(lackingThread: "disk").message) }
     }
 
     private var manifestPath: String { "\(appendOnlyFile.folder)/\(AOFManifest.name(for: appendOnlyFile.fileName))" }
@@ -108,6 +108,7 @@ extension Storage {
         let log = appendOnlyFile
         defer { if log.status.withLock({ $0.isOn }) { recordToFile() } }
         while log.hasUnwrittenChanges {
+            try requireRunningNode()
             if let error = log.status.withLock({ $0.writeError }) {
                 throw .text("the last changes were not written: \(error)")
             }
@@ -123,8 +124,8 @@ extension Storage {
         let end = Semaphore()
         let result = Mutex<Result<Int, SystemError>?>(nil)
         let path = "\(log.folder)/\(base.name)"
-        let thread = SnapshotThread(self, configuration, isBase: true, endsLoading: true) {
-            ReplacementFile(path, temporaryName: "temp-rewriteaof-\(getpid()).aof")
+        let thread = SnapshotThread(self, configuration, isBase: true, endsLoading: true) { [self] in
+            ReplacementFile(path, temporaryName: "temp-rewriteaof-\(getpid()).aof", listedIn: incompleteFiles)
         }
         thread.start(
             atStart: { _ in },
@@ -206,6 +207,7 @@ extension Storage {
         var keys: KeyLoader? = KeyLoader(self, keepsExpired: true)
         var logOffset: Int64 = 0
         while true {
+            try requireRunningNode()
             let count = unsafe reader.fill(atMost: 256 << 10) { unsafe Glibc.read(file, $0, $1) }
             guard count >= 0 || errno == EINTR else { throw .system(SystemError("read \(path)")) }
             while let item = try next(of: reader, path) {

@@ -28,6 +28,7 @@ protocol StorageHost: AnyObject, Sendable {
 /// Thread: any.
 final class Storage: @unchecked Sendable {
     let core: Core
+    let lifecycle: Lifecycle
     let log: Log
     let configuration: ConfigurationStore
     unowned let host: any StorageHost
@@ -40,7 +41,10 @@ final class Storage: @unchecked Sendable {
 
     let isSnapshotRunning = Atomic<Bool>(false)
     /// Wakes the thread that writes the running snapshot.
-    let snapshotPoller = Poller.needed()
+    let snapshotPoller: Poller
+    /// Wakes the disk thread.
+    let diskPoller: Poller
+    let incompleteFiles = IncompleteFiles()
     /// The pause after each key in a snapshot, in microseconds.
     let saveDelay = Atomic<Int>(0)
     /// The number of snapshots that were given up, because too many copies waited to be written.
@@ -55,8 +59,18 @@ final class Storage: @unchecked Sendable {
     /// The memory of all keys. The first worker tries to measure it every second.
     let keyByteCount = Atomic<Int>(0)
 
-    init(_ core: Core, _ log: Log, _ configuration: ConfigurationStore, host: any StorageHost) {
-        (self.core, self.log, self.configuration, self.host) = (core, log, configuration, host)
+    init(
+        _ core: Core,
+        _ lifecycle: Lifecycle,
+        _ log: Log,
+        _ configuration: ConfigurationStore,
+        pollers: (snapshot: Poller, disk: Poller),
+        host: any StorageHost
+    ) {
+        (self.core, self.lifecycle, self.log, self.configuration, self.host) = (
+            core, lifecycle, log, configuration, host
+        )
+        (snapshotPoller, diskPoller) = pollers
         _ = (saver, changeLog)
     }
 

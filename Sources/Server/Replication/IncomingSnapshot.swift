@@ -43,7 +43,7 @@ struct IncomingSnapshot {
     /// Writes the snapshot to a file that can replace the RDB file.
     func store() throws(PrimaryLinkError) -> ReplacementFile {
         let name = "temp-\(getpid()).\(Clock.unixMilliseconds()).rdb"
-        let file = ReplacementFile(configuration.dumpPath, temporaryName: name)
+        let file = ReplacementFile(configuration.dumpPath, temporaryName: name, listedIn: link.storage.incompleteFiles)
         try receive { (bytes) throws(PrimaryLinkError) in
             file.write(bytes)
             if let failure = file.failure { throw .system(failure) }

@@ -88,8 +88,10 @@ final class PrimaryLink: Sendable {
     func start() {
         threadStart.withLock { start in
             guard start != .started else { return }
-            if Thread.tryStart("replication", { [self] in run() }) { return start = .started }
-            if start == .due { log.warning("Replication is delayed: \(Thread.refusalReason)") }
+            if storage.lifecycle.start("replication", interrupt: stop, { [self] in run() }) { return start = .started }
+            if start == .due, !storage.lifecycle.hasEnded {
+                log.warning("Replication is delayed: \(Thread.refusalReason)")
+            }
             start = .refused
         }
     }
@@ -97,7 +99,7 @@ final class PrimaryLink: Sendable {
     /// Starts the thread if the system has refused it before.
     func retryStart() { if threadStart.withLock({ $0 == .refused }) { start() } }
 
-    func stop() {
+    @Sendable func stop() {
         isStopped.store(true, ordering: .sequentiallyConsistent)
         change.signal()
     }

@@ -99,6 +99,9 @@ final class Replication: Sendable {
     var log: Log { storage.log }
     var rates: (received: Rate, sent: Rate) { state.withLock { $0.rates } }
 
+    /// Releases the objects that refer to this one. The node's threads must have ended.
+    func dispose() { _ = state.withLock { exchange(&$0, with: State()) } }
+
     // MARK: Replicas
 
     /// The replicas, in the order of their client ids.

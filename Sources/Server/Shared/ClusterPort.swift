@@ -45,12 +45,15 @@ struct ClusterRequest: Sendable {
 final class ClusterPort: Sendable {
     let mailbox: Mailbox<ClusterRequest>
     /// The cluster's thread sleeps in this poller, and a request wakes it.
-    let poller = Poller.needed()
+    let poller: Poller
     private let links = Atomic<Int>(0)
     private let unsent = Atomic<Int>(0)
     private let lagging = Atomic<Bool>(false)
 
-    init() { mailbox = Mailbox { [poller] in poller.wake() } }
+    init(_ poller: Poller) {
+        self.poller = poller
+        mailbox = Mailbox { poller.wake() }
+    }
 
     /// The number of links on the cluster bus.
     var linkCount: Int {

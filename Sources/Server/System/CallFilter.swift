@@ -1,11 +1,17 @@
-// Finds out whether a filter of system calls (seccomp) would end the process for a call that it can do without.
+// Knows whether a filter of system calls (seccomp) may end the process for a call that it can do without.
 
 internal import CSystem
+internal import Synchronization
 
-enum CallFilter {
+package enum CallFilter {
+    private static let isSchedulingSafe = Atomic<Bool>(!apus_has_call_filter())
+
     /// Whether the process survives the calls that change the priority and the processors of a thread. Debian's unit
     /// for redis-server forbids them.
     ///
-    /// Under a filter, the first use forks. So it must come at the start, while the process is small.
-    static let allowsScheduling: Bool = apus_survives_scheduling()
+    /// Under a filter, only a child process can find this out. So it is false there until the executable sets it.
+    package static var allowsScheduling: Bool {
+        get { isSchedulingSafe.load(ordering: .relaxed) }
+        set { isSchedulingSafe.store(newValue, ordering: .relaxed) }
+    }
 }

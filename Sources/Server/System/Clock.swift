@@ -5,8 +5,11 @@ internal import Engine
 internal import Glibc
 
 extension Ticks {
-    /// Measures the frequency of the processor's counter with the system's clock. Takes two milliseconds.
-    static func calibrated() -> Ticks {
+    /// The processor's counter. The first use takes two milliseconds.
+    static let processor = calibrated()
+
+    /// Measures the frequency of the processor's counter with the system's clock.
+    private static func calibrated() -> Ticks {
         while true {
             let (startTime, start) = (Clock.monotonicNanoseconds(), apus_ticks())
             var now = startTime
@@ -19,13 +22,13 @@ extension Ticks {
     }
 }
 
-enum Clock {
+package enum Clock {
     static func monotonicNanoseconds() -> Int64 { read(CLOCK_MONOTONIC) }
     /// The time since the machine started. Unlike the monotonic clock, it includes the time in suspension.
     static func bootMilliseconds() -> Int64 { read(CLOCK_BOOTTIME) / 1_000_000 }
     /// The monotonic clock as of the kernel's last tick: up to a few milliseconds late, but faster to read.
-    static func coarseMonotonicMilliseconds() -> Int64 { read(CLOCK_MONOTONIC_COARSE) / 1_000_000 }
-    static func unixMilliseconds() -> Int64 { read(CLOCK_REALTIME) / 1_000_000 }
+    package static func coarseMonotonicMilliseconds() -> Int64 { read(CLOCK_MONOTONIC_COARSE) / 1_000_000 }
+    package static func unixMilliseconds() -> Int64 { read(CLOCK_REALTIME) / 1_000_000 }
     static func unixMicroseconds() -> Int64 { read(CLOCK_REALTIME) / 1000 }
 
     /// The clock for all durations and deadlines. It begins with the Unix time of the start, and never jumps.

@@ -4,16 +4,16 @@ internal import CSystem
 internal import Glibc
 internal import Protocol
 
-enum Files {
+package enum Files {
     /// Returns the bytes of a file. If it cannot be read, returns nil and sets errno.
-    static func read(_ path: String) -> [UInt8]? {
+    package static func read(_ path: String) -> [UInt8]? {
         let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return nil }
         defer { close(file) }
         return readAll(file)
     }
 
-    static func readAll(_ file: Int32) -> [UInt8]? {
+    package static func readAll(_ file: Int32) -> [UInt8]? {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 * 1024)
         while true {
@@ -29,7 +29,7 @@ enum Files {
 
     /// Replaces the file at `path` by one with `bytes`. Readers find either the old file or the new one. With
     /// `syncing`, this is also true after a crash, because the file and its directory are synced.
-    static func replace(_ path: String, with bytes: [UInt8], syncing: Bool = true) throws(SystemError) {
+    package static func replace(_ path: String, with bytes: [UInt8], syncing: Bool = true) throws(SystemError) {
         let temporary = "\(path).tmp-\(getpid())-\(Clock.monotonicNanoseconds())"
         let file = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         guard file >= 0 else { throw SystemError("open \(temporary)") }
@@ -52,7 +52,7 @@ enum Files {
     }
 
     /// Writes `bytes` into the file at `path` itself. Unlike `replace`, this works in a read-only folder.
-    static func overwrite(_ path: String, with bytes: [UInt8]) throws(SystemError) {
+    package static func overwrite(_ path: String, with bytes: [UInt8]) throws(SystemError) {
         let file = unsafe open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         guard file >= 0 else { throw SystemError("open \(path)") }
         defer { close(file) }
@@ -70,7 +70,7 @@ enum Files {
         }
     }
 
-    static func remove(_ path: String) { unsafe unlink(path) }
+    package static func remove(_ path: String) { unsafe unlink(path) }
 
     /// Sets the group that owns a file. Thread: one at a time, because `getgrnam` is not thread-safe.
     static func setGroup(of path: String, to name: String) throws(SystemError) {
@@ -134,14 +134,14 @@ enum Files {
         return String(decoding: room.prefix(max(0, count)).map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    static func workingDirectory() -> String? {
+    package static func workingDirectory() -> String? {
         var room = [CChar](repeating: 0, count: Int(PATH_MAX))
         guard unsafe getcwd(&room, room.count) != nil else { return nil }
         return String(decoding: room.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
     /// Returns the files that match a shell pattern, sorted by name.
-    static func expand(_ pattern: String) -> [String] {
+    package static func expand(_ pattern: String) -> [String] {
         var found = unsafe glob_t()
         defer { unsafe globfree(&found) }
         guard unsafe glob(pattern, 0, nil, &found) == 0 else { return [] }

@@ -1,17 +1,17 @@
 // The log, with the levels of Redis. Any thread may write.
 
-internal import Configuration
+package import Configuration
 internal import Glibc
 internal import Synchronization
 
 /// Writes lines such as `4711:M 23 Nov 2026 07:00:00.123 * Ready to accept connections tcp`.
-final class Log: Sendable {
-    enum Level: Int, Sendable, Comparable {
+package final class Log: Sendable {
+    package enum Level: Int, Sendable, Comparable {
         case debug, verbose, notice, warning
         /// Only a threshold: no line has this level.
         case nothing
 
-        static func < (a: Level, b: Level) -> Bool { a.rawValue < b.rawValue }
+        package static func < (a: Level, b: Level) -> Bool { a.rawValue < b.rawValue }
     }
 
     private struct Settings {
@@ -25,6 +25,10 @@ final class Log: Sendable {
 
     private let settings = Mutex(Settings())
     private let threshold = Atomic<Int>(Level.notice.rawValue)
+    private let receiver: (@Sendable (Level, String) -> Void)?
+
+    /// - Parameter receiver: a function that gets the messages in place of standard output and syslog.
+    package init(receiver: (@Sendable (Level, String) -> Void)? = nil) { self.receiver = receiver }
 
     /// Lines below this level are not written.
     var level: Level {
@@ -34,11 +38,12 @@ final class Log: Sendable {
 
     /// Applies the directives about the log. The log file is opened for every line, so another program may rotate the
     /// file at any time.
-    func adopt(_ configuration: Configuration) {
+    package func adopt(_ configuration: Configuration) {
         level = Level(configuration.logLevel)
         settings.withLock { settings in
-            if configuration.isSyslogOn, !settings.usesSyslog { Syslog.open(configuration) }
-            (settings.path, settings.usesSyslog) = (configuration.logFile, configuration.isSyslogOn)
+            let usesSyslog = configuration.isSyslogOn && receiver == nil
+            if usesSyslog, !settings.usesSyslog { Syslog.open(configuration) }
+            (settings.path, settings.usesSyslog) = (configuration.logFile, usesSyslog)
             (settings.format, settings.timeFormat) = (configuration.logFormat, configuration.logTimeFormat)
             settings.hidesUserData = configuration.hidesUserDataFromLog
         }
@@ -52,23 +57,24 @@ final class Log: Sendable {
 
     func debug(_ text: @autoclosure () -> String) { write(.debug, text) }
     func verbose(_ text: @autoclosure () -> String) { write(.verbose, text) }
-    func notice(_ text: @autoclosure () -> String) { write(.notice, text) }
-    func warning(_ text: @autoclosure () -> String) { write(.warning, text) }
+    package func notice(_ text: @autoclosure () -> String) { write(.notice, text) }
+    package func warning(_ text: @autoclosure () -> String) { write(.warning, text) }
 
     func write(_ level: Level, _ text: () -> String) {
         guard level >= self.level else { return }
         let settings = settings.withLock { $0 }
         let line = LogLine(role: settings.role, level: level, message: text())
-        append(line.text(settings.format, settings.timeFormat) + "\n")
+        receiver?(level, line.message)
+        if receiver == nil || !settings.path.isEmpty { append(line.text(settings.format, settings.timeFormat) + "\n") }
         if settings.usesSyslog { Syslog.write(line) }
     }
 
     /// Writes `text` without a time stamp if notices are logged.
-    func picture(_ text: String) {
+    package func picture(_ text: String) {
         if level <= .notice { append(text) }
     }
 
-    var goesToTerminal: Bool { settings.withLock { $0.path.isEmpty } && isatty(STDOUT_FILENO) == 1 }
+    package var goesToTerminal: Bool { settings.withLock { $0.path.isEmpty } && isatty(STDOUT_FILENO) == 1 }
 
     private func append(_ text: String) {
         let path = settings.withLock { $0.path }

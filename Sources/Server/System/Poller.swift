@@ -9,9 +9,11 @@ internal import Glibc
 ///
 /// Memory: owns its descriptors and its buffer of events. Thread: one, except for `wake`.
 @safe
-final class Poller: @unchecked Sendable {
-    struct Readiness: OptionSet {
-        let rawValue: UInt32
+package final class Poller: @unchecked Sendable {
+    package struct Readiness: OptionSet {
+        package let rawValue: UInt32
+        package init(rawValue: UInt32) { self.rawValue = rawValue }
+
         static let readable = Readiness(rawValue: EPOLLIN.rawValue)
         static let writable = Readiness(rawValue: EPOLLOUT.rawValue)
         /// The peer will send no more data.
@@ -19,10 +21,11 @@ final class Poller: @unchecked Sendable {
         /// The peer has sent urgent data.
         static let urgent = Readiness(rawValue: EPOLLPRI.rawValue)
         static let failed = Readiness(rawValue: EPOLLERR.rawValue | EPOLLHUP.rawValue)
+        package static let all: Readiness = [.readable, .writable, .peerClosed, .urgent]
     }
 
     /// The number that a descriptor was registered with. 0 is reserved for the poller.
-    typealias Token = UInt64
+    package typealias Token = UInt64
 
     private static let batch = 256
     private let descriptor: Int32
@@ -38,10 +41,10 @@ final class Poller: @unchecked Sendable {
         guard watch(wakeDescriptor, token: 0, for: .readable) else { return nil }
     }
 
-    /// Returns a new poller, or ends the process. It is only for the start of the server.
-    static func needed() -> Poller {
+    /// Returns a new poller that the node cannot start without.
+    package static func needed() throws(StartFailure) -> Poller {
         guard let poller = Poller() else {
-            endProcess(saying: "Cannot create an event loop: \(SystemError("epoll").reason).")
+            throw StartFailure("Cannot create an event loop: \(SystemError("epoll").reason).", isForTerminal: true)
         }
         return poller
     }
@@ -55,7 +58,7 @@ final class Poller: @unchecked Sendable {
     /// remember if it has left data unread.
     ///
     /// - Returns: false if the kernel refuses to watch the descriptor.
-    func watch(_ file: Int32, token: Token, for interest: Readiness = [.readable, .writable, .peerClosed, .urgent])
+    package func watch(_ file: Int32, token: Token, for interest: Readiness = .all)
         -> Bool
     {
         var event = unsafe epoll_event()
@@ -64,13 +67,13 @@ final class Poller: @unchecked Sendable {
         return unsafe epoll_ctl(descriptor, EPOLL_CTL_ADD, file, &event) == 0
     }
 
-    func unwatch(_ file: Int32) {
+    package func unwatch(_ file: Int32) {
         var event = unsafe epoll_event()
         _ = unsafe epoll_ctl(descriptor, EPOLL_CTL_DEL, file, &event)
     }
 
     /// Ends the current or next `wait`. Thread: any.
-    func wake() {
+    package func wake() {
         var one: UInt64 = 1
         _ = unsafe write(wakeDescriptor, &one, 8)
     }
@@ -78,7 +81,7 @@ final class Poller: @unchecked Sendable {
     /// Waits until an event or a signal arrives, or the time has passed. A negative time means no limit.
     ///
     /// - Returns: the number of events, for `event(at:)`.
-    func wait(milliseconds: Int32) -> Int {
+    package func wait(milliseconds: Int32) -> Int {
         let count = unsafe epoll_wait(descriptor, events, Int32(Self.batch), milliseconds)
         // After SIGSTOP and SIGCONT, the caller must see the data that arrived meanwhile before it checks its timeouts.
         return unsafe Int(count >= 0 ? count : max(0, epoll_wait(descriptor, events, Int32(Self.batch), 0)))
@@ -96,7 +99,7 @@ final class Poller: @unchecked Sendable {
 
     /// Returns an event of the last `wait`; nil if it came from `wake`.
     @inline(__always)
-    func event(at index: Int) -> (token: Token, readiness: Readiness)? {
+    package func event(at index: Int) -> (token: Token, readiness: Readiness)? {
         precondition(index >= 0 && index < Self.batch, "the index of an event is out of range")
         let event = unsafe events[index]
         let token = unsafe event.data.u64

@@ -1,10 +1,10 @@
 // The server's name and version, and the Redis version that it is compatible with.
 
-enum Product {
-    static let name = "Apus"
-    static let version = "0.1.0"
+package enum Product {
+    package static let name = "Apus"
+    package static let version = "0.1.0"
     /// The Redis version that this server follows, unless `compatible-version` is set.
-    static let compatibleVersion = "7.2.4"
+    package static let compatibleVersion = "7.2.4"
     /// The Redis version that this server writes into the header of its RDB files.
     static let dumpWriterVersion = "7.0.15"
     /// The version that this server reports to its primary. A Valkey primary chooses the snapshot format by this

@@ -4,23 +4,26 @@ internal import CSystem
 internal import Glibc
 
 /// A failed system call, with its error code.
-struct SystemError: Error, CustomStringConvertible {
+package struct SystemError: Error, CustomStringConvertible {
     let operation: String
     let code: Int32
 
-    init(_ operation: String, code: Int32 = errno) {
+    package init(_ operation: String, code: Int32 = errno) {
         self.operation = operation
         self.code = code
     }
 
-    var reason: String { unsafe String(cString: strerror(code)) }
-    var description: String { "\(operation): \(reason)" }
+    package var reason: String { unsafe String(cString: strerror(code)) }
+    package var description: String { "\(operation): \(reason)" }
 }
 
 /// The host and the port of one end of a connection.
 struct SocketAddress: Equatable, Sendable {
     var host: String
     var port: Int
+
+    /// The address of both ends of a connection within the process.
+    static let inProcess = SocketAddress(host: "in-process", port: 0)
 
     /// For example `127.0.0.1:6379` or `[::1]:6379`. For a Unix socket it is `path:0`.
     var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
@@ -156,16 +159,28 @@ enum Socket {
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_CONGESTION, name.utf8Start, UInt32(name.utf8CodeUnitCount))
     }
 
-    /// Blocks until `event`, an error or a hang-up occurs. Fails with ETIMEDOUT after `milliseconds`; a signal restarts
-    /// this time.
+    /// Blocks until `event`, an error or a hang-up occurs. Fails with ETIMEDOUT after `milliseconds`, and with
+    /// ECANCELED if the node ends. A negative time means no limit.
     static func wait(for event: Int32, of file: Int32, milliseconds: Int32) throws(SystemError) {
         var request = pollfd(fd: file, events: Int16(event), revents: 0)
-        while true {
-            let count = unsafe poll(&request, 1, milliseconds)
+        var left = milliseconds < 0 ? Int64.max : Int64(milliseconds)
+        while !Lifecycle.hasEndedForThisThread {
+            let count = unsafe poll(&request, 1, Int32(min(left, 100)))
             if count > 0 { return }
-            if count == 0 { throw SystemError("poll", code: ETIMEDOUT) }
-            if errno != EINTR { throw SystemError("poll") }
+            if count < 0, errno != EINTR { throw SystemError("poll") }
+            if count == 0 { left -= 100 }
+            if left <= 0 { throw SystemError("poll", code: ETIMEDOUT) }
         }
+        throw SystemError("poll", code: ECANCELED)
+    }
+
+    /// Returns two non-blocking sockets that are connected to each other.
+    static func pair() throws(SystemError) -> (Int32, Int32) {
+        try requireSpareDescriptors(for: "socketpair")
+        var files: [Int32] = [-1, -1]
+        let kind = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
+        guard unsafe socketpair(AF_UNIX, kind, 0, &files) == 0 else { throw SystemError("socketpair") }
+        return (files[0], files[1])
     }
 
     /// Returns and clears the socket's pending error code; 0 if there is none.

@@ -3,8 +3,8 @@
 internal import Glibc
 internal import Protocol
 
-enum SystemMemory {
-    static var pageByteCount: Int { sysconf(Int32(_SC_PAGESIZE)) }
+package enum SystemMemory {
+    package static var pageByteCount: Int { sysconf(Int32(_SC_PAGESIZE)) }
     /// 0 if the kernel does not tell.
     static let physicalByteCount = machineByteCount("MemTotal:") ?? 0
     static var residentByteCount: Int { (number(in: "/proc/self/statm", at: 1) ?? 0) * pageByteCount }

@@ -6,7 +6,7 @@ extension Thread {
     /// Lets the calling thread, and the threads that it starts, run only on some processors.
     ///
     /// - Parameter list: numbers, ranges and ranges with a step, such as `0-7:2,9`. An empty list changes nothing.
-    static func bind(to list: String, _ log: Log) {
+    package static func bind(to list: String, _ log: Log) {
         guard !list.isEmpty else { return }
         guard CallFilter.allowsScheduling else {
             return log.warning("The CPU list '\(list)' is ignored: a filter of system calls forbids it")

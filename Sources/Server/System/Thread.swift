@@ -3,56 +3,54 @@
 internal import CSystem
 internal import Glibc
 
-enum Thread {
+/// The threads of a node are started by its `Lifecycle`.
+package enum Thread {
     private final class Start {
-        let name: String
-        let body: () -> Void
+        private let name: String
+        private var body: (() -> Void)?
+        private let last: () -> Void
 
-        init(_ name: String, _ body: @escaping () -> Void) {
-            self.name = String(name.utf8.prefix(15)) ?? "apus"
-            self.body = body
+        init(_ name: String, _ body: @escaping () -> Void, _ last: @escaping () -> Void) {
+            (self.name, self.body, self.last) = (String(name.utf8.prefix(15)) ?? "apus", body, last)
+        }
+
+        func run() {
+            unsafe apus_name_thread(name)
+            body.take()?()
+            last()
         }
     }
 
     /// The reason for messages when a thread cannot start.
-    static let refusalReason = "the system allows no further thread (see ulimit -u, TasksMax and pids.max)"
+    package static let refusalReason = "the system allows no further thread (see ulimit -u, TasksMax and pids.max)"
 
-    /// Runs `body` on a new thread. Only the first 15 bytes of `name` are kept. The thread inherits the caller's signal
-    /// mask. Ends the process if the system cannot start the thread, so it is only for the start of the server.
-    static func start(_ name: String, stackByteCount: Int = 8 << 20, _ body: @escaping @Sendable () -> Void) {
-        if !tryStart(name, stackByteCount: stackByteCount, body) { endProcess(lacking: name) }
-    }
-
-    /// Ends the process, because a thread that it needs cannot start.
-    static func endProcess(lacking name: String) -> Never {
-        Server.endProcess(saying: "Cannot start the thread '\(name)': \(refusalReason).")
-    }
-
-    /// Like `start`, but returns false if the system cannot start another thread.
-    static func tryStart(
+    /// Runs `body` on a new thread, which must be joined or detached. Only the first 15 bytes of `name` are kept. The
+    /// thread inherits the caller's signal mask.
+    ///
+    /// - Parameter last: a function that runs on the thread when `body` and everything it has captured are released.
+    /// - Returns: nil if the system cannot start another thread.
+    static func start(
         _ name: String,
-        stackByteCount: Int = 8 << 20,
-        _ body: @escaping @Sendable () -> Void
-    ) -> Bool {
+        _ body: @escaping @Sendable () -> Void,
+        last: @escaping @Sendable () -> Void
+    ) -> pthread_t? {
         var attributes = pthread_attr_t()
         unsafe pthread_attr_init(&attributes)
-        unsafe pthread_attr_setstacksize(&attributes, stackByteCount)
-        unsafe pthread_attr_setdetachstate(&attributes, Int32(PTHREAD_CREATE_DETACHED))
+        defer { unsafe pthread_attr_destroy(&attributes) }
+        unsafe pthread_attr_setstacksize(&attributes, 8 << 20)
         var thread = pthread_t()
-        let start = unsafe Unmanaged.passRetained(Start(name, body))
+        let start = unsafe Unmanaged.passRetained(Start(name, body, last))
         let status = unsafe pthread_create(
             &thread,
             &attributes,
             { argument in
-                let start = unsafe Unmanaged<Start>.fromOpaque(argument!).takeRetainedValue()
-                unsafe apus_name_thread(start.name)
-                start.body()
+                unsafe Unmanaged<Start>.fromOpaque(argument!).takeRetainedValue().run()
                 return nil
             },
             start.toOpaque()
         )
         if status != 0 { unsafe start.release() }
-        return status == 0
+        return status == 0 ? thread : nil
     }
 
     /// Lowers the priority of the calling thread to nice 10, so that the scheduler prefers the workers.
@@ -65,10 +63,4 @@ enum Thread {
         }
         sched_yield()  // A new thread may have interrupted the worker that has started it.
     }
-}
-
-/// Ends the process at once, because the host refuses something that it needs.
-func endProcess(saying reason: String) -> Never {
-    unsafe write(STDERR_FILENO, reason + "\n", reason.utf8.count + 1)
-    _exit(1)
 }

@@ -1,11 +1,11 @@
 // A connected socket, with or without TLS, and the `Connector` that opens outgoing connections.
 
 internal import Glibc
-internal import Protocol
+package import Protocol
 
 /// Memory: the holder closes the descriptor. Thread: one that reads and one that writes at a time.
-struct Transport: Sendable {
-    let file: Int32
+package struct Transport: Sendable {
+    package let file: Int32
     var tls: TLSConnection?
 
     /// Like `recv`: returns 0 at the end, and −1 with `errno` if nothing was read.
@@ -15,7 +15,7 @@ struct Transport: Sendable {
     }
 
     /// Receives into the beginning of `buffer`, which must not be empty.
-    func receive(into buffer: inout [UInt8]) -> Int {
+    package func receive(into buffer: inout [UInt8]) -> Int {
         unsafe buffer.withUnsafeMutableBytes {
             unsafe receive(into: $0.baseAddress.unsafelyUnwrapped, capacity: $0.count)
         }
@@ -24,7 +24,7 @@ struct Transport: Sendable {
     /// Like `send`. The next call must begin with the first byte that this call did not report as sent.
     ///
     /// During a TLS handshake no data is sent, so the caller must also retry after each `receive`.
-    func send(_ bytes: Bytes) -> Int {
+    package func send(_ bytes: Bytes) -> Int {
         guard let tls else { return unsafe Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL)) }
         return tls.send(bytes, to: file)
     }
@@ -61,7 +61,7 @@ struct Transport: Sendable {
     }
 
     /// Ends the connection. Do not call this on a `duplicate`, which shares the TLS state: close only its `file`.
-    func close() {
+    package func close() {
         tls?.end(on: file)
         Glibc.close(file)
     }

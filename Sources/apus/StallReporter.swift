@@ -1,8 +1,9 @@
 // Writes the stack trace of a worker that is stuck for longer than `watchdog-period`.
 
-internal import CSystem
+internal import CProcess
 internal import Configuration
 internal import Glibc
+internal import Server
 internal import Synchronization
 
 /// Thread: any. The checks run on the thread `watchdog`, which exists only while there is a period.
@@ -21,13 +22,13 @@ final class StallReporter: Sendable {
         state.withLock { $0.workers.append((pthread_self(), pulse)) }
     }
 
-    func adopt(_ configuration: Configuration, _ log: Log) {
+    func adopt(_ configuration: Configuration, _ lifecycle: Lifecycle, _ log: Log) {
         let period = configuration.watchdogMilliseconds
         state.withLock { state in
             // An idle worker sleeps for a tick, so the period is at least two ticks.
             state.periodMilliseconds = period == 0 ? 0 : Int64(max(period, 2000 / configuration.hz, 20))
             guard period > 0, !state.isRunning else { return }
-            state.isRunning = Thread.tryStart("watchdog") { [self] in run(log) }
+            state.isRunning = lifecycle.start("watchdog") { [self] in run(log) }
         }
     }
 

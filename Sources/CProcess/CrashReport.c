@@ -1,6 +1,6 @@
 // Writes stack traces to the log from signal handlers. A handler must not allocate memory, so Swift cannot do this.
 #define _GNU_SOURCE
-#include "CSystem.h"
+#include "CProcess.h"
 
 #include <elf.h>
 #include <errno.h>
@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdint.h>
 #include <string.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>

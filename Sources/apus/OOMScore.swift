@@ -2,6 +2,7 @@
 
 internal import Configuration
 internal import Glibc
+internal import Server
 internal import Synchronization
 
 /// Keeps /proc/self/oom_score_adj consistent with the configuration and the node's role. Thread: any.

@@ -3,11 +3,12 @@
 internal import Glibc
 internal import Persistence
 internal import Protocol
+internal import Server
 
 /// Prints reports in the format of the tools of Redis. The exit code is 0 on success, and 1 otherwise.
-public enum CheckTool {
+enum CheckTool {
     /// Checks an RDB file and exits. `arguments` are the words after the tool's name.
-    public static func checkDump(_ arguments: [String]) -> Never {
+    static func checkDump(_ arguments: [String]) -> Never {
         let usage = "Usage: \(name(of: "rdb")) <rdb-file-name>\n"
         answerQuestion(arguments, usage: usage)
         guard arguments.count == 1 else { Launch.fail(usage) }
@@ -18,7 +19,7 @@ public enum CheckTool {
     }
 
     /// Checks or truncates an append-only file, and exits. `arguments` are the words after the tool's name.
-    public static func checkLog(_ arguments: [String]) -> Never {
+    static func checkLog(_ arguments: [String]) -> Never {
         let usage = "Usage: \(name(of: "aof")) [--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>\n"
         answerQuestion(arguments, usage: usage)
         guard let (goal, path) = parse(arguments) else { Launch.fail(usage) }

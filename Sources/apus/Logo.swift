@@ -2,6 +2,7 @@
 // the legacy format, the logo is shown if the log goes to a terminal or if `always-show-logo` is set.
 
 internal import Glibc
+internal import Server
 
 struct Logo {
     let mode: String

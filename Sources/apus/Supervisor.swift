@@ -2,6 +2,7 @@
 
 internal import Configuration
 internal import Glibc
+internal import Server
 
 struct Supervisor {
     /// The service manager that was asked for and is present. Never `auto`.

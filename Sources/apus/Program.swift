@@ -1,9 +1,7 @@
 // The executable. Its name or its first argument selects the tool.
 
-import Server
-
 @main
-enum Apus {
+enum Program {
     private static let usage = """
         Usage: apus server [arguments as for redis-server]    runs a server
                apus check rdb|aof [arguments]                 checks or repairs a file, as redis-check-rdb and

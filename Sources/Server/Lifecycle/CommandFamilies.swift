@@ -1,6 +1,7 @@
 // The list of all commands of the server, by family.
 
 internal import Commands
+internal import Configuration
 internal import Engine
 
 enum CommandFamilies {
@@ -38,4 +39,12 @@ enum CommandFamilies {
         ClusterCommands.all,
         DebugCommands.all,
     ]
+
+    /// The table of all nodes that rename no command.
+    static let standardTable = CommandTable(families: all)
+
+    static func table(for configuration: Configuration) -> CommandTable {
+        let renamings = configuration.renamedCommands.map { ($0.from, $0.to) }
+        return renamings.isEmpty ? standardTable : CommandTable(families: all, renamings: renamings)
+    }
 }

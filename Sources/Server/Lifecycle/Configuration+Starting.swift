@@ -1,0 +1,51 @@
+// Reads the configuration of a node that is about to start, and checks that this machine can run it.
+
+internal import Commands
+package import Configuration
+internal import Engine
+internal import Glibc
+internal import Keyspace
+
+extension LoadingEnvironment {
+    /// The real files, processors and commands.
+    package init(enterDirectory: @escaping (_ path: String) throws(Refusal) -> String) {
+        self.init(
+            read: { path throws(Refusal) in
+                guard let bytes = Files.read(path) else { throw Refusal(SystemError(path).reason) }
+                return bytes
+            },
+            expand: Files.expand,
+            enterDirectory: enterDirectory,
+            isCommand: { CommandFamilies.standardTable.named[$0] != nil },
+            processorCount: max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
+        )
+    }
+}
+
+extension Configuration {
+    /// Reads the file with the cluster's secret, and throws if a node cannot run with this configuration.
+    package mutating func prepareForStart() throws(Refusal) {
+        // Partitions return chunks of 16 KiB to the kernel. With larger pages, it would also erase the chunks beside them.
+        guard SystemMemory.pageByteCount <= 16 << 10 else {
+            throw Refusal(
+                "The pages of this kernel have \(SystemMemory.pageByteCount >> 10) KiB, but \(Product.name) needs 16 KiB or less."
+            )
+        }
+        do throws(ApplyError) { try readClusterSecretFile() } catch {
+            throw Refusal("\(error.directive): \(error.reason)")
+        }
+        let each = Keyspace.emptyDatabaseByteCount * Core.partitionCount(workers: workerCount)
+        let memory = SystemMemory.physicalByteCount
+        guard isClusterEnabled || memory == 0 || databases * each <= memory else {
+            throw Refusal("databases: \(databases) empty databases need more memory than this machine has")
+        }
+    }
+
+    /// Throws if the log file cannot be written.
+    package func checkLogFile() throws(Refusal) {
+        guard !logFile.isEmpty else { return }
+        let file = unsafe open(logFile, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
+        guard file >= 0 else { throw Refusal("Can't open the log file: \(SystemError(logFile).reason)") }
+        close(file)
+    }
+}

@@ -1,0 +1,14 @@
+// Closes the clients of a worker whose node has ended.
+
+internal import Engine
+
+extension Worker {
+    /// Handles the last messages, which may bring connections, and closes all clients. The node's threads must have
+    /// ended.
+    func closeEverything() {
+        handleMessages()
+        clients.all.forEach(close)
+        clients.releaseClosed()
+        executor.removeEndedRegistrations()
+    }
+}

@@ -1,0 +1,20 @@
+// A host for nodes that tests create without starting them.
+
+import Configuration
+
+@testable import Server
+
+struct IdleHost: NodeHost {
+    let supervision = Supervision.no
+    let heapByteCount: Int? = nil
+    let directory: String? = nil
+
+    func enterDirectory(_ path: String) -> String { path }
+    func raiseFileLimit(to count: Int) {}
+    func apply(_ directive: String, of configuration: Configuration) {}
+    func configurationDidChange(_ configuration: Configuration) {}
+    func roleDidChange(isReplica: Bool) {}
+    func workerDidStart(_ pulse: Pulse) {}
+    func nodeIsReady() {}
+    func nodeDidEnd(failure: String?) {}
+}
