@@ -33,7 +33,7 @@ func tests(of floor: String, with others: Target.Dependency...) -> Target {
 
 let package = Package(
     name: "apus",
-    products: [.executable(name: "apus", targets: ["ApusProgram"])],
+    products: [.library(name: "Apus", targets: ["Apus"]), .executable(name: "apus", targets: ["ApusProgram"])],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0")
     ],
@@ -89,6 +89,12 @@ let package = Package(
             "Engine"
         ),
         .target(name: "CProcess", dependencies: ["CSystem"]),
+        .target(
+            name: "Apus",
+            dependencies: ["Protocol", "Configuration", "Engine", "Server"],
+            path: "Sources/Library",
+            swiftSettings: rules
+        ),
         .executableTarget(
             name: "ApusProgram",
             dependencies: ["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"],
@@ -113,6 +119,7 @@ let package = Package(
         tests(of: "Configuration", with: "Protocol"),
         tests(of: "Commands", with: "Protocol", "Keyspace"),
         tests(of: "Engine", with: "NodeSimulator", "Simulator", "Commands", "Configuration", "Keyspace", "Protocol"),
+        .testTarget(name: "LibraryTests", dependencies: ["Apus", "Cluster", "CSystem"], swiftSettings: rules),
         tests(of: "Server", with: "Cluster", "Configuration", "Engine", "Keyspace", "Protocol"),
     ]
 )

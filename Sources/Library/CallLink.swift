@@ -1,0 +1,68 @@
+// One connection from a program to its node, with the calls that wait for their replies.
+
+internal import Glibc
+internal import Protocol
+internal import Server
+
+/// Memory: owns its descriptor until `close`. Thread: `calls`.
+final class CallLink {
+    let transport: Transport
+    let token: Poller.Token
+    /// Whether the link is closed after its first reply.
+    var isForOneCall = false
+    /// The calls in the order of their replies. Those before `firstWaiting` have one.
+    private var calls: [(call: PendingCall, mayBlock: Bool)] = []
+    private var firstWaiting = 0
+    private let output = ReplyBuffer(capacity: 1024)
+    private var reader = ReplyReader()
+
+    init(_ transport: Transport, token: Poller.Token) { (self.transport, self.token) = (transport, token) }
+
+    /// The number of calls without a reply.
+    var callCount: Int { calls.count - firstWaiting }
+
+    func isBlocked(by call: PendingCall) -> Bool { calls[firstWaiting...].contains { $0.mayBlock && $0.call === call } }
+
+    func send(_ call: PendingCall, mayBlock: Bool) {
+        calls.append((call, mayBlock))
+        call.write(to: output)
+        flush()
+    }
+
+    /// Sends as much as the socket takes. `receive` reports an error.
+    func flush() {
+        while !output.isEmpty {
+            let count = transport.send(output.unsent)
+            if count > 0 { output.didSend(count) } else if errno != EINTR { return }
+        }
+        output.clear(keeping: 64 << 10)
+    }
+
+    /// Completes the calls whose replies have arrived. Throws if the link cannot be used any more.
+    func receive(using buffer: inout [UInt8]) throws(ApusError) {
+        while true {
+            let count = transport.receive(into: &buffer)
+            if count < 0, errno == EINTR { continue }
+            if count < 0, errno == EAGAIN { return }
+            guard count > 0 else { throw .connectionLost("the server has closed its connection") }
+            reader.append(buffer[..<count])
+            do throws(ReplyReader.Malformed) {
+                while callCount > 0, let reply = try reader.next() { takeFirst().finish(with: reply) }
+            } catch {
+                throw .connectionLost("the reply is malformed, or has more than \(ReplyReader.greatestDepth) levels")
+            }
+        }
+    }
+
+    func close(with error: ApusError) {
+        transport.close()
+        while callCount > 0 { takeFirst().fail(error) }
+    }
+
+    private func takeFirst() -> PendingCall {
+        let call = calls[firstWaiting].call
+        firstWaiting += 1
+        if firstWaiting >= callCount { calls.removeFirst(exchange(&firstWaiting, with: 0)) }
+        return call
+    }
+}

@@ -1,0 +1,134 @@
+// Sends the calls of a program to its node, over pairs of sockets, and completes them with their replies.
+//
+// A worker serves such a connection like any other. A call gets an idle connection, so that it does not wait behind a
+// slow or paused one. Only many calls at the same time share connections, and blocking commands never do.
+
+internal import Engine
+internal import Server
+
+/// Thread: `calls`, except for `orders`.
+final class CallThread: @unchecked Sendable {
+    enum Order {
+        case send(PendingCall)
+        case cancel(PendingCall)
+        case open(PendingCall.ConnectionID)
+        case close(PendingCall.ConnectionID)
+    }
+
+    private static let greatestSharedCount = 16
+
+    let orders: Mailbox<Order>
+    private let node: Node
+    private let poller: Poller
+    private var links: [Poller.Token: CallLink] = [:]
+    /// The links for calls that name no connection and cannot block.
+    private var shared: [CallLink] = []
+    /// The links of the open `ApusConnection`s.
+    private var named: [PendingCall.ConnectionID: Result<CallLink, ApusError>] = [:]
+    private var lastToken: Poller.Token = 0
+    private var received = [UInt8](repeating: 0, count: 64 << 10)
+
+    /// Starts the thread.
+    init(_ node: Node) throws(StartFailure) {
+        let poller = try Poller.needed()
+        (self.node, self.poller, orders) = (node, poller, Mailbox { poller.wake() })
+        guard node.lifecycle.start("calls", interrupt: { poller.wake() }, { [self] in run() }) else {
+            throw StartFailure(lackingThread: "calls")
+        }
+    }
+
+    /// Fails all calls. The thread must have ended, and no order may follow.
+    func dispose(with error: ApusError) {
+        for link in links.values { close(link, with: error) }
+        var rest: [Order] = []
+        orders.takeAll(swapping: &rest)
+        for case .send(let call) in rest { call.fail(error) }
+    }
+
+    private func run() {
+        var mail: [Order] = []
+        while !node.lifecycle.hasEnded {
+            orders.takeAll(swapping: &mail)
+            mail.forEach(carryOut)
+            mail.removeAll(keepingCapacity: true)
+            let count = poller.wait(milliseconds: orders.prepareToSleep() ? -1 : 0)
+            orders.didWake()
+            for index in 0..<count {
+                if let event = poller.event(at: index), let link = links[event.token] { serve(link) }
+            }
+        }
+    }
+
+    private func carryOut(_ order: Order) {
+        switch order {
+        case .send(let call):
+            do throws(ApusError) { try send(call) } catch { call.fail(error) }
+        case .cancel(let call):
+            // Only the end of its connection ends a blocking command. Other commands run anyway.
+            let link = links.values.first { $0.isBlocked(by: call) }
+            call.fail(CancellationError())
+            if let link { close(link, with: .connectionLost("a blocking call on its connection was cancelled")) }
+        case .open(let id): named[id] = Result { () throws(ApusError) in try connect() }
+        case .close(let id):
+            if case .success(let link) = named.removeValue(forKey: id) { close(link, with: Self.closed) }
+        }
+    }
+
+    private static let closed = ApusError.connectionLost("its connection was closed")
+
+    private func send(_ call: PendingCall) throws(ApusError) {
+        let mayBlock = try call.check(for: node)
+        let link: CallLink
+        if let id = call.connection {
+            guard let own = try named[id]?.get(), links[own.token] != nil else { throw Self.closed }
+            link = own
+        } else if mayBlock {
+            link = try connect()
+            link.isForOneCall = true
+        } else {
+            link = try sharedLink()
+        }
+        link.send(call, mayBlock: mayBlock)
+    }
+
+    private func sharedLink() throws(ApusError) -> CallLink {
+        let best = shared.min { $0.callCount < $1.callCount }
+        if let best, best.callCount == 0 || shared.count >= Self.greatestSharedCount { return best }
+        let link = try connect()
+        shared.append(link)
+        return link
+    }
+
+    private func connect() throws(ApusError) -> CallLink {
+        do throws(SystemError) {
+            lastToken += 1
+            let link = CallLink(try node.connectInProcess(), token: lastToken)
+            guard poller.watch(link.transport.file, token: link.token) else {
+                defer { link.transport.close() }
+                throw SystemError("epoll_ctl")
+            }
+            links[link.token] = link
+            return link
+        } catch {
+            throw .connectionLost(error.description)
+        }
+    }
+
+    private func serve(_ link: CallLink) {
+        link.flush()
+        do throws(ApusError) {
+            try link.receive(using: &received)
+            if link.isForOneCall, link.callCount == 0 { close(link, with: Self.closed) }
+        } catch {
+            // After the node's end, `dispose` gives the better reason.
+            if !node.lifecycle.hasEnded { close(link, with: error) }
+        }
+    }
+
+    private func close(_ link: CallLink, with error: ApusError) {
+        guard links.removeValue(forKey: link.token) != nil else { return }
+        shared.removeAll { $0 === link }
+        poller.unwatch(link.transport.file)
+        link.close(with: error)
+    }
+}
