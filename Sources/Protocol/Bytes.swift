@@ -4,6 +4,9 @@ internal import Glibc
 
 /// Bytes that are lent for the length of a call, or for as long as their owner states. They must not be kept longer.
 ///
+/// Subscripts and loads check their bounds in release builds, too. They trap, so a parser must compare the lengths in
+/// its input with `count` first.
+///
 /// Memory: owned by the lender (for example an input buffer, an entry, an array in `withBytes`).
 /// Invariant: `base` is valid for `count` bytes, which do not change while they are lent.
 @safe
@@ -22,30 +25,29 @@ public struct Bytes {
 
     @inlinable
     public subscript(index: Int) -> UInt8 {
-        assert(index >= 0 && index < count)
-        return unsafe base.load(fromByteOffset: index, as: UInt8.self)
+        // One comparison is enough, because a negative index becomes a huge number.
+        precondition(UInt(bitPattern: index) < UInt(bitPattern: count), "the index is out of bounds")
+        return unsafe uncheckedLoad(at: index, as: UInt8.self)
+    }
+
+    /// Returns the bytes from `offset` on as a little-endian number of fixed width.
+    @inlinable @inline(__always)
+    public func number<Number: FixedWidthInteger & BitwiseCopyable>(at offset: Int, as type: Number.Type) -> Number {
+        precondition(offset >= 0 && offset <= count &- MemoryLayout<Number>.size, "the number is out of bounds")
+        return Number(littleEndian: unsafe uncheckedLoad(at: offset, as: type))
     }
 
     /// Returns eight bytes as a little-endian number.
     @inlinable
-    public func word64(at offset: Int) -> UInt64 {
-        assert(offset >= 0 && offset + 8 <= count)
-        return unsafe UInt64(littleEndian: base.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-    }
+    public func word64(at offset: Int) -> UInt64 { number(at: offset, as: UInt64.self) }
 
     /// Returns four bytes as a little-endian number.
     @inlinable
-    public func word32(at offset: Int) -> UInt32 {
-        assert(offset >= 0 && offset + 4 <= count)
-        return unsafe UInt32(littleEndian: base.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
-    }
+    public func word32(at offset: Int) -> UInt32 { number(at: offset, as: UInt32.self) }
 
     /// Returns two bytes as a little-endian number.
     @inlinable
-    public func word16(at offset: Int) -> UInt16 {
-        assert(offset >= 0 && offset + 2 <= count)
-        return unsafe UInt16(littleEndian: base.loadUnaligned(fromByteOffset: offset, as: UInt16.self))
-    }
+    public func word16(at offset: Int) -> UInt16 { number(at: offset, as: UInt16.self) }
 
     /// The bytes at `range`, which must be within `0 ..< count`.
     @inlinable
@@ -61,23 +63,30 @@ public struct Bytes {
         if count > 16 {
             unsafe destination.copyMemory(from: base, byteCount: count)
         } else if count >= 8 {
-            let (head, tail) = unsafe (load(at: 0, as: UInt64.self), load(at: count &- 8, as: UInt64.self))
+            let (head, tail) = unsafe (
+                uncheckedLoad(at: 0, as: UInt64.self), uncheckedLoad(at: count &- 8, as: UInt64.self)
+            )
             unsafe destination.storeBytes(of: head, as: UInt64.self)
             unsafe destination.storeBytes(of: tail, toByteOffset: count &- 8, as: UInt64.self)
         } else if count >= 4 {
-            let (head, tail) = unsafe (load(at: 0, as: UInt32.self), load(at: count &- 4, as: UInt32.self))
+            let (head, tail) = unsafe (
+                uncheckedLoad(at: 0, as: UInt32.self), uncheckedLoad(at: count &- 4, as: UInt32.self)
+            )
             unsafe destination.storeBytes(of: head, as: UInt32.self)
             unsafe destination.storeBytes(of: tail, toByteOffset: count &- 4, as: UInt32.self)
         } else if count > 0 {
-            let (first, middle, last) = (self[0], self[count / 2], self[count &- 1])
+            let first = unsafe uncheckedLoad(at: 0, as: UInt8.self)
+            let middle = unsafe uncheckedLoad(at: count / 2, as: UInt8.self)
+            let last = unsafe uncheckedLoad(at: count &- 1, as: UInt8.self)
             unsafe destination.storeBytes(of: first, as: UInt8.self)
             unsafe destination.storeBytes(of: middle, toByteOffset: count / 2, as: UInt8.self)
             unsafe destination.storeBytes(of: last, toByteOffset: count &- 1, as: UInt8.self)
         }
     }
 
+    /// Reads in the byte order of the processor. The caller checks the bounds.
     @unsafe @inlinable @inline(__always)
-    func load<Word: BitwiseCopyable>(at offset: Int, as type: Word.Type) -> Word {
+    func uncheckedLoad<Word: BitwiseCopyable>(at offset: Int, as type: Word.Type) -> Word {
         unsafe base.loadUnaligned(fromByteOffset: offset, as: type)
     }
 

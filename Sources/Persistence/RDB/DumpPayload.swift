@@ -94,9 +94,9 @@ public enum DumpPayload {
         let contentEnd = payload.count - footerByteCount
         let version = RDBVersion(Int(payload.word16(at: contentEnd)))
         let summed = payload[0..<contentEnd + 2]
-        let checksum = unsafe payload.base.loadUnaligned(fromByteOffset: summed.count, as: UInt64.self)
+        let checksum = payload.word64(at: summed.count)
         guard version.isReadable(by: rules),
-            !rules.checksChecksum || UInt64(littleEndian: checksum) == CRC64.checksum(of: summed)
+            !rules.checksChecksum || checksum == CRC64.checksum(of: summed)
         else { throw .versionOrChecksum }
         return (payload[0..<contentEnd], version)
     }

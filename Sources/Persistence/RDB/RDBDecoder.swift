@@ -54,9 +54,11 @@ public struct RDBDecoder {
     }
 
     /// Reads a little-endian number of fixed width: a time, a version or a checksum.
-    public mutating func readFixed<Number: FixedWidthInteger>(_: Number.Type) throws(RDBError) -> Number {
+    public mutating func readFixed<Number: FixedWidthInteger & BitwiseCopyable>(_: Number.Type) throws(RDBError)
+        -> Number
+    {
         let raw = try read(byteCount: Number.bitWidth / 8)
-        return Number(littleEndian: unsafe raw.base.loadUnaligned(as: Number.self))
+        return raw.number(at: 0, as: Number.self)
     }
 
     /// Reads a string in any encoding.

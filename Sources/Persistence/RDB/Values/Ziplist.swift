@@ -84,9 +84,10 @@ struct ZiplistReader {
         }
     }
 
-    private mutating func number<Number: FixedWidthInteger>(_: Number.Type) throws(RDBError) -> Number {
+    private mutating func number<Number: FixedWidthInteger & BitwiseCopyable>(_: Number.Type) throws(RDBError) -> Number
+    {
         let raw = try take(Number.bitWidth / 8)
-        return Number(littleEndian: unsafe raw.base.loadUnaligned(as: Number.self))
+        return raw.number(at: 0, as: Number.self)
     }
 
     /// Returns the next bytes, which must precede the end mark.
