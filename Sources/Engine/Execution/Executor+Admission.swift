@@ -27,7 +27,7 @@ extension Executor {
             return refuse(command, session, refusal)
         }
         if case .script(let naming) = command.scope {
-            session.script = try? recentScripts.script(arguments[1], as: naming, in: core.scripts)
+            session.script = try? scriptSlot.script(arguments[1], as: naming, in: core.scripts)
         }
         if obstacles.contains(.besideScript), let hindrance = hindrance(for: command, arguments, session) {
             return execute(command, arguments, session, despite: hindrance)
@@ -40,7 +40,7 @@ extension Executor {
                 mute(session, since: mark)
                 return nil
             }
-        } else if mustTake {
+        } else if gate.mustTake {
             switch take(command, arguments, firstKey, session) {
             case .taken: break
             case .busy: return .postponed(.busy)
@@ -177,7 +177,7 @@ extension Executor {
     /// Replies with an error instead of running the command. In a transaction, EXEC will also fail. If the command is
     /// EXEC itself, the transaction ends.
     func refuse(_ command: Command, _ session: Session, _ text: String) -> Interruption? {
-        statistics.countRefusal(command.index)
+        meter.countRefusal(of: command.index)
         if session.replyMode == .forbidden {
             session.lastCommand = command
             host.log("== CRITICAL == This master is sending an error to its replica: '\(text)'", isWarning: true)

@@ -97,9 +97,7 @@ extension Executor: CallHost {
             if call.isRecorded || adopted.isBroadcasting {
                 keyspace.forEachKey(inSlot: slot, of: database) { entry in
                     call.propagate("DEL", entry.key)
-                    if adopted.isBroadcasting {
-                        frame.changedKeys.append(ChangedKey(bytes: entry.key.array, changer: nil))
-                    }
+                    if adopted.isBroadcasting { frame.changedKeys.note(entry.key.array, changer: nil) }
                     return true
                 }
             }

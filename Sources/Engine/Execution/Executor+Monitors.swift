@@ -31,20 +31,19 @@ extension Executor {
     /// Posts a message. Its receiver is woken when the partitions are unlocked.
     func post(_ message: Message, to worker: Int) {
         core.post(message, to: worker, quietly: true)
-        if worker != index { wakeups.append(worker) }
-        if core.inboxes[worker].isCrowded { obstacles.insert(.congested) }
+        if worker != index { notices.noteMessage(to: worker) }
+        if core.inboxes[worker].isCrowded { workerObstacles.setCongested(true) }
     }
 
     func wakeOthers() {
-        if hasRecorded { wakeReaders() }
-        guard !wakeups.isEmpty else { return }
-        for worker in Set(wakeups) { core.inboxes[worker].wakeIfAsleep() }
-        wakeups = []
+        if notices.mustWakeReaders { wakeReaders() }
+        guard notices.hasReceivers else { return }
+        for worker in notices.takeReceivers() { core.inboxes[worker].wakeIfAsleep() }
     }
 
     /// Wakes the workers that send the recorded changes to replicas.
     public func wakeReaders() {
-        hasRecorded = false
+        notices.didWakeReaders()
         core.wake(workers: recorder?.readingWorkers ?? 0)
     }
 }

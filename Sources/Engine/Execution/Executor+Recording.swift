@@ -53,7 +53,8 @@ extension Executor {
         guard let recorder, let effects = call.effects else { return }
         if !effects.isEmpty {
             recorder.record(effects)
-            (hasRecorded, frame.hasRecorded) = (true, true)
+            notices.noteRecording()
+            frame.noteRecording()
         }
         effects.removeAll()
     }

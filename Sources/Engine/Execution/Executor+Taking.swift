@@ -37,7 +37,7 @@ extension Executor {
     /// `takeOnSlowPath` instead.
     @inline(never)
     private func moveHold(toSlot slot: Int) -> Bool {
-        guard core.partitions.isShared, wakeups.isEmpty, !origin.seesExpiredKeys else { return false }
+        guard core.partitions.isShared, !notices.hasReceivers, !origin.seesExpiredKeys else { return false }
         if recorder != nil { recordEffects() }
         if settings.isMemoryLimited { publishMemory() }
         guard call.hold.move(toSlot: slot, at: unixNow) else { return false }
@@ -137,42 +137,20 @@ extension Executor {
 
     // MARK: Locking
 
-    /// After this many attempts, which take a second or more, a command that needs several partitions keeps the free
-    /// ones locked and waits for the busy ones. Otherwise it might never run. Meanwhile, the worker's other clients
-    /// also wait.
-    private static let mostAttempts = 1000
-
     /// Locks `needed`. Returns false if one of them is busy, so that the session's command must be tried again.
     private func tryLock(_ needed: PartitionSet, for session: Session) -> Bool {
         if call.hold.set.isSuperset(of: needed) { return true }
-        // While data are loaded, some partition is locked nearly always, but each only for about a millisecond.
-        let mostAttempts = obstacles.isDisjoint(with: [.loading, .staging]) ? Self.mostAttempts : 1
-        let mode: WaitMode =
-            switch session.busyCount {
-            case 0 where failedLockCount < 2: .short
-            case mostAttempts... where needed.count > 1 && !isStalled: .endless
-            default: .none
-            }
+        let isLoading = !obstacles.isDisjoint(with: [.loading, .staging])
+        let mode = gate.waitMode(for: session, partitionCount: needed.count, isLoading: isLoading, isStalled: isStalled)
         guard tryLock(needed, mode) else {
-            // Attempts for one partition must not add up, because `moveHold` does not reset the count.
-            session.busyCount = needed.count > 1 ? session.busyCount + 1 : 1
-            if mode == .short { failedLockCount += 1 }
+            gate.noteFailure(of: session, partitionCount: needed.count, after: mode)
             return false
         }
-        (session.busyCount, failedLockCount) = (0, 0)
+        gate.noteSuccess(of: session)
         return true
     }
 
-    /// How long to wait for busy partitions.
-    private enum WaitMode {
-        case none
-        /// As long as most commands take.
-        case short
-        /// Until the partitions are free, unless a script stalls its worker.
-        case endless
-    }
-
-    private func tryLock(_ needed: PartitionSet, _ mode: WaitMode) -> Bool {
+    private func tryLock(_ needed: PartitionSet, _ mode: PartitionGate.WaitMode) -> Bool {
         var wanted = needed
         while true {
             release()
@@ -189,7 +167,7 @@ extension Executor {
         return true
     }
 
-    private func lock(_ set: PartitionSet, _ mode: WaitMode) -> Hold? {
+    private func lock(_ set: PartitionSet, _ mode: PartitionGate.WaitMode) -> Hold? {
         guard mode == .endless else { return core.partitions.tryTake(set, at: unixNow, spins: mode == .short) }
         return core.partitions.take(set, at: unixNow) { core.scripts.stalledCount.load(ordering: .relaxed) == 0 }
     }
@@ -273,7 +251,7 @@ extension Executor {
     @inline(never)
     public func learnConditions() {
         let (version, former) = (core.conditions.version, adopted.publishedSlotMap)
-        obstacles.subtract(adopted.obstacles.union(.besideScript))
+        let formerObstacles = adopted.obstacles
         adopted = ConditionView(
             core.conditions.current,
             version: version,
@@ -284,8 +262,7 @@ extension Executor {
             forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
         }
         call.effects = recorder == nil ? nil : call.effects ?? Effects()
-        obstacles.formUnion(adopted.obstacles)
-        if isStalled { obstacles.insert(.besideScript) }
+        workerObstacles.replace(formerObstacles, with: adopted.obstacles, isStalled: isStalled)
         if core.isClusterEnabled { confirmLease() }
     }
 
@@ -345,7 +322,7 @@ extension Executor {
         // The look-up may have removed an expired key that clients wait for.
         if call.mustHandleWaits { serveReady() }
         if command.runsTransaction { endTransaction(session) } else { session.transaction?.isAborted = true }
-        statistics.countRefusal(command.index)
+        meter.countRefusal(of: command.index)
         let mark = reply.mark
         reply.error(refusal)
         countError(since: mark)

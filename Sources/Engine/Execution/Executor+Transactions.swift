@@ -29,9 +29,12 @@ extension Executor {
     /// Runs the queued commands from `start` on. Stops after a command whose effect another thread carries out,
     /// such as MIGRATE or REPLICAOF, because the next commands may depend on it.
     private func runQueue(_ transaction: Transaction, from start: Int, _ session: Session) {
-        frame.isInTransaction = true
+        frame.enterTransaction()
         let exec = session.lastCommand
-        defer { (frame.isInTransaction, session.lastCommand) = (false, exec) }
+        defer {
+            frame.leaveTransaction()
+            session.lastCommand = exec
+        }
         for index in start..<transaction.queued.count {
             let queued = transaction.queued[index]
             if session.obstacles.contains(.restricted), refuseIfForbidden(queued, session) { continue }
@@ -41,7 +44,7 @@ extension Executor {
                 continue
             }
             performInside(queued.command, queued.arguments.arguments, session)
-            if exchange(&isTransactionPaused, with: false), index + 1 < transaction.queued.count {
+            if frame.takePauseRequest(), index + 1 < transaction.queued.count {
                 frame.lateReply?.rest = pause(transaction, before: index + 1)
                 return
             }
@@ -102,19 +105,18 @@ extension Executor {
                 && rest.transaction.queued[rest.next...].contains { mayTouchAnyKey($0.command, $0.arguments.arguments) }
             if lacksValues { core.workspaces.pause(at: now) }
             isHeld = lacksValues || isHeldBack(rest.transaction.flags)
-            guard !isHeld else { return heldTransactions.append(late) }
+            guard !isHeld else { return waitingRoom.holdTransaction(late) }
             for key in rest.keys { key.withBytes { endTransit(of: [core.partitions.key($0)]) } }
-            frame.session = session
+            frame.enterSession(session)
             (call.database, reply.version, call.notesAccess) = (session.database, session.version, !session.isNoTouch)
-            frame.replyStart = reply.mark
+            frame.beginReply(at: reply.mark)
             if isThere { late.write(to: reply) }
             runQueue(rest.transaction, from: rest.next, session)
             if !isThere { abandon(session) }  // The commands may have subscribed to channels.
-            frame.session = nil
+            frame.leaveSession()
             resumeDeferred()
         }
-        let next = frame.lateReply
-        frame.lateReply = nil
+        let next = frame.takeLateReply()
         guard isThere, !isHeld else { return }
         if let next, awaitParts(of: next) { return }
         resume(session)
@@ -123,9 +125,8 @@ extension Executor {
     /// Continues paused transactions that had to wait until writes are allowed (`isHeldBack`), or for long
     /// commands. Called when conditions have changed.
     func resumeHeldTransactions() {
-        guard !heldTransactions.isEmpty else { return }
-        let held = heldTransactions
-        heldTransactions = []
+        guard waitingRoom.hasHeldTransactions else { return }
+        let held = waitingRoom.takeHeldTransactions()
         for late in held { if let rest = late.rest { continueTransaction(rest, after: late) } }
     }
 
@@ -190,7 +191,9 @@ extension Executor {
     /// Removes an ended wait or watch from the lists of its partitions. If these partitions are not locked,
     /// `removeEndedRegistrations` does this later.
     func unlist(_ registration: Registration) {
-        guard call.hold.set.isSuperset(of: registration.partitions) else { return unlisted.append(registration) }
+        guard call.hold.set.isSuperset(of: registration.partitions) else {
+            return waitingRoom.deferRemoval(of: registration)
+        }
         registration.partitions.forEach { partition in
             switch registration {
             case .wait(let wait): core.observers[partition].waits.remove(wait, partition: partition)
@@ -202,11 +205,10 @@ extension Executor {
 
     /// Removes ended waits and watches that `unlist` has deferred. No command may be running.
     public func removeEndedRegistrations() {
-        guard !unlisted.isEmpty else { return }
-        let registrations = unlisted
-        unlisted = []
+        guard waitingRoom.hasEndedRegistrations else { return }
+        let registrations = waitingRoom.takeEndedRegistrations()
         for registration in registrations where !tryWithPartitions(registration.partitions, { unlist(registration) }) {
-            unlisted.append(registration)
+            waitingRoom.deferRemoval(of: registration)
         }
     }
 }

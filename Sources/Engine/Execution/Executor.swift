@@ -83,94 +83,36 @@ public final class Executor {
     public let index: Int
     @safe public private(set) unowned(unsafe) var host: any ExecutorHost
     public let reply = ReplyBuffer()
-    /// Keeps the content of `reply` while a reply to another session is written there.
-    let otherReply = ReplyBuffer()
     public let call: Call
 
-    /// The time for durations and deadlines, in steady milliseconds. The worker sets it in each of its turns.
-    public var now: Int64 = 0
-    /// How far the system's clock is ahead of `now`, because it was set.
-    public var clockSkew: Int64 = 0
-    /// The time for expiries and for dates that clients see, in Unix milliseconds.
-    var unixNow: Int64 { now &+ clockSkew }
     public var settings: ExecutionSettings {
         didSet {
-            latestSlowTicks = min(settings.slowTicks, core.ticks.ticks(microseconds: 1000))
+            meter.adopt(settings)
             reply.limit = settings.outputByteLimit
             reply.writesAllDigits = settings.followsRedis70
-            setBatchLarge(isBatchLarge)
+            setBatchLarge(incidents.isBatchLarge)
         }
     }
-    public var statistics: CommandStatistics
-    public var commandLogs: [CommandLog.Kind: CommandLog] = [:]
-    /// Whether the batch of requests may contain a large one. Only then is each request measured.
-    private(set) var isBatchLarge = false
-    /// Chooses the accesses that HOTKEYS counts.
-    var sampler: SeededGenerator
-    public var latency = LatencyMonitor()
-    /// How long the slices of maintenance have locked a partition.
-    public private(set) var maintenanceSlices = LatencyHistogram()
-    /// Nil while `cluster-slot-stats-enabled` is off.
-    public internal(set) var slotStatistics: SlotStatistics?
+    public var payloadRules = RDBReadingRules()
 
-    /// Work that waits for the worker's next tick.
-    var workOfTick: [@Sendable (Executor) -> Void] = []
-
+    // Each feature keeps its state in a struct with private fields. Their methods must not call the executor, because
+    // that could overlap with their own access.
+    var clock = WorkerClock()
     var frame = RunFrame()
     var adopted = ConditionView()
-    /// Reasons why all commands of this worker must take the slow path (`executeWithObstacles`).
-    var obstacles: Session.Obstacles = []
-    /// The slot map for which `endLostSubscriptions` was called last.
-    var checkedSlotMap: SlotMap?
-    /// The sessions of this worker that have switched tracking on.
-    var trackers: [Int64: Session] = [:]
-    /// Whether changes were recorded since the workers of replicas were woken.
-    var hasRecorded = false
+    var workerObstacles = WorkerObstacles()
+    var gate: PartitionGate
+    var notices = PendingNotices()
+    var meter: CommandMeter
+    var incidents = IncidentLog()
+    var waitingRoom = WaitingRoom()
+    var evictor: Evictor
+    var maintenance = Maintenance()
+    var scriptSlot = ScriptSlot()
+    var trackers = Trackers()
+    var shardChannelCheck = ShardChannelCheck()
     /// The keys that clients have changed on this replica, and that may expire.
     var localKeys = LocalExpiries()
-    public var payloadRules = RDBReadingRules()
-    /// The last command that has run and failed while `isReplaying`, for the log.
-    public var failedChange: (name: String, reply: String)?
-    /// Whether commands must lock partitions or check the owners of slots.
-    let mustTake: Bool
-    /// How often in a row `takeOnSlowPath` has spun for a partition in vain. It then stops spinning until a lock
-    /// succeeds, because the other worker runs a slow command or has lost its core.
-    var failedLockCount = 0
-    /// The partition from which keys are evicted next.
-    var evictionPartition = 0
-    /// Whether the last attempt to reclaim memory before a command has failed.
-    var isMemoryExhausted = false
-    /// The replies of paused transactions that must not continue during a pause of writes.
-    var heldTransactions: [LateReply] = []
-    /// Whether the running transaction must pause until another thread has written a part of its reply.
-    var isTransactionPaused = false
-
-    lazy var scriptRunner = ScriptRunner(self)
-    var recentScripts = RecentScripts()
-    /// Whether the worker serves others while its present work waits (`Executor+Stalls`).
-    public internal(set) var isStalled = false
-    /// The replies so far of the session whose command is stalled.
-    let stalledReply = ReplyBuffer(capacity: 1024)
-
-    /// Waits of this worker's sessions that have a deadline.
-    var deadlines = Deadlines<Wait>()
-    /// The blocked command that is running again; nil while other commands run.
-    var retry: Retry?
-    /// The sessions whose next command has not begun, and must be tried again.
-    var postponed = PostponedSessions()
-    /// Waits and watches that have ended, but are still registered because their partitions were not locked.
-    var unlisted: [Registration] = []
-    /// Workers to wake when the partitions are unlocked, because they have messages.
-    var wakeups: [Int] = []
-
-    /// The part of `call.changeCount` that was already added to the node's count.
-    private var publishedChangeCount = 0
-    /// The processor's counter at its last reading. The next command is timed from this value.
-    private(set) var lastEnd: UInt64 = 0
-    /// The calls of one quick command since `lastEnd`.
-    private(set) var untimed = UntimedCalls()
-    /// If a command takes this many ticks or more, `noteSlow` decides whether it is reported.
-    private var latestSlowTicks: UInt64
 
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.
@@ -182,12 +124,16 @@ public final class Executor {
     public init(core: Core, index: Int, settings: ExecutionSettings) {
         self.core = core
         self.index = index
-        sampler = SeededGenerator(seed: UInt64(index))
         host = NoHost.only
         self.settings = settings
-        mustTake = core.partitions.isShared || core.isClusterEnabled
-        latestSlowTicks = min(settings.slowTicks, core.ticks.ticks(microseconds: 1000))
-        statistics = CommandStatistics(commandCount: core.table.indexCount)
+        gate = PartitionGate(mustTake: core.partitions.isShared || core.isClusterEnabled)
+        meter = CommandMeter(
+            commandCount: core.table.indexCount,
+            counter: core.ticks,
+            settings: settings,
+            seed: UInt64(index)
+        )
+        evictor = Evictor(partitionCount: core.partitions.count)
         call = Call(partitions: core.partitions, reply: reply, idle: core.table.all[0])
         call.connect(to: self)
     }
@@ -195,14 +141,10 @@ public final class Executor {
     /// Must be called before anything runs.
     public func connect(to host: any ExecutorHost) { self.host = host }
 
-    /// The number of error replies since the counters of INFO were reset.
-    public var errorCount: Int64 { statistics.errorTotal }
-
     /// Resets the counters of INFO.
     public func resetStatistics() {
-        statistics.reset()
-        maintenanceSlices = LatencyHistogram()
-        slotStatistics?.reset()
+        meter.reset()
+        maintenance.resetStatistics()
         call.resetStatistics()
         core.scripts.resetStatistics()
     }
@@ -227,11 +169,12 @@ public final class Executor {
                 partial: &session.partial,
                 atMost: RequestBatch.capacity
             )
-            if (end &- offset > settings.largeRequestByteCount) != isBatchLarge { setBatchLarge(!isBatchLarge) }
+            let isLarge = end &- offset > settings.largeRequestByteCount
+            if isLarge != incidents.isBatchLarge { setBatchLarge(isLarge) }
             defer { call.locatedKeys.removeAll() }
             prepared.prepare(requests, by: core.table, call.preparedKeys)
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
-            if settings.notesUseOfData, !hasUsedData { frame.hasUsedData = prepared.useData }
+            if settings.notesUseOfData, !hasUsedData, prepared.useData { frame.noteUseOfData() }
             readCounter()
             if let (index, interruption) = executeBatch(session) {
                 session.partial = PartialRequest()
@@ -259,8 +202,8 @@ public final class Executor {
 
     @inline(never)
     private func setBatchLarge(_ isLarge: Bool) {
-        isBatchLarge = isLarge
-        if isLarge || settings.hotKeyPercent > 0 { obstacles.insert(.measured) } else { obstacles.remove(.measured) }
+        incidents.noteBatch(isLarge: isLarge)
+        workerObstacles.setMeasured(isLarge || settings.hotKeyPercent > 0)
     }
 
     @inline(__always)
@@ -274,8 +217,7 @@ public final class Executor {
     }
 
     func begin(_ session: Session) {
-        frame.session = session
-        (frame.hasRecorded, frame.hasUsedData) = (false, false)
+        frame.beginRun(of: session)
         reply.version = session.version
         // Nobody reads the replies to replayed commands, and a limit must not keep their changes from being applied.
         reply.limit = isReplaying ? .max : settings.replyByteLimit(of: session)
@@ -296,14 +238,13 @@ public final class Executor {
     func end() {
         settle()
         release()
-        if call.changeCount != publishedChangeCount { publishChanges() }
-        frame.session = nil
+        if notices.hasChanges(total: call.changeCount) { publishChanges() }
+        frame.leaveSession()
     }
 
     /// Adds the changes of this worker to those of the node.
     func publishChanges() {
-        core.addChanges(call.changeCount - publishedChangeCount)
-        publishedChangeCount = call.changeCount
+        core.addChanges(notices.takeChanges(total: call.changeCount))
     }
 
     // MARK: One command
@@ -341,7 +282,7 @@ public final class Executor {
         if !obstacles.isEmpty || !command.flags.isDisjoint(with: .protected.union(.runsScript)) {
             return executeWithObstacles(command, arguments, firstKey, session, obstacles)
         }
-        if mustTake {
+        if gate.mustTake {
             switch take(command, arguments, firstKey, session) {
             case .taken:
                 // The conditions may have changed before the partitions were locked.
@@ -382,11 +323,11 @@ public final class Executor {
         _ firstKey: KeyBatch.Index,
         _ session: Session
     ) -> Interruption? {
-        if untimed.index != command.index { settle() }
+        if !meter.hasUntimedCalls(of: command.index) { settle() }
         let mark = reply.mark
         session.lastCommand = command
         apply(command, arguments, firstKey)
-        untimed.add(command.index)
+        meter.addUntimedCall(of: command.index)
         session.commandCount &+= 1
         let isUsual = !call.mustHandleWaits && !reply.hasNewError && reply.mark &- mark <= Self.quickReplyByteCount
         return isUsual ? nil : conclude(session, since: mark)
@@ -404,23 +345,15 @@ public final class Executor {
 
     /// If there are untimed calls, reads the counter and counts them.
     @inline(__always)
-    func settle() { if untimed.count > 0 { settleUntimed() } }
+    func settle() { if meter.hasUntimedCalls { settleUntimed() } }
 
     @inline(never)
     private func settleUntimed() {
-        let start = lastEnd
-        readCounter()
-        statistics.count(
-            untimed.index,
-            calls: untimed.count,
-            ticks: lastEnd.since(start),
-            isTracked: settings.tracksLatency
-        )
-        if lastEnd.since(start) >= latestSlowTicks, let session {
-            noteSlow(call.command, call.arguments, lastEnd.since(start), session)
+        let ticks = meter.countUntimedCalls()
+        if meter.mayBeSlow(ticks), let session {
+            noteSlow(call.command, call.arguments, ticks, session)
             readCounter()
         }
-        untimed.removeAll()
     }
 
     /// A larger reply ends a series of quick commands that are timed together.
@@ -436,19 +369,19 @@ public final class Executor {
         _ firstKey: KeyBatch.Index,
         _ session: Session
     ) -> Interruption? {
-        let (mark, start) = (reply.mark, lastEnd)
-        if !isInTransaction { frame.replyStart = mark }
+        let (mark, start) = (reply.mark, meter.lastReading)
+        if !isInTransaction { frame.beginReply(at: mark) }
         session.lastCommand = command
         apply(command, arguments, firstKey)
         readCounter()
-        let elapsed = lastEnd.since(start)
+        let elapsed = meter.lastReading.since(start)
         if call.mustHandleWaits {
             if call.takesLong { return leaveWorker(session, since: mark) }
             if attend(session, since: mark, ticks: elapsed), session.waitsForKeys { return .suspended }
         }
         session.commandCount &+= 1
-        statistics.count(command.index, ticks: elapsed, isTracked: settings.tracksLatency)
-        if reply.hasNewError || elapsed >= latestSlowTicks { noteOutcome(session, ticks: elapsed, since: mark) }
+        meter.countCall(of: command.index, ticks: elapsed)
+        if reply.hasNewError || meter.mayBeSlow(elapsed) { noteOutcome(session, ticks: elapsed, since: mark) }
         if session.suspension != nil { return .suspended }
         if reply.mark &- mark > settings.largeReplyByteCount {
             noteReply(call.command, call.arguments, session, byteCount: reply.mark &- mark)
@@ -458,13 +391,13 @@ public final class Executor {
 
     /// Reads the counter, so that the next command's duration does not include the work before this call.
     @inline(__always)
-    func readCounter() { lastEnd = core.ticks.now() }
+    func readCounter() { meter.readCounter() }
 
     /// Counts and logs a call that has failed or was slow.
     @inline(never)
     private func noteOutcome(_ session: Session, ticks: UInt64, since mark: Int) {
         if reply.hasNewError { countFailure(of: call.command, since: mark) }
-        if ticks >= latestSlowTicks { noteSlow(call.command, call.arguments, ticks, session) }
+        if meter.mayBeSlow(ticks) { noteSlow(call.command, call.arguments, ticks, session) }
         readCounter()
     }
 
@@ -472,8 +405,8 @@ public final class Executor {
     func countFailure(of command: Command, since mark: Int) {
         reply.hasNewError = false
         guard reply.firstByte(since: mark) == UInt8(ascii: "-") else { return }
-        if isReplaying { failedChange = (name: command.name, reply: reply.bytes(since: mark).text) }
-        statistics.countFailure(command.index)
+        if isReplaying { incidents.setFailedChange((name: command.name, reply: reply.bytes(since: mark).text)) }
+        meter.countFailure(of: command.index)
         countError(since: mark)
     }
 
@@ -483,7 +416,7 @@ public final class Executor {
         guard !line.isEmpty else { return }
         var end = 1
         while end < line.count, line[end] != UInt8(ascii: " "), line[end] != UInt8(ascii: "\r") { end += 1 }
-        statistics.countError(line[1..<end].text)
+        meter.countError(line[1..<end].text)
     }
 }
 

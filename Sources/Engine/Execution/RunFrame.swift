@@ -2,22 +2,76 @@
 
 /// Thread: the worker's.
 struct RunFrame {
+    /// The part of the frame that a script replaces while it runs.
+    struct Caller {
+        fileprivate let isInTransaction: Bool
+        fileprivate let lateReply: LateReply?
+        fileprivate let replyStart: Int
+    }
+
     /// The session whose commands are running.
-    var session: Session?
-    var origin = CommandOrigin.client
+    private(set) var session: Session?
+    fileprivate(set) var origin = CommandOrigin.client
     /// Whether the commands of a transaction or of a script are running.
-    var isInTransaction = false
-    var isInScript = false
+    private(set) var isInTransaction = false
+    private(set) var isInScript = false
+    /// Whether the running transaction must pause until another thread has written a part of its reply.
+    private var mustPause = false
     /// The reply of the running command, if other threads write a part of it.
-    var lateReply: LateReply?
+    private(set) var lateReply: LateReply?
     /// The offset of the running command's reply.
-    var replyStart = 0
-    /// The changes that were not yet sent to the tracking clients with BCAST.
-    var changedKeys: [ChangedKey] = []
-    /// How many bytes the keys of the locked partitions may use before memory must be reclaimed.
-    var allowance = Int.max
-    var hasRecorded = false
-    var hasUsedData = false
+    private(set) var replyStart = 0
+    private(set) var hasRecorded = false
+    private(set) var hasUsedData = false
+    // These belong to tracking and to eviction. They are here because they apply to the run's locked partitions.
+    var changedKeys = ChangedKeys()
+    var allowance = MemoryAllowance()
+
+    // MARK: Sessions
+
+    mutating func beginRun(of session: Session) { (self.session, hasRecorded, hasUsedData) = (session, false, false) }
+
+    /// Continues the work of a suspended session, outside of a run.
+    mutating func enterSession(_ session: Session) { self.session = session }
+    mutating func leaveSession() { session = nil }
+
+    mutating func noteRecording() { hasRecorded = true }
+    mutating func noteUseOfData() { hasUsedData = true }
+
+    // MARK: Transactions and scripts
+
+    mutating func enterTransaction() { isInTransaction = true }
+    mutating func leaveTransaction() { isInTransaction = false }
+
+    /// Makes a client's transaction pause after the running command. Scripts and replayed transactions never pause.
+    mutating func requestPause() { if isInTransaction, !isInScript, origin.isClient { mustPause = true } }
+    mutating func takePauseRequest() -> Bool { exchange(&mustPause, with: false) }
+
+    /// Begins a script, whose commands write to an empty reply buffer. Returns the argument for `leaveScript`.
+    mutating func enterScript() -> Caller {
+        let caller = Caller(isInTransaction: isInTransaction, lateReply: lateReply.take(), replyStart: replyStart)
+        (isInTransaction, isInScript, replyStart) = (true, true, 0)
+        return caller
+    }
+
+    mutating func leaveScript(to caller: Caller) {
+        isInScript = false
+        (isInTransaction, lateReply, replyStart) = (caller.isInTransaction, caller.lateReply, caller.replyStart)
+    }
+
+    // MARK: Replies
+
+    mutating func beginReply(at mark: Int) { replyStart = mark }
+
+    /// Leaves a gap at the offset `mark` of the reply buffer, for a part that another thread writes.
+    mutating func leaveGap(at mark: Int) -> Ticket {
+        guard let session else { preconditionFailure("there is no session for the reply") }
+        let late = lateReply ?? LateReply(of: session)
+        lateReply = late
+        return late.addGap(at: mark - replyStart)
+    }
+
+    mutating func takeLateReply() -> LateReply? { lateReply.take() }
 }
 
 extension Executor {

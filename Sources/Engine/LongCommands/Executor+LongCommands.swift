@@ -64,8 +64,8 @@ extension Executor {
         withPartitions(core.partitions.all) {
             let isSlotLost = wasSlotMine && !ownsSlot(of: long)
             long.giveBack(to: call, isSlotLost: isSlotLost)
-            frame.session = long.session
-            defer { frame.session = nil }
+            frame.enterSession(long.session)
+            defer { frame.leaveSession() }
             for key in long.changedKeys { keyDidChange(key, database: long.database) }
             for (event, key) in long.events { keyEvent(event, of: key, database: long.database) }
             call.addChanges(long.call.changeCount)
@@ -76,7 +76,7 @@ extension Executor {
             resumeDeferred()
         }
         let session = long.session
-        statistics.count(long.command.index, ticks: long.ticks, isTracked: settings.tracksLatency)
+        meter.countCall(of: long.command.index, ticks: long.ticks)
         if long.ticks >= settings.slowTicks { noteSlow(long.command, long.arguments, long.ticks, session) }
         guard case .longCommand(let present) = session.suspension, present === long else { return }
 

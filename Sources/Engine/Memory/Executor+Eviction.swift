@@ -18,19 +18,21 @@ extension Executor {
     /// of the primary.
     var isShortOfMemory: Bool {
         @inline(__always) get {
-            settings.isMemoryLimited && call.hold.usedBytes > frame.allowance && origin.respectsMemoryLimit
+            settings.isMemoryLimited && frame.allowance.isExceeded(by: call.hold.usedBytes)
+                && origin.respectsMemoryLimit
         }
     }
 
     /// Whether the running command was admitted although no memory could be reclaimed.
-    var isOutOfMemory: Bool { isMemoryExhausted && isShortOfMemory }
+    var isOutOfMemory: Bool { evictor.isExhausted && isShortOfMemory }
 
     /// Computes how many bytes the keys of the locked partitions may use.
     func updateAllowance() {
-        let (sum, isEndless) = call.hold.usedBytes.addingReportingOverflow(core.memory.room)
-        frame.allowance = isEndless ? .max : sum
-        // Without locked partitions the allowance is compared with 0.
-        if call.hold.set.isEmpty, core.memory.room < 0 { frame.allowance = -1 }
+        frame.allowance = MemoryAllowance(
+            usedBytes: call.hold.usedBytes,
+            room: core.memory.room,
+            hasPartitions: !call.hold.set.isEmpty
+        )
     }
 
     /// Reports the memory of the keys in the locked partitions to the `MemoryBudget`.
@@ -90,14 +92,15 @@ extension Executor {
     func makeRoom(for command: Command, _ session: Session) -> Bool {
         release()
         defer { readCounter() }
-        isMemoryExhausted = reclaim(until: core.ticks.now() &+ settings.evictionTicks) == .exhausted
-        return !isMemoryExhausted || !session.flags(of: command).contains(.denyoom)
+        let room = reclaim(until: core.ticks.now() &+ settings.evictionTicks)
+        evictor.noteAttempt(isExhausted: room == .exhausted)
+        return !evictor.isExhausted || !session.flags(of: command).contains(.denyoom)
     }
 
     /// Locks the partitions of a command again after memory was reclaimed. Its slot may have moved meanwhile.
     func retake(_ command: Command, _ arguments: Arguments, _ session: Session) -> Taking {
         if !core.partitions.isShared { takeEverything() }
-        return mustTake ? take(command, arguments, .none, session) : .taken
+        return gate.mustTake ? take(command, arguments, .none, session) : .taken
     }
 
     /// Refuses a command for lack of memory.
@@ -135,8 +138,7 @@ extension Executor {
         var wasBusy = false
         while core.memory.room < 0 {
             // Partitions with removed values to free come first, so that fewer keys are evicted.
-            let partition = wasBusy ? evictionPartition : core.memory.partitionToFree ?? evictionPartition
-            if partition == evictionPartition { evictionPartition = (partition + 1) % core.partitions.count }
+            let partition = evictor.nextPartition(preferring: wasBusy ? nil : core.memory.partitionToFree)
             var hasFreed = false
             let isFree = tryWithPartitions(.only(partition)) {
                 guard mustReclaim else { return }

@@ -43,7 +43,7 @@ extension Executor {
         for _ in 0..<Self.samplingSlices where result == .done {
             run { $0.expireSlice(budget: Self.expiredBuckets, tolerating: expiredPercent) }
         }
-        if result == .unfinished { statistics.unfinishedExpiryCount += 1 }
+        if result == .unfinished { maintenance.noteUnfinishedExpiry() }
         run { $0.expireFieldsSlice(budget: Self.expiredFields) }
         if resizesTables { run { $0.rehashSlice(budget: Self.movedEntries) } }
         run { $0.collectGarbage(budget: Self.freedBlocks) }
@@ -82,10 +82,10 @@ extension Executor {
     }
 
     /// Runs `body` at the worker's next tick.
-    public func afterNextTick(_ body: @escaping @Sendable (Executor) -> Void) { workOfTick.append(body) }
+    public func afterNextTick(_ body: @escaping @Sendable (Executor) -> Void) { maintenance.deferToNextTick(body) }
 
     public func runWorkOfTick() {
-        for body in exchange(&workOfTick, with: []) { body(self) }
+        for body in maintenance.takeWorkOfTick() { body(self) }
     }
 
     /// Locks a partition, and repeats `step` until it returns false or the time is over.
@@ -104,7 +104,7 @@ extension Executor {
         }
         guard isFree else { return .busy }
         // Most slices find nothing to do. They would hide the others.
-        if hasMore || hadMore { maintenanceSlices.record(core.ticks.now().since(start)) }
+        if hasMore || hadMore { maintenance.noteSlice(ticks: core.ticks.now().since(start)) }
         return hasMore ? .unfinished : .done
     }
 }

@@ -25,7 +25,7 @@ extension Executor {
         let count = deliver(message, to: channel, sharded: sharded)
         if core.isClusterEnabled {
             host.publishOnBus(Publication(channel: channel.array, message: message.array), sharded: sharded)
-            if host.isBusCongested { obstacles.insert(.congested) }
+            if host.isBusCongested { workerObstacles.setCongested(true) }
         } else {
             call.propagateMessage(sharded ? "SPUBLISH" : "PUBLISH", channel, message)
         }
@@ -36,7 +36,7 @@ extension Executor {
     @discardableResult
     func deliver(_ message: Bytes, to channel: Bytes, sharded: Bool = false) -> Int {
         let count = core.channels.publish(message, to: channel, sharded: sharded) { post(.publish($0), to: $1) }
-        if count > 0, core.channels.isCongested { obstacles.insert(.congested) }
+        if count > 0, core.channels.isCongested { workerObstacles.setCongested(true) }
         return count
     }
 
@@ -47,7 +47,7 @@ extension Executor {
             senders.formUnion(adopted.monitors.isEmpty ? [.write, .mayReplicate] : [.write, .mayReplicate, .readonly])
         }
         guard !senders.isEmpty else {
-            obstacles.remove(.congested)
+            workerObstacles.setCongested(false)
             return false
         }
         // A worker that loads a file delivers no messages meanwhile.
@@ -97,8 +97,7 @@ extension Executor {
     /// Ends the subscriptions of this worker's clients to shard channels whose slot this node has lost, and tells the
     /// clients. Called when conditions have changed.
     public func endLostSubscriptions() {
-        guard let map = adopted.publishedSlotMap, map !== checkedSlotMap else { return }
-        checkedSlotMap = map
+        guard let map = adopted.publishedSlotMap, shardChannelCheck.begin(for: map) else { return }
         guard !core.channels.isEmpty else { return }
         for list in core.channels.shardLists(of: index) {
             guard let channel = list.subscriptions.first?.channel else { continue }

@@ -23,15 +23,15 @@ extension Executor {
         // A paused transaction is suspended already while its remaining commands run.
         let suspension = stalled.session?.suspension
         if let session = stalled.session { suspend(session, for: .stalled) }
-        (isStalled, call.effects, call.mustHandleWaits) = (true, nil, false)
-        reply.exchange(with: stalledReply)
+        (call.effects, call.mustHandleWaits) = (nil, false)
+        scriptSlot.beginStall(keeping: reply)
         reply.limit = settings.outputByteLimit
         learnConditions()
 
         host.serveWhileStalled(includingClients: !adopted.slowScripts.isEmpty, sleeps: sleeps)
 
-        reply.exchange(with: stalledReply)
-        (isStalled, call.effects) = (false, effects)
+        scriptSlot.endStall(restoring: reply)
+        call.effects = effects
         frame = stalled
         session?.suspension = suspension
         (call.now, call.database, call.notesAccess, call.isObserved, call.mustHandleWaits) = callState
@@ -65,7 +65,7 @@ extension Executor {
     private func executeWhileStalled(_ arguments: Arguments, _ session: Session) -> Interruption? {
         guard let command = core.table.command(for: arguments) else { return refuseUnknown(arguments, session) }
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
-        frame.hasUsedData = command.usesData
+        if command.usesData { frame.noteUseOfData() }
         return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))
     }
 

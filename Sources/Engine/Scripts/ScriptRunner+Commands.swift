@@ -18,11 +18,11 @@ extension ScriptRunner: ScriptHost {
             return refuse("ERR Unknown Redis command called from script")
         }
         if let refusal = admit(command, arguments, run) ?? take(command, arguments, run) ?? noteWrite(command, run) {
-            executor.statistics.countRefusal(command.index)
+            executor.meter.countRefusal(of: command.index)
             return refuse(refusal)
         }
         executor.performInside(command, arguments, session)
-        if let late = executor.frame.lateReply, !complete(late) {
+        if let late = executor.frame.takeLateReply(), !complete(late) {
             return refuse("ERR The command has not replied in time")
         }
         return reply.hasOverflowed ? refuse("ERR The reply exceeds 'script-memory-limit'") : reply.unsent
@@ -158,7 +158,6 @@ extension ScriptRunner: ScriptHost {
 
     /// Waits for the parts of a reply that other threads write, as for INFO. Returns whether they have arrived.
     private func complete(_ late: LateReply) -> Bool {
-        executor.frame.lateReply = nil
         late.setWritten(executor.reply.unsent)
         guard wait(until: { late.isComplete }) else { return false }
         executor.reply.clear()

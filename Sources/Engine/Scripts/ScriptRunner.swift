@@ -110,14 +110,14 @@ final class ScriptRunner {
             isOutOfMemory: script.flags == nil && executor.isOutOfMemory,
             slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
         )
-        deadline = executor.lastEnd &+ executor.settings.busyTicks
+        deadline = executor.meter.lastReading &+ executor.settings.busyTicks
         let isCounted = executor.setAside(command, of: session, keepingRepliesIn: clientReply) {
             environment.run(code, name: script.name, arguments.from(3), keyCount: keyCount, to: clientReply)
         }
         if let slow { end(slow) }
         (run, self.script, slow) = (nil, nil, nil)
         if isCounted {
-            executor.statistics.countFailure(command.index)
+            executor.meter.countFailure(of: command.index)
             executor.reply.hasNewError = false
         }
         // Now record the changes, and serve the clients that wait for them.
@@ -201,15 +201,13 @@ extension Executor {
     ) -> Bool {
         let (arguments, database) = (call.arguments, call.database)
         let (isReadOnly, isAsking) = (session.isReadOnly, session.obstacles.contains(.asking))
-        let former = (isInTransaction, frame.lateReply.take(), frame.replyStart)
-        (frame.isInTransaction, frame.isInScript, frame.replyStart) = (true, true, 0)
+        let caller = frame.enterScript()
         reply.exchange(with: clientReply)
         (reply.limit, clientReply.hasNewError) = (settings.scriptByteLimit, false)
         let result = body()
-        frame.isInScript = false
         reply.clear()
         reply.exchange(with: clientReply)
-        (frame.isInTransaction, frame.lateReply, frame.replyStart) = former
+        frame.leaveScript(to: caller)
         (call.database, session.database, session.lastCommand) = (database, database, command)
         session.isReadOnly = isReadOnly
         if !isAsking { session.obstacles.remove(.asking) }

@@ -72,7 +72,7 @@ extension Executor {
 
     /// Logs a request that is larger than `commandlog-request-larger-than`.
     func noteRequest(_ command: Command, _ arguments: Arguments, _ session: Session) {
-        guard isBatchLarge else { return }
+        guard incidents.isBatchLarge else { return }
         let (byteCount, length) = (Self.requestByteCount(arguments), settings.largeRequestLogLength)
         guard byteCount > settings.largeRequestByteCount else { return }
         add(command, arguments, session, to: .largeRequest, amount: Int64(byteCount), keeping: length)
@@ -103,7 +103,7 @@ extension Executor {
             address: session.address,
             clientName: session.name
         )
-        commandLogs[kind, default: CommandLog()].add(entry, keeping: length)
+        incidents.add(entry, to: kind, keeping: length)
     }
 
     /// Reports a long duration to the latency monitor if that is on.
@@ -111,6 +111,6 @@ extension Executor {
         guard settings.latencyMonitorMilliseconds > 0, microseconds >= settings.latencyMonitorMilliseconds * 1000 else {
             return
         }
-        latency.note(event, milliseconds: microseconds / 1000, unixSeconds: unixNow / 1000)
+        incidents.noteDelay(event, milliseconds: microseconds / 1000, unixSeconds: unixNow / 1000)
     }
 }

@@ -52,8 +52,6 @@ public struct CommandStatistics: ~Copyable {
     /// Error replies by their code.
     private(set) var errors: [String: Int64] = [:]
     private(set) var errorTotal: Int64 = 0
-    /// How often active expiry has run out of time before it was done.
-    public internal(set) var unfinishedExpiryCount = 0
 
     init(commandCount: Int) {
         self.commandCount = commandCount
@@ -117,8 +115,7 @@ public struct CommandStatistics: ~Copyable {
         errors[code, default: 0] += 1
     }
 
-    public mutating func reset() {
-        unfinishedExpiryCount = 0
+    mutating func reset() {
         unsafe counts.update(repeating: Counts(), count: commandCount)
         for index in 0..<commandCount { resetHistogram(index) }
         errors = [:]
@@ -129,19 +126,4 @@ public struct CommandStatistics: ~Copyable {
         unsafe histograms[index]?.release()
         unsafe histograms[index] = nil
     }
-}
-
-/// The calls of one command since the processor's counter was last read. Reading it takes about as long as a GET needs
-/// to look up its key.
-struct UntimedCalls {
-    private(set) var index = -1
-    private(set) var count = 0
-
-    @inline(__always)
-    mutating func add(_ index: Int) {
-        self.index = index
-        count &+= 1
-    }
-
-    mutating func removeAll() { (index, count) = (-1, 0) }
 }

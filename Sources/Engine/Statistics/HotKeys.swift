@@ -110,9 +110,7 @@ extension Executor {
     func sampleKeys(of command: Command, _ arguments: Arguments, _ session: Session) {
         guard settings.hotKeyPercent > 0, !isReplaying else { return }
         command.forEachKey(in: arguments) { index in
-            guard Int.random(in: 0..<100, using: &sampler) < settings.hotKeyPercent, command.accessesKeys else {
-                return
-            }
+            guard meter.drawSample(percent: settings.hotKeyPercent), command.accessesKeys else { return }
             core.hotKeys.count(
                 LocalKey(database: session.database, bytes: arguments[index].array),
                 at: host.steadyMilliseconds

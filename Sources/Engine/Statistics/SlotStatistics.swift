@@ -27,7 +27,7 @@ public final class SlotStatistics {
 
     deinit { unsafe counts.deallocate() }
 
-    public subscript(slot: Int) -> Counts {
+    fileprivate subscript(slot: Int) -> Counts {
         get {
             precondition(slot >= 0 && slot < slotCount, "the slot is out of bounds")
             return unsafe counts[slot]
@@ -38,7 +38,7 @@ public final class SlotStatistics {
         }
     }
 
-    public func reset() { unsafe counts.update(repeating: Counts(), count: slotCount) }
+    func reset() { unsafe counts.update(repeating: Counts(), count: slotCount) }
 }
 
 extension Executor {
@@ -49,15 +49,15 @@ extension Executor {
         _ session: Session,
         _ body: () -> Interruption?
     ) -> Interruption? {
-        guard let statistics = slotStatistics, let slot = slot(of: command, arguments, session) else { return body() }
-        let (mark, ticks) = (reply.mark, self.statistics[command.index].ticks)
+        guard let statistics = meter.slots, let slot = slot(of: command, arguments, session) else { return body() }
+        let (mark, ticks) = (reply.mark, meter.statistics[command.index].ticks)
         // MULTI has no key, so its size is added to that of EXEC.
         let received = Self.requestByteCount(arguments) + (command.runsTransaction ? Self.multiByteCount : 0)
 
         let interruption = body()
         if case .postponed = interruption { return interruption }  // It has not run yet.
         let isQueued = session.transaction != nil
-        statistics[slot].ticks &+= self.statistics[command.index].ticks &- ticks
+        statistics[slot].ticks &+= meter.statistics[command.index].ticks &- ticks
         statistics[slot].receivedBytes += Int64(received)
         if !isQueued { statistics[slot].sentBytes += Int64(reply.mark - mark) }
         return interruption
@@ -66,7 +66,7 @@ extension Executor {
     /// Adds the costs of a command that was suspended and now ends with `byteCount` bytes of reply. Its request was
     /// counted when it arrived.
     func countForSlot(_ command: Command, _ arguments: Arguments, ticks: UInt64, sentByteCount byteCount: Int) {
-        guard let statistics = slotStatistics, let slot = slot(of: command, arguments) else { return }
+        guard let statistics = meter.slots, let slot = slot(of: command, arguments) else { return }
         statistics[slot].ticks &+= ticks
         statistics[slot].sentBytes += Int64(byteCount)
     }
@@ -98,14 +98,18 @@ extension Executor {
 
     /// Starts counting, or stops and deletes the counts.
     public func setSlotStatistics(isOn: Bool) {
-        guard isOn != (slotStatistics != nil) else { return }
-        slotStatistics = isOn ? SlotStatistics() : nil
-        if isOn { obstacles.insert(.countedBySlot) } else { obstacles.remove(.countedBySlot) }
+        meter.setCountsBySlot(isOn)
+        workerObstacles.setCountedBySlot(isOn)
+    }
+
+    /// This worker's counts for a slot. They are zero while `cluster-slot-stats-enabled` is off.
+    public func counts(ofSlot slot: Int) -> SlotStatistics.Counts {
+        meter.slots?[slot] ?? SlotStatistics.Counts()
     }
 
     /// Deletes the counts of slots that this node has gained or lost.
     func forgetStatisticsOfMovedSlots(from former: SlotMap?, to map: SlotMap?) {
-        guard let slotStatistics, let former, let map else { return }
+        guard let slotStatistics = meter.slots, let former, let map else { return }
         for slot in 0..<slotCount where former.isMine(slot) != map.isMine(slot) {
             slotStatistics[slot] = SlotStatistics.Counts()
         }

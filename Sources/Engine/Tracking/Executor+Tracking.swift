@@ -21,7 +21,7 @@ extension Executor {
         }
         session.tracking = tracking
         core.trackingTotals.add(clients: (tracking == nil ? 0 : 1) - (present == nil ? 0 : 1))
-        trackers[session.id] = tracking == nil ? nil : session
+        trackers.update(session)
         // All later commands must report their changes.
         let isOn = core.broadcasts.prefixCount > 0
         if core.conditions.current.isBroadcasting != isOn {
@@ -98,14 +98,14 @@ extension Executor {
 
     /// Tells clients that `key` has changed. Its partition is locked.
     func trackChange(of key: Key, _ observers: KeyObservers) {
-        let changer = retry?.sessionID ?? session?.id
+        let changer = trackers.retryingSessionID ?? session?.id
         if !observers.tracked.isEmpty { invalidate(HashableBytes(key.bytes), observers, changer: changer) }
-        if adopted.isBroadcasting { frame.changedKeys.append(ChangedKey(bytes: key.bytes.array, changer: changer)) }
+        if adopted.isBroadcasting { frame.changedKeys.note(key.bytes.array, changer: changer) }
     }
 
     private func invalidate(_ key: HashableBytes, _ observers: KeyObservers, changer: Int64?) {
         core.invalidate(key, observers, changer: changer) { message, worker in
-            if retry == nil { post(message, to: worker) } else { retry?.invalidations.append((message, worker)) }
+            if !trackers.holdBack(message, to: worker) { post(message, to: worker) }
         }
         if observers.tracked.isEmpty { observersDidChange(of: observers.partition) }
     }
@@ -113,17 +113,7 @@ extension Executor {
     /// Tells the clients with BCAST about the changes since the last call.
     func broadcastChanges() {
         guard !frame.changedKeys.isEmpty else { return }
-        var (keys, indices): ([ChangedKey], [[UInt8]: Int]) = ([], [:])
-        for key in frame.changedKeys {
-            guard let index = indices[key.bytes] else {
-                indices[key.bytes] = keys.count
-                keys.append(key)
-                continue
-            }
-            // NOLOOP must not hide the change of another client.
-            if keys[index].changer != key.changer { keys[index] = ChangedKey(bytes: key.bytes, changer: nil) }
-        }
-        frame.changedKeys.removeAll(keepingCapacity: true)
+        let keys = frame.changedKeys.take()
         core.broadcasts.tell(keys) { invalidation, client in
             post(
                 .performWithoutKeys { $0.push(invalidation, toTracker: client.id, isBroadcast: true) },
@@ -155,7 +145,7 @@ extension Executor {
     // MARK: On the client's worker
 
     private func pushToAllTrackers(_ invalidation: Invalidation) {
-        for id in trackers.keys { push(invalidation, toTracker: id) }
+        for id in trackers.ids { push(invalidation, toTracker: id) }
     }
 
     /// - Parameter isBroadcast: whether the message is for BCAST or for the default mode; nil for both. The message is

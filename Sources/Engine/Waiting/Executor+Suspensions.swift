@@ -32,19 +32,12 @@ public enum Postponement: Sendable {
     case pause
 }
 
-/// The postponed sessions of a worker, in the order in which they came.
-struct PostponedSessions {
-    var untilNextTurn: [Session] = []
-    var untilConditionsChange: [Session] = []
-}
-
 extension Executor {
     /// Sets a session aside. For `Suspension.keys`, the partitions of the keys must be locked.
     public func suspend(_ session: Session, for suspension: Suspension) {
         session.suspension = suspension
         switch suspension {
-        case .postponed(.busy): postponed.untilNextTurn.append(session)
-        case .postponed: postponed.untilConditionsChange.append(session)
+        case .postponed(let reason): waitingRoom.postpone(session, for: reason)
         case .keys(let wait): register(wait)
         case .parts, .longCommand, .stalled: break  // The work that the session waits for refers to it.
         }
@@ -62,24 +55,23 @@ extension Executor {
     }
 
     /// Whether the worker's next turn must try commands again.
-    public var hasBusySessions: Bool { !postponed.untilNextTurn.isEmpty }
+    public var hasBusySessions: Bool { waitingRoom.hasBusySessions }
 
     /// Resumes the sessions that were postponed for a short delay. Called in each turn of the worker.
-    public func resumeBusySessions() { exchange(&postponed.untilNextTurn, with: []).forEach(resume) }
+    public func resumeBusySessions() { waitingRoom.takeBusySessions().forEach(resume) }
 
     /// Continues the transactions and commands that have waited for changed conditions.
     public func resumeAfterChangedConditions() {
         resumeHeldTransactions()
-        exchange(&postponed.untilConditionsChange, with: []).forEach(resume)
+        waitingRoom.takeSessionsAwaitingConditions().forEach(resume)
     }
 
     /// Ends the wait, transaction, watches, subscriptions and tracking of a session whose client has disconnected.
     public func abandon(_ session: Session) {
         switch session.suspension.take() {
-        case .postponed(.busy): postponed.untilNextTurn.removeAll { $0 === session }
-        case .postponed: postponed.untilConditionsChange.removeAll { $0 === session }
+        case .postponed(let reason): waitingRoom.remove(session, postponedFor: reason)
         case .keys(let wait):
-            if wait.deadline != nil { deadlines.remove(wait) }
+            waitingRoom.remove(wait)
             if wait.tryEnd() { unlist(.wait(wait)) }
         case .parts, .longCommand, .stalled, nil: break  // The work goes on, and its reply is dropped.
         }

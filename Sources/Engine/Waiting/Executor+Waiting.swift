@@ -10,13 +10,6 @@ public import Commands
 internal import Keyspace
 public import Protocol
 
-/// A blocked command while it runs again.
-struct Retry {
-    let sessionID: Int64
-    /// The invalidations that the command has caused. They are posted after its reply.
-    var invalidations: [(message: Message, worker: Int)] = []
-}
-
 extension Executor {
     /// Whether the running command may block. Commands of a transaction or script never do.
     public var mayWait: Bool { !isInTransaction }
@@ -46,14 +39,14 @@ extension Executor {
         let (command, arguments) = (call.command, call.arguments)
         serveReady()
         call.restore(command, arguments)
-        if let late = frame.lateReply.take() { awaitParts(of: late) }
+        if let late = frame.takeLateReply() { awaitParts(of: late) }
         readCounter()
         return session.suspension != nil
     }
 
     /// Adds a wait to the deadlines of this worker, and to the lists of its partitions, which must be locked.
     func register(_ wait: Wait) {
-        if wait.deadline != nil { deadlines.insert(wait) }
+        waitingRoom.add(wait)
         wait.partitions.forEach { partition in
             core.observers[partition].waits.add(wait, partition: partition)
             observersDidChange(of: partition)
@@ -71,20 +64,6 @@ extension Executor {
         // The parts can arrive early, while a script of the same transaction lets the worker handle messages.
         if late.isComplete { late.write(to: reply) } else { suspend(late.session, for: .parts(late)) }
         return !late.isComplete
-    }
-
-    /// Reads the clock again, for the executor and for the locked partitions.
-    func refreshTime() {
-        now = max(now, host.steadyMilliseconds)
-        clockSkew = host.unixMicroseconds / 1000 - now
-        call.now = unixNow
-        for keyspace in call.hold.all { keyspace.advance(to: unixNow) }
-    }
-
-    /// Converts a time that a command has computed from `Call.now`, so that a jump of the clock does not move it.
-    public func steadyTime(ofUnix time: Int64) -> Int64 {
-        let (result, isTooFar) = time.subtractingReportingOverflow(clockSkew)
-        return isTooFar ? .max : result
     }
 
     // MARK: Serving
@@ -134,8 +113,9 @@ extension Executor {
             return false
         }
         guard wait.beginTrying() else { return false }
-        (call.notesAccess, retry) = (wait.notesAccess, Retry(sessionID: wait.session.id))
-        defer { for (message, worker) in retry.take()?.invalidations ?? [] { post(message, to: worker) } }
+        call.notesAccess = wait.notesAccess
+        trackers.beginRetry(ofSession: wait.session.id)
+        defer { for (message, worker) in trackers.endRetry() { post(message, to: worker) } }
         let start = core.ticks.now()
         let bytes = writingApart(version: wait.version) { () -> [UInt8]? in
             if isGone, followsRedis70 { return Array("-UNBLOCKED the stream key no longer exists\r\n".utf8) }
@@ -161,11 +141,8 @@ extension Executor {
     /// Runs `body`, which writes the reply of a suspended session, with a separate buffer. So the output limits of that
     /// session and of a running one do not affect each other.
     private func writingApart<Result>(version: UInt8, _ body: () -> Result) -> Result {
-        reply.exchange(with: otherReply)
-        defer {
-            reply.clear()
-            reply.exchange(with: otherReply)
-        }
+        waitingRoom.setAside(reply)
+        defer { waitingRoom.restore(reply) }
         (reply.version, reply.hasNewError, reply.limit) = (version, false, settings.outputByteLimit)
         return body()
     }
@@ -193,10 +170,10 @@ extension Executor {
     /// Completes a wait that was served or ended, with the reply that `write` writes.
     private func finish(_ wait: Wait, ticks: UInt64, _ write: (ReplyBuffer) -> Void) {
         let session = wait.session
-        if wait.deadline != nil { deadlines.remove(wait) }
+        waitingRoom.remove(wait)
         let total = wait.ticks &+ ticks
         session.commandCount &+= 1
-        statistics.count(wait.command.index, ticks: total, isTracked: settings.tracksLatency)
+        meter.countCall(of: wait.command.index, ticks: total)
         if total >= settings.slowTicks { noteSlow(wait.command, wait.arguments, total, session) }
         writingApart(version: session.version) {
             write(reply)
@@ -209,15 +186,14 @@ extension Executor {
 
     /// Ends the waits that have timed out, and runs the commands again whose retry time has come.
     public func handleDueWaits() {
-        while let wait = deadlines.due(at: now) {
+        while let wait = waitingRoom.due(at: now) {
             if let end = wait.end, end <= now {
                 if wait.tryEnd() {
                     unlist(.wait(wait))
                     finish(wait, ticks: 0) { $0.nullArray() }
                 } else {
                     // Another thread has served the command, and its message with the reply will arrive.
-                    deadlines.remove(wait)
-                    wait.isLate = true
+                    waitingRoom.cancelDeadline(of: wait)
                 }
                 continue
             }
@@ -238,14 +214,12 @@ extension Executor {
     /// Makes a wait of this worker run again at `time`.
     private func setRetryTime(_ time: Int64?, of wait: Wait) {
         guard time != wait.retryTime, isWaiting(wait) else { return }
-        if wait.deadline != nil { deadlines.remove(wait) }
-        wait.retryTime = time
-        if wait.deadline != nil { deadlines.insert(wait) }
+        waitingRoom.setRetryTime(time, of: wait)
     }
 
     /// The first deadline of this worker's waits, in steady milliseconds; `Int64.max` for none.
-    public var firstDeadline: Int64 { deadlines.first }
-    public var deadlineCount: Int { deadlines.count }
+    public var firstDeadline: Int64 { waitingRoom.firstDeadline }
+    public var deadlineCount: Int { waitingRoom.deadlineCount }
 
     /// Ends a session's wait for keys with the reply that `write` writes. Returns false if the session does not wait,
     /// or was just served.
@@ -291,11 +265,8 @@ extension Executor {
 
     /// Leaves a gap in the reply for a part that another thread writes.
     func leaveGap() -> Ticket {
-        guard let session else { preconditionFailure("there is no session for the reply") }
-        let late = frame.lateReply ?? LateReply(of: session)
-        frame.lateReply = late
         call.mustHandleWaits = true
-        return late.addGap(at: reply.mark - frame.replyStart)
+        return frame.leaveGap(at: reply.mark)
     }
 
     private func fill(_ ticket: Ticket, with part: [UInt8]) {
@@ -317,9 +288,7 @@ extension Call {
     /// - Parameter pausesTransaction: whether the next command of a transaction must wait for this part, because it
     ///   must see the effect of this command. A script always waits.
     public func leaveGap(pausesTransaction: Bool = false) -> Ticket {
-        if pausesTransaction, executor.isInTransaction, !executor.isInScript, !executor.isReplaying {
-            executor.isTransactionPaused = true
-        }
+        if pausesTransaction { executor.frame.requestPause() }
         return executor.leaveGap()
     }
 }

@@ -82,7 +82,7 @@ public final class TestNode {
         hosts = executors.map { _ in Host() }
         for (executor, host) in zip(executors, hosts) {
             executor.connect(to: host)
-            executor.now = host.unixMicroseconds / 1000
+            executor.setTime(steady: host.steadyMilliseconds, unix: host.unixMicroseconds / 1000)
         }
     }
 
@@ -109,7 +109,7 @@ public final class TestNode {
     public func advance(milliseconds: Int64) {
         for (executor, host) in zip(executors, hosts) {
             host.unixMicroseconds += milliseconds * 1000
-            executor.now = host.unixMicroseconds / 1000
+            executor.setTime(steady: host.steadyMilliseconds, unix: host.unixMicroseconds / 1000)
             executor.handleDueWaits()
         }
         deliver()

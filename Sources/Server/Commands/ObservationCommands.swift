@@ -174,8 +174,8 @@ enum ObservationCommands {
     ) { call throws(CommandError) in
         let names = call.arguments.from(2).arrays.map(\.text)
         call.askWorkers { worker in
-            let known = names.isEmpty ? Array(worker.executor.latency.events.keys) : names
-            return known.filter { worker.executor.latency.reset($0) > 0 }
+            let known = names.isEmpty ? Array(worker.executor.latencyEvents.keys) : names
+            return known.filter { worker.executor.resetLatencyEvent($0) }
         } _: { forgotten, reply in
             reply.integer(Set(forgotten.joined()).count)
         }
@@ -266,7 +266,7 @@ enum ObservationCommands {
         _ write: @escaping ([String: LatencyMonitor.Event], ReplyBuffer) -> Void
     ) {
         call.askWorkers {
-            $0.executor.latency.events
+            $0.executor.latencyEvents
         } _: { parts, reply in
             var all: [String: LatencyMonitor.Event] = [:]
             for events in parts {

@@ -33,7 +33,7 @@ struct WorkerReport: Sendable {
         clients = worker.census.counts
         (largestInput, largestOutput) = (worker.census.largestInput, worker.census.largestOutput)
         (trackerCount, deadlineCount) = (executor.trackerCount, executor.deadlineCount)
-        (localKeyCount, unfinishedExpiryCount) = (executor.localKeyCount, executor.statistics.unfinishedExpiryCount)
+        (localKeyCount, unfinishedExpiryCount) = (executor.localKeyCount, executor.unfinishedExpiryCount)
         processorTime = ProcessorTime(of: .thread)
         (hits, misses, changes) = (executor.call.hitCount, executor.call.missCount, executor.call.changeCount)
         luaBytes = executor.luaBytes
@@ -41,7 +41,7 @@ struct WorkerReport: Sendable {
         histograms =
             withHistograms
             ? (0..<executor.core.table.indexCount).map { executor.statistics.histogram($0)?.copy } : []
-        maintenanceSlices = executor.maintenanceSlices.copy
+        maintenanceSlices = executor.maintenanceSlices
         (counters, rates) = (worker.counters, worker.rates)
         defragmentationEffort = worker.housekeeping.defragmenter.effortShown(at: clock)
         currentDefragmentation = worker.housekeeping.defragmenter.currentNanoseconds(at: clock)

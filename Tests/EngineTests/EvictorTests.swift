@@ -1,0 +1,31 @@
+// Tests where a worker evicts keys, and when it must begin.
+
+import Testing
+
+@testable import Engine
+
+@Suite struct `An evictor` {
+    @Test func `lets partitions take turns, and skips none for a preferred one`() {
+        var evictor = Evictor(partitionCount: 3)
+
+        let chosen = [nil, 2, nil, 2, nil].map { evictor.nextPartition(preferring: $0) }
+
+        #expect(chosen == [0, 2, 1, 2, 0])
+    }
+}
+
+@Suite struct `A memory allowance` {
+    @Test func `is the used memory and the room that is left`() {
+        let allowance = MemoryAllowance(usedBytes: 100, room: 20, hasPartitions: true)
+
+        #expect(!allowance.isExceeded(by: 120) && allowance.isExceeded(by: 121))
+    }
+
+    @Test func `does not overflow without a limit`() {
+        #expect(!MemoryAllowance(usedBytes: 100, room: .max, hasPartitions: true).isExceeded(by: .max))
+    }
+
+    @Test func `is exceeded above the limit, even without partitions`() {
+        #expect(MemoryAllowance(usedBytes: 0, room: -5, hasPartitions: false).isExceeded(by: 0))
+    }
+}
