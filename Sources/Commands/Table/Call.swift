@@ -59,7 +59,7 @@ public final class Call {
     /// The running command. The reference is unowned because the command table keeps the command alive.
     @safe public private(set) unowned(unsafe) var command: Command
     public let reply: ReplyBuffer
-    private let partitions: Partitions
+    let partitions: Partitions
     /// The partitions that are locked for the command.
     public var hold: Hold
     /// The time in Unix milliseconds. It does not change while a command runs.

@@ -25,15 +25,7 @@ struct WorkerClock {
 
 extension Executor {
     /// The time for durations and deadlines, in steady milliseconds.
-    public var now: Int64 {
-        get { clock.now }
-        set { setTime(steady: newValue, unix: newValue &+ clockSkew) }
-    }
-    /// How far the system's clock is ahead of `now`, because it was set.
-    public var clockSkew: Int64 {
-        get { unixNow &- now }
-        set { setTime(steady: now, unix: now &+ newValue) }
-    }
+    public var now: Int64 { clock.now }
     var unixNow: Int64 { clock.unixNow }
 
     /// Adopts a reading of both clocks, in milliseconds. Called in each turn of the worker.

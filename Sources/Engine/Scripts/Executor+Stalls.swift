@@ -14,16 +14,12 @@ extension Executor {
     /// - Parameter sleeps: whether to sleep for a moment if there is nothing to do.
     func serveOthers(sleeps: Bool) {
         precondition(!isStalled, "a stalled worker must not wait")
-        var hold = core.partitions.emptyHold
-        swap(&hold, &call.hold)
         let stalled = exchange(&frame, with: RunFrame())
-        let (command, arguments, effects) = (call.command, call.arguments, call.effects)
-        let callState = (call.now, call.database, call.notesAccess, call.isObserved, call.mustHandleWaits)
+        let stalledCall = call.setAside()
 
         // A paused transaction is suspended already while its remaining commands run.
         let suspension = stalled.session?.suspension
         if let session = stalled.session { suspend(session, for: .stalled) }
-        (call.effects, call.mustHandleWaits) = (nil, false)
         scriptSlot.beginStall(keeping: reply)
         reply.limit = settings.outputByteLimit
         learnConditions()
@@ -31,12 +27,9 @@ extension Executor {
         host.serveWhileStalled(includingClients: !adopted.slowScripts.isEmpty, sleeps: sleeps)
 
         scriptSlot.endStall(restoring: reply)
-        call.effects = effects
         frame = stalled
         session?.suspension = suspension
-        (call.now, call.database, call.notesAccess, call.isObserved, call.mustHandleWaits) = callState
-        call.restore(command, arguments)
-        swap(&hold, &call.hold)
+        call.resume(stalledCall)
         learnConditions()
     }
 

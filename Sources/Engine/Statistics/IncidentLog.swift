@@ -49,13 +49,7 @@ extension Executor {
     /// Deletes an event of the latency monitor. Returns whether it existed.
     public func resetLatencyEvent(_ name: String) -> Bool { incidents.removeDelays(of: name) }
 
-    /// The last command that has run and failed while `isReplaying`, for the log.
-    public var failedChange: FailedChange? {
-        get { incidents.failedChange }
-        set { incidents.setFailedChange(newValue) }
-    }
-
-    /// Returns `failedChange`, and forgets it.
+    /// Returns the last command that has run and failed while `isReplaying`, and forgets it.
     public func takeFailedChange() -> FailedChange? {
         defer { incidents.setFailedChange(nil) }
         return incidents.failedChange

@@ -14,7 +14,7 @@ extension Worker {
     /// - Parameter link: the link to the primary; nil for the file.
     func changeDidFail(of link: PrimaryLink?) {
         let isFromPrimary = link != nil
-        defer { executor.failedChange = nil }
+        let failedChange = executor.takeFailedChange()
         // The executor also counts errors that a script catches, and those of other clients during a slow script.
         let lines = executor.reply.unsent.array.split(separator: UInt8(ascii: "\n"))
         let errorCount = lines.count { $0.first == UInt8(ascii: "-") }
@@ -34,7 +34,7 @@ extension Worker {
         let error = executor.reply.unsent.firstError
         var subject = "A command"
         // Several commands may have failed, so the name must belong to this error.
-        if let change = executor.failedChange, change.reply.hasPrefix(error) {
+        if let change = failedChange, change.reply.hasPrefix(error) {
             subject = "The command '\(change.name)'"
         }
         let source = isFromPrimary ? "primary" : "append-only file"

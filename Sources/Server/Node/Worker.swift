@@ -112,8 +112,7 @@ final class Worker: @unchecked Sendable {
     private func updateClock() {
         housekeeping.turnStartTicks = apus_ticks()
         housekeeping.turnStart = Clock.steadyMicroseconds()
-        executor.now = housekeeping.turnStart / 1000
-        executor.clockSkew = Clock.unixMilliseconds() - executor.now
+        executor.setTime(steady: housekeeping.turnStart / 1000, unix: Clock.unixMilliseconds())
     }
 
     private func timeToSleep() -> Int32 {
