@@ -23,13 +23,40 @@ let compactLinking =
 /// Optimizes a target in debug builds, too, but keeps all checks. Many unit tests simulate whole clusters.
 let fastInTests: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
-func floor(_ name: String, on floors: Target.Dependency..., settings: [SwiftSetting] = []) -> Target {
-    .target(name: name, dependencies: floors, swiftSettings: rules + settings)
+/// Optimizes a target for size, because it runs seldom.
+let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .release))]
+
+/// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
+/// so they have a prefix.
+func module(_ folder: String) -> String {
+    ["CSystem", "CProcess", "CLua", "COpenSSL"].contains(folder) ? "CApus" + folder.dropFirst() : "Apus" + folder
 }
 
-func tests(of floor: String, with others: Target.Dependency...) -> Target {
-    .testTarget(name: floor + "Tests", dependencies: [.init(stringLiteral: floor)] + others, swiftSettings: rules)
+func modules(_ folders: [String]) -> [Target.Dependency] { folders.map { .target(name: module($0)) } }
+
+func cFloor(_ folder: String, on floors: String..., linking libraries: String...) -> Target {
+    .target(
+        name: module(folder),
+        dependencies: modules(floors),
+        path: "Sources/\(folder)",
+        linkerSettings: libraries.map { .linkedLibrary($0) }
+    )
 }
+
+func floor(_ folder: String, named name: String? = nil, on floors: [String], settings: [SwiftSetting] = []) -> Target {
+    .target(
+        name: name ?? module(folder),
+        dependencies: modules(floors),
+        path: "Sources/\(folder)",
+        swiftSettings: rules + settings
+    )
+}
+
+func tests(of floor: String, with others: String...) -> Target {
+    .testTarget(name: floor + "Tests", dependencies: modules([floor] + others), swiftSettings: rules)
+}
+
+let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
 
 let package = Package(
     name: "apus",
@@ -38,66 +65,26 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0")
     ],
     targets: [
-        .target(name: "CSystem", linkerSettings: [.linkedLibrary("jemalloc")]),
+        cFloor("CSystem", linking: "jemalloc"),
+        cFloor("CProcess", on: "CSystem"),
         // The static library of LuaJIT is faster than the shared one.
-        .target(name: "CLua", linkerSettings: [.linkedLibrary(":libluajit-5.1.a")]),
-        .systemLibrary(name: "COpenSSL"),
-        floor("Protocol", on: "CSystem"),
-        floor("Keyspace", on: "Protocol", "CSystem"),
-        floor("Cluster", on: "Protocol", settings: fastInTests),
-        floor("Scripting", on: "CLua", "Protocol"),
-        floor("Simulator", on: "Protocol", "Cluster", settings: fastInTests),
-        floor("Persistence", on: "Protocol", "Keyspace"),
-        .target(
-            name: "Configuration",
-            dependencies: ["Protocol", "Cluster"],
-            swiftSettings: rules + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
-        ),
-        floor("Commands", on: "Protocol", "Keyspace", "Persistence"),
-        floor(
-            "Engine",
-            on: "CSystem",
-            "Protocol",
-            "Keyspace",
-            "Cluster",
-            "Persistence",
-            "Configuration",
-            "Commands",
-            "Scripting"
-        ),
-        floor(
-            "Server",
-            on: "CSystem",
-            "COpenSSL",
-            "Protocol",
-            "Keyspace",
-            "Cluster",
-            "Persistence",
-            "Configuration",
-            "Commands",
-            "Engine"
-        ),
-        floor(
-            "NodeSimulator",
-            on: "Protocol",
-            "Simulator",
-            "Keyspace",
-            "Cluster",
-            "Persistence",
-            "Configuration",
-            "Commands",
-            "Engine"
-        ),
-        .target(name: "CProcess", dependencies: ["CSystem"]),
-        .target(
-            name: "Apus",
-            dependencies: ["Protocol", "Configuration", "Engine", "Server"],
-            path: "Sources/Library",
-            swiftSettings: rules
-        ),
+        cFloor("CLua", linking: ":libluajit-5.1.a"),
+        .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
+        floor("Protocol", on: ["CSystem"]),
+        floor("Keyspace", on: ["Protocol", "CSystem"]),
+        floor("Cluster", on: ["Protocol"], settings: fastInTests),
+        floor("Scripting", on: ["CLua", "Protocol"]),
+        floor("Simulator", on: ["Protocol", "Cluster"], settings: fastInTests),
+        floor("Persistence", on: ["Protocol", "Keyspace"]),
+        floor("Configuration", on: ["Protocol", "Cluster"], settings: small),
+        floor("Commands", on: ["Protocol", "Keyspace", "Persistence"]),
+        floor("Engine", on: belowEngine + ["CSystem", "Scripting"]),
+        floor("Server", on: belowEngine + ["CSystem", "COpenSSL", "Engine"]),
+        floor("NodeSimulator", on: belowEngine + ["Simulator", "Engine"]),
+        floor("Library", named: "Apus", on: ["Protocol", "Configuration", "Engine", "Server"]),
         .executableTarget(
             name: "ApusProgram",
-            dependencies: ["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"],
+            dependencies: modules(["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"]),
             path: "Sources/apus",
             swiftSettings: rules,
             // With Swift's libraries in the executable, an empty server needs less memory, and no toolchain.
@@ -105,10 +92,8 @@ let package = Package(
         ),
         .executableTarget(
             name: "apus-simulate",
-            dependencies: [
-                "Simulator", "NodeSimulator", "Cluster", "Engine", "Protocol",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ],
+            dependencies: modules(["Simulator", "NodeSimulator", "Cluster", "Engine", "Protocol"])
+                + [.product(name: "ArgumentParser", package: "swift-argument-parser")],
             swiftSettings: rules
         ),
         tests(of: "Protocol"),
@@ -119,7 +104,11 @@ let package = Package(
         tests(of: "Configuration", with: "Protocol"),
         tests(of: "Commands", with: "Protocol", "Keyspace"),
         tests(of: "Engine", with: "NodeSimulator", "Simulator", "Commands", "Configuration", "Keyspace", "Protocol"),
-        .testTarget(name: "LibraryTests", dependencies: ["Apus", "Cluster", "CSystem"], swiftSettings: rules),
+        .testTarget(
+            name: "LibraryTests",
+            dependencies: ["Apus"] + modules(["Cluster", "CSystem"]),
+            swiftSettings: rules
+        ),
         tests(of: "Server", with: "Cluster", "Configuration", "Engine", "Keyspace", "Protocol"),
     ]
 )

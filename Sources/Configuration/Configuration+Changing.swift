@@ -1,6 +1,6 @@
 // CONFIG GET and CONFIG SET: find values by pattern, and change either all of the given values or none.
 
-import Protocol
+import ApusProtocol
 
 /// The reason why CONFIG SET changed nothing.
 public enum ChangeError: Error, Equatable {

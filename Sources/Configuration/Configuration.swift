@@ -1,6 +1,6 @@
 // Stores the values of redis.conf, most of them in fields that the server reads directly.
 
-public import Cluster
+public import ApusCluster
 
 /// The current values. Since this is a value type, a change is prepared on a copy and takes effect completely or not at
 /// all.

@@ -1,6 +1,6 @@
 // The kinds of values for a cluster: announced addresses and names, the availability zone, and seeds.
 
-internal import Cluster
+internal import ApusCluster
 
 extension Kind where Value == [SeedNode] {
     /// Any number of `host:port[@bus-port]`. A single empty argument means no seeds.

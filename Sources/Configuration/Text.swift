@@ -1,6 +1,6 @@
 // The lexical rules of redis.conf: splitting lines into arguments, quoting arguments, and spelling sizes.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Splits a line into arguments; nil if a quote is not closed, or text directly follows a closing quote.
 ///

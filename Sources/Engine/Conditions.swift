@@ -4,8 +4,8 @@
 // compares the board's version with the one that it read last. So once every partition has been locked and unlocked
 // again, every command that holds a partition knows the change.
 
-public import Cluster
-public import Keyspace
+public import ApusCluster
+public import ApusKeyspace
 internal import Synchronization
 
 /// A pause of commands.

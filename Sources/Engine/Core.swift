@@ -1,7 +1,7 @@
 // The state that all workers of a node share: the keys, and the conditions under which commands run.
 
-public import Commands
-public import Keyspace
+public import ApusCommands
+public import ApusKeyspace
 public import Synchronization
 
 /// A counter that measures how long commands and maintenance take. A server uses the processor's counter, which is

@@ -1,7 +1,7 @@
 // Applies the configuration to a keyspace.
 
-public import Configuration
-public import Keyspace
+public import ApusConfiguration
+public import ApusKeyspace
 
 extension Keyspace {
     /// Adopts a configuration. The partition must be locked.

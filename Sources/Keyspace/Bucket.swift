@@ -9,8 +9,8 @@
 // is no probing. So a deletion leaves no tombstone, and an entry stays in the chain of its bucket. The cursor of SCAN
 // relies on this.
 
-internal import CSystem
-internal import Protocol
+internal import ApusProtocol
+internal import CApusSystem
 
 /// A pointer to a bucket of a table.
 @safe

@@ -1,6 +1,6 @@
 // A database of one partition: its tables, and sums over them that make it cheap to count and to choose keys.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// A table for each slot of the partition.
 ///

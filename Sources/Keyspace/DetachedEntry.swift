@@ -1,6 +1,6 @@
 // Detaches entries from their tables, so that they can be moved or copied to another key, database or partition.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// An entry that is in no table. The holder owns the entry. It is freed unless it is attached to a keyspace.
 ///

@@ -11,7 +11,7 @@
 // A key of 16 bytes with a value of 8 and no expiry takes 32 bytes. There is no padding, since unaligned loads are
 // cheap.
 
-public import Protocol
+public import ApusProtocol
 
 /// A key with its value, lent by the keyspace. It is valid until the next change of the keyspace.
 ///

@@ -1,6 +1,6 @@
 // The best candidates for the next evictions.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The best candidates that eviction has sampled but not evicted yet. The pool keeps them for later evictions.
 ///

@@ -1,6 +1,6 @@
 // Checks the invariants of a keyspace, its tables and its values, for tests and fuzzers.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension Keyspace {
     /// Stops the process if an invariant is violated.

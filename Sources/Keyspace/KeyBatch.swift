@@ -1,6 +1,6 @@
 // Keys that the next commands will look up, and the elements that they will look up in the values.
 
-public import Protocol
+public import ApusProtocol
 
 /// Keys that will soon be looked up. `Partitions.prepare` hashes them and prefetches their entries together.
 ///

@@ -1,6 +1,6 @@
 // Hashes and compares keys. Also contains the random number generator for seeds and samples.
 
-public import Protocol
+public import ApusProtocol
 
 /// Hashes bytes by folded multiplication: the two halves of a 128-bit product are combined with XOR.
 ///

@@ -1,7 +1,7 @@
 // The access bits of an entry, for OBJECT and for eviction: the time of the last access or change, or the access
 // frequency.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The meaning of an entry's 24 access bits.
 public enum AccessRecord: Equatable, Sendable {

@@ -9,7 +9,7 @@
 // because all their pending messages point to them; the messages that producers have sent; values in the lazy free
 // list; and values that a snapshot is copying in parts.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Counts of the blocks and keys that defragmentation has examined and moved.
 public struct DefragmentationTally: Equatable, Sendable {

@@ -5,7 +5,7 @@
 // examines each key about once, and one access to a bucket gives several keys. This costs less than drawing random
 // keys, and finds better candidates.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The rule that decides which keys are evicted first.
 public struct EvictionPolicy: Equatable, Sendable {

@@ -1,6 +1,6 @@
 // Sets the expiry of keys, and removes expired keys on access and in the background.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// How a lookup treats an expired key.
 public enum LazyExpiry: Sendable {

@@ -9,7 +9,7 @@
 // code that inserts one lists it, and a command that may change the expiry of fields calls `noteFields`. Hashes in
 // hidden slots are not listed, because their fields must not expire here.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension Keyspace {
     /// The number of visible hashes in a database that have fields with an expiry.

@@ -3,7 +3,7 @@
 // A lent key stays in its table, with an empty value of the same type. So KEYS, SCAN and DBSIZE still see the key. The
 // caller must prevent commands from using the empty value.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension Keyspace {
     /// Moves the value and the expiry of `key` to `borrower`, without copying its elements.

@@ -1,7 +1,7 @@
 // Prefetches what a batch of commands will look up, so that the waits for memory overlap.
 
-internal import CSystem
-internal import Protocol
+internal import ApusProtocol
+internal import CApusSystem
 
 extension Keyspace {
     /// Hashes `keys` and prefetches what their lookups will read: first all buckets, then all entries with matching

@@ -1,7 +1,7 @@
 // Iterates over keys for SCAN, KEYS, the keys of a slot, and a random key. If `lazyExpiry` is `.remove`, an iteration
 // removes the expired keys that it finds.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension Keyspace {
     /// Visits the next keys of a database from `cursor` on, and returns the next cursor. A scan begins with the cursor

@@ -1,6 +1,6 @@
 // Strings: writing them as a whole, and changing them in place.
 
-public import Protocol
+public import ApusProtocol
 
 /// The bytes of a string, lent to be changed. They are valid until the next change of the keyspace.
 @safe

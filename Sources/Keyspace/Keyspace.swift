@@ -1,6 +1,6 @@
 // The keys of one partition: its databases, and the operations that find, change and remove keys.
 
-public import Protocol
+public import ApusProtocol
 
 /// The bytes of a key with their hash and slot.
 ///

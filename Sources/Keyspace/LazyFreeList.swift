@@ -1,7 +1,7 @@
 // Frees removed values in slices. Freeing millions of keys, or a set with millions of members, takes seconds, and no
 // client should wait for it.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The kinds of removals after which a large value is freed in slices and not at once (`lazyfree-lazy-…`).
 public struct LazyFreeing: OptionSet, Sendable {

@@ -1,6 +1,6 @@
 // Iterates over a table that may change between the steps: the cursor of SCAN, plain iteration, and random choice.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension Table {
     /// Calls `body` with the first buckets of the chains that `cursor` stands for. Returns the next cursor, which is 0

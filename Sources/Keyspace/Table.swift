@@ -4,7 +4,7 @@
 // `movedCount` are gone. A key is in exactly one place. If it was in the table before the resize and its old bucket was
 // not moved yet, it is in the old array. Otherwise it is in the new one.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The state that all tables of a keyspace share.
 struct TableEnvironment {

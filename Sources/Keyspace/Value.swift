@@ -1,6 +1,6 @@
 // The types and encodings of values, the blocks of long strings, and how entries are created, overwritten and freed.
 
-public import Protocol
+public import ApusProtocol
 
 /// The type of a value, as TYPE reports it. `Entry` requires at most 16 cases, numbered from 0 without gaps.
 @frozen

@@ -1,7 +1,7 @@
 // Turns the settings of a program into the configuration of a node, by the same rules as the lines of redis.conf.
 
-internal import Configuration
-internal import Server
+internal import ApusConfiguration
+internal import ApusServer
 
 extension ApusConfiguration {
     /// Directives whose value is a list of words, in addition to those that redis.conf also splits inside quotes.

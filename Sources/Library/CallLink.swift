@@ -1,8 +1,8 @@
 // One connection from a program to its node, with the calls that wait for their replies.
 
+internal import ApusProtocol
+internal import ApusServer
 internal import Glibc
-internal import Protocol
-internal import Server
 
 /// Memory: owns its descriptor until `close`. Thread: `calls`.
 final class CallLink {

@@ -1,7 +1,7 @@
 // Takes calls from tasks to the thread that sends them to the node.
 
-internal import Engine
-internal import Server
+internal import ApusEngine
+internal import ApusServer
 internal import Synchronization
 
 /// Thread: any.

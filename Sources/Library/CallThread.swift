@@ -3,8 +3,8 @@
 // A worker serves such a connection like any other. A call gets an idle connection, so that it does not wait behind a
 // slow or paused one. Only many calls at the same time share connections, and blocking commands never do.
 
-internal import Engine
-internal import Server
+internal import ApusEngine
+internal import ApusServer
 
 /// Thread: `calls`, except for `orders`.
 final class CallThread: @unchecked Sendable {

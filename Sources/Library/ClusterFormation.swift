@@ -1,6 +1,6 @@
 // Joins new servers to a cluster, by the commands that an administrator would send.
 
-internal import Protocol
+internal import ApusProtocol
 
 struct ClusterFormation {
     private let cluster: ApusCluster

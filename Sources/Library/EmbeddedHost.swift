@@ -1,7 +1,7 @@
 // The host of a node inside another program. It leaves the process as it is.
 
-internal import Configuration
-internal import Server
+internal import ApusConfiguration
+internal import ApusServer
 
 /// Thread: any.
 final class EmbeddedHost: NodeHost {

@@ -1,9 +1,9 @@
 // Runs one node from its start to the moment at which everything it had is returned.
 
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusServer
 internal import Dispatch
 internal import Glibc
-internal import Server
 internal import Synchronization
 
 /// The node is released at its end, also if the program still has its `ApusServer`. Thread: any.

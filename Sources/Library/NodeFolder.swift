@@ -1,8 +1,8 @@
 // The folder of a node in a program. It takes the place of the working directory, which belongs to the program.
 
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusServer
 internal import Glibc
-internal import Server
 internal import Synchronization
 
 /// Memory: owns the descriptor that locks the folder, until `release`. Thread: any.

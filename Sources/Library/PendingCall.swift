@@ -1,7 +1,7 @@
 // A call on its way to a node, and the rules for the connection that it needs.
 
-internal import Protocol
-internal import Server
+internal import ApusProtocol
+internal import ApusServer
 
 /// Thread: any.
 final class PendingCall: Sendable {

@@ -1,6 +1,6 @@
 // A buffer for received bytes that were not parsed yet.
 
-internal import CSystem
+internal import CApusSystem
 
 /// Received bytes that were not consumed yet, in one block that grows with the data.
 ///

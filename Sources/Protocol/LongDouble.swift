@@ -1,7 +1,7 @@
 // The numbers with which INCRBYFLOAT calculates. Redis uses C's `long double`, which has 80 bits on x86-64 and 128 bits
 // on arm64. Swift has no type of 128 bits, so C does the arithmetic.
 
-internal import CSystem
+internal import CApusSystem
 
 /// A `long double` of C.
 public struct LongDouble: ParsedNumber, ExpressibleByIntegerLiteral {

@@ -1,6 +1,6 @@
 // Writes replies in RESP2 or RESP3 to a buffer.
 
-internal import CSystem
+internal import CApusSystem
 
 /// Output that was not sent or consumed yet: usually replies, but also requests or raw bytes.
 ///

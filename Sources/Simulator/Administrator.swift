@@ -1,7 +1,7 @@
 // Sends random CLUSTER commands to the nodes while faults happen, and repairs the cluster afterwards.
 
-import Cluster
-import Protocol
+import ApusCluster
+import ApusProtocol
 
 /// A simulated administrator. Like redis-cli, it abandons a procedure if a node that it needs is down.
 ///

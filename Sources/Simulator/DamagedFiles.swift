@@ -1,7 +1,7 @@
 // A fuzzer for nodes.conf. A node must either refuse a damaged file, or start from it and run without a crash.
 
-import Cluster
-import Protocol
+import ApusCluster
+import ApusProtocol
 
 /// Mutates files, and runs a node for three seconds from each one that can be parsed.
 public struct DamagedFiles {

@@ -1,7 +1,7 @@
 // A seeded simulation: shards lose their primaries, and no slot may ever be served by two nodes.
 
-public import Cluster
-import Protocol
+public import ApusCluster
+import ApusProtocol
 
 /// A cluster with replicas that repeatedly loses primaries, at random moments.
 ///

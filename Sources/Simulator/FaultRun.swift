@@ -1,7 +1,7 @@
 // A seeded simulation: a cluster forms, suffers random faults, and must recover when they end.
 
-public import Cluster
-import Protocol
+public import ApusCluster
+import ApusProtocol
 
 /// A cluster with random faults and CLUSTER commands, all chosen by a seed.
 public struct FaultRun {

@@ -1,7 +1,7 @@
 // The nodes.conf files of a cluster that exists before the simulation begins.
 
-import Cluster
-import Protocol
+import ApusCluster
+import ApusProtocol
 
 /// A cluster whose primaries have equal shares of the slots and distinct config epochs.
 struct FormedCluster {

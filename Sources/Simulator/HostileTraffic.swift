@@ -1,7 +1,7 @@
 // A fuzzer for the cluster bus. It mutates packets captured from Redis and Valkey, and sends them to a node with the id
 // of an unknown node or of a member.
 
-public import Cluster
+public import ApusCluster
 
 /// Sends random packets to one node, the victim, and checks it after each.
 ///

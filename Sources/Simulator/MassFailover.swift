@@ -1,6 +1,6 @@
 // Measures how fast a cluster recovers when as many primaries die at once as it can survive.
 
-import Cluster
+import ApusCluster
 
 /// A cluster with one replica for each primary, and a node timeout of 15 seconds.
 public struct MassFailover {

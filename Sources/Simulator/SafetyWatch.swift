@@ -1,7 +1,7 @@
 // The safety rules, which must hold at every moment of a simulation. With `keepsHistory`, a node is checked after each
 // event that it handles. Memory and the age of contests are checked at its ticks.
 
-import Cluster
+import ApusCluster
 
 /// Remembers the epochs, slot claims and votes of each node, and reports the first broken rule.
 public struct SafetyWatch {

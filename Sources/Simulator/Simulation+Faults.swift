@@ -1,6 +1,6 @@
 // The faults: processes that crash or are paused, power failures, broken networks and wrong clocks.
 
-import Cluster
+import ApusCluster
 
 extension Simulation {
     // MARK: Processes

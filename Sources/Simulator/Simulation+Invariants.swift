@@ -1,7 +1,7 @@
 // Rules that must hold for the whole cluster when faults have ended. SafetyWatch has the rules that must always hold.
 
-public import Cluster
-import Protocol
+public import ApusCluster
+import ApusProtocol
 
 extension Simulation {
     /// The part of a node's state that all nodes must agree on.

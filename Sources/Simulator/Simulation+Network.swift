@@ -1,7 +1,7 @@
 // The simulated network. Connections behave like TCP: bytes arrive in order or not at all. While the network is broken,
 // bytes are held back and arrive later, as if they were retransmitted.
 
-import Cluster
+import ApusCluster
 
 extension Simulation {
     struct Network {

@@ -5,8 +5,8 @@
 // `Simulation+Network` has the network, `Simulation+Faults` the faults, and `Simulation+Invariants` the checks after
 // recovery.
 
-public import Cluster
-internal import Protocol
+public import ApusCluster
+internal import ApusProtocol
 
 /// Nodes 0 ..< n with the addresses 10.0.0.1 ... and the client port 7000.
 public struct Simulation {

@@ -1,6 +1,6 @@
 // Records a run: a hash that is the same for equal runs, and the last events as text for the report of a failure.
 
-import Cluster
+import ApusCluster
 
 /// A hash of the ticks and network events, and a ring buffer of the last entries.
 struct Trace {

@@ -1,6 +1,6 @@
 // The time inside the simulation: one true time, and the clocks of the nodes, which can be wrong.
 
-import Cluster
+import ApusCluster
 
 /// The true time since the start of the simulation, in microseconds because a packet may take less than a millisecond.
 public struct Moment: Comparable, Hashable, Sendable {

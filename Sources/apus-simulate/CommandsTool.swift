@@ -1,9 +1,9 @@
 // The subcommand `commands`: fuzzes nodes in this process with random calls, which is much faster than over sockets.
 
+import ApusEngine
+import ApusNodeSimulator
+import ApusProtocol
 import ArgumentParser
-import Engine
-import NodeSimulator
-import Protocol
 
 struct CommandsTool: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 // Prints the seed and the last requests when the command fuzzer crashes or hangs.
 
+import ApusProtocol
 import Glibc
-import Protocol
 import Synchronization
 
 /// Stores the fuzzer's latest call for a signal handler. The handler prints with `write` and builds no strings, because

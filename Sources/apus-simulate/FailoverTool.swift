@@ -1,7 +1,7 @@
 // The subcommand `failover`: kills just under half of the primaries of a large cluster, and prints how it recovers.
 
+import ApusSimulator
 import ArgumentParser
-import Simulator
 
 struct FailoverTool: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,10 +1,10 @@
 // The subcommand `fuzz`: feeds nodes mutated bus packets and damaged nodes.conf files, in parallel jobs. It runs far
 // more cases than Tests/ClusterTests.
 
+import ApusCluster
+import ApusProtocol
+import ApusSimulator
 import ArgumentParser
-import Cluster
-import Protocol
-import Simulator
 
 struct FuzzTool: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

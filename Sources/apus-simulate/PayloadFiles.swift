@@ -1,8 +1,8 @@
 // Extracts DUMP payloads from text files, as input for the fuzzer. For example, the sources of the Persistence tests
 // contain values in all RDB formats.
 
+import ApusProtocol
 import Glibc
-import Protocol
 
 enum PayloadFiles {
     /// Returns the decoded bytes of each quoted hexadecimal string in the files of `folder` that has a valid DUMP

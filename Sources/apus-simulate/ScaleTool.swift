@@ -1,9 +1,9 @@
 // Measures a large cluster and prints one line of JSON, from which Tests/scale/plot.py makes tables and plots.
 
+import ApusCluster
+import ApusSimulator
 import ArgumentParser
-import Cluster
 import Glibc
-import Simulator
 
 struct ScaleTool: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,9 +1,9 @@
 // The subcommand `seeds`: runs the cluster simulations with many seeds in parallel. For each failed seed, it prints the
 // last events and the command that repeats the run.
 
+import ApusNodeSimulator
+import ApusSimulator
 import ArgumentParser
-import NodeSimulator
-import Simulator
 
 struct SeedsTool: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

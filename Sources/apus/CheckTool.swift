@@ -1,9 +1,9 @@
 // The tools that check and repair files: `apus check rdb|aof`, also by the names redis-check-rdb and redis-check-aof.
 
+internal import ApusPersistence
+internal import ApusProtocol
+internal import ApusServer
 internal import Glibc
-internal import Persistence
-internal import Protocol
-internal import Server
 
 /// Prints reports in the format of the tools of Redis. The exit code is 0 on success, and 1 otherwise.
 enum CheckTool {

@@ -1,10 +1,10 @@
 // Starts the server: reads the command line and the configuration, and reports mistakes in them.
 
-internal import CProcess
-internal import CSystem
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusServer
+internal import CApusProcess
+internal import CApusSystem
 internal import Glibc
-internal import Server
 
 /// Starts the server with the command line of redis-server.
 enum Launch {

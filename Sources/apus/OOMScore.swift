@@ -1,8 +1,8 @@
 // Tells the kernel how readily it may kill the process when memory runs out (`oom-score-adj`).
 
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusServer
 internal import Glibc
-internal import Server
 internal import Synchronization
 
 /// Keeps /proc/self/oom_score_adj consistent with the configuration and the node's role. Thread: any.

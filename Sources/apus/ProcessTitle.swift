@@ -1,9 +1,9 @@
 // Changes the title that `ps` shows, by overwriting the program's arguments in memory.
 
-internal import CProcess
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusServer
+internal import CApusProcess
 internal import Glibc
-internal import Server
 
 /// The memory that /proc/PID/cmdline shows: the arguments, followed by the original environment.
 ///

@@ -1,10 +1,10 @@
 // The process around the node of `apus server`: its signals, PID file, title, limits, working directory and exit code.
 
-internal import CProcess
-internal import CSystem
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusServer
+internal import CApusProcess
+internal import CApusSystem
 internal import Glibc
-internal import Server
 internal import Synchronization
 
 /// Thread: any.

@@ -1,9 +1,9 @@
 // Writes the stack trace of a worker that is stuck for longer than `watchdog-period`.
 
-internal import CProcess
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusServer
+internal import CApusProcess
 internal import Glibc
-internal import Server
 internal import Synchronization
 
 /// Thread: any. The checks run on the thread `watchdog`, which exists only while there is a period.

@@ -1,8 +1,8 @@
 // Tells the service manager when the server is ready and when it ends (`supervised`).
 
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusServer
 internal import Glibc
-internal import Server
 
 struct Supervisor {
     /// The service manager that was asked for and is present. Never `auto`.

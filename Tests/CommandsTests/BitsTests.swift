@@ -1,10 +1,10 @@
 // Tests the bit operations against loops over single bits, and the integer types and overflow rules of BITFIELD.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Commands
-@testable import Keyspace
+@testable import ApusCommands
+@testable import ApusKeyspace
 
 @Suite struct `Bits of a string` {
     /// Returns the bits one by one.

@@ -1,9 +1,9 @@
 // Tests what follows from a command's declaration: hidden arguments in logs, and hidden subcommands.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `Secret arguments` {
     private func covered(_ secrets: Secrets, _ words: String...) -> [Bool] {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `An extreme value` {
     /// Results of Redis 7.0.15 and Valkey 9.1.2.

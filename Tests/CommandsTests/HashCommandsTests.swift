@@ -3,7 +3,7 @@
 
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `Fields of hashes` {
     /// The clock starts at 1,000,000 Unix milliseconds.

@@ -1,10 +1,10 @@
 // Tests keys that have expired but are hidden instead of deleted, as during CLIENT PAUSE. A write must replace such a
 // key, not add a second entry with the same name.
 
-import Keyspace
+import ApusKeyspace
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `A hidden key` {
     @Test(arguments: [

@@ -1,9 +1,9 @@
 // Tests how the cursor of SCAN is parsed, and how it advances through the partitions.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `A cursor` {
     /// Results of Redis 7.0.15, which reads cursors with strtoul.

@@ -1,9 +1,9 @@
 // Tests SORT: its order against Swift's `sorted`, its patterns, and its errors, whose texts are those of Valkey 9.1.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `SORT` {
     private func array(_ elements: [[UInt8]]) -> String {

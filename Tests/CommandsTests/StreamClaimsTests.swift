@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 /// A simple model of a group of the stream `s`. The number n stands for the entry n-0.
 private struct Model {

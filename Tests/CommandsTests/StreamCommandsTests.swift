@@ -1,9 +1,9 @@
 // Tests the commands for streams without a server: reported changes, ids, claims, and random arguments.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `Stream commands` {
     /// A reported change aborts a transaction that watches the key.

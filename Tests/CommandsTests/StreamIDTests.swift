@@ -1,7 +1,7 @@
 // Tests the reading and writing of stream ids.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
 @Suite struct `The id of an entry` {

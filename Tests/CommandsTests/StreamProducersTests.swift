@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `Messages of producers` {
     private let subject = Subject()

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `Released entries` {
     /// Two entries have been pending with the consumer c since the time 1,000,000. The time is now half a second later.

@@ -1,9 +1,9 @@
 // Tests the commands for strings and keys without a server: LCS, expiry, reported changes, and several partitions.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `The longest common subsequence` {
     /// Returns the length of the longest common subsequence by trying all of them.

@@ -1,9 +1,9 @@
 // Runs commands without a server for the tests. All partitions are locked, and the test controls the time.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 
-@testable import Commands
+@testable import ApusCommands
 
 /// Runs commands like a worker that has locked all partitions.
 final class Subject: CallHost {

@@ -3,7 +3,7 @@
 
 import Testing
 
-@testable import Commands
+@testable import ApusCommands
 
 @Suite struct `The syntax of a command` {
     private func shown(_ syntax: String) -> String {

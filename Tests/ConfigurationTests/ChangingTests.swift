@@ -1,6 +1,6 @@
 // Tests CONFIG SET and CONFIG GET.
 
-import Configuration
+import ApusConfiguration
 import Testing
 
 @Suite struct `CONFIG SET` {

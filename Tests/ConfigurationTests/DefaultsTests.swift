@@ -1,6 +1,6 @@
 // Tests the default values and the names of directives.
 
-import Configuration
+import ApusConfiguration
 import Testing
 
 @Suite struct `The defaults` {

@@ -1,6 +1,6 @@
 // Tests how the server's command line becomes lines of a configuration file.
 
-import Configuration
+import ApusConfiguration
 import Testing
 
 @Suite struct `A command line` {

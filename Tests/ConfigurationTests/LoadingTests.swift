@@ -1,6 +1,6 @@
 // Tests the loading of configuration files.
 
-import Configuration
+import ApusConfiguration
 import Testing
 
 @Suite struct `A configuration file` {

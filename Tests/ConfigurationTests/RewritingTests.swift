@@ -1,6 +1,6 @@
 // Tests CONFIG REWRITE, and the loading and rewriting of random files.
 
-import Configuration
+import ApusConfiguration
 import Testing
 
 @Suite struct `CONFIG REWRITE` {

@@ -1,6 +1,6 @@
 // Configuration files in the forms that editors save, and spread over several files.
 
-import Configuration
+import ApusConfiguration
 import Testing
 
 private func utf16(_ text: String, littleEndian: Bool) -> [UInt8] {

@@ -1,6 +1,6 @@
 // Helpers for the tests of the configuration: text as bytes, and files in a dictionary.
 
-import Configuration
+import ApusConfiguration
 
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }

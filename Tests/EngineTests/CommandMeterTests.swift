@@ -1,9 +1,9 @@
 // Tests how a worker times and counts its commands.
 
-import Configuration
+import ApusConfiguration
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `A command meter` {
     /// Its counter stands at 600, and a tick is a microsecond.

@@ -1,13 +1,13 @@
 // Tests workers on several threads that use the same keys.
 
+import ApusKeyspace
+import ApusNodeSimulator
+import ApusProtocol
 import Foundation
-import Keyspace
-import NodeSimulator
-import Protocol
 import Synchronization
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `Workers that share keys` {
     /// Calls `body` concurrently, once for each worker, and waits for all calls.

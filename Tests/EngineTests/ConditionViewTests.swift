@@ -1,9 +1,9 @@
 // Tests which rule decides about a command when several conditions hold at once.
 
-import Commands
+import ApusCommands
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `The verdict on a command` {
     enum State: Sendable {

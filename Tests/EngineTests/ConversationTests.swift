@@ -1,15 +1,15 @@
 // Tests how clients affect each other on one or several workers: transactions, WATCH, blocking commands, locked
 // partitions and output buffer limits. Also tests SCAN across partitions.
 
-import Commands
-import Configuration
-import Keyspace
-import NodeSimulator
-import Protocol
+import ApusCommands
+import ApusConfiguration
+import ApusKeyspace
+import ApusNodeSimulator
+import ApusProtocol
 import Synchronization
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `A transaction` {
     @Test(arguments: [1, 2, 4])

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `A heap of deadlines` {
     private final class Member: Timed {

@@ -1,12 +1,12 @@
 // Tests that commands report all their changes: a copy that runs only the reported changes must have the same data.
 
-import Commands
-import NodeSimulator
-import Protocol
+import ApusCommands
+import ApusNodeSimulator
+import ApusProtocol
 import Testing
 
-@testable import Engine
-@testable import Keyspace
+@testable import ApusEngine
+@testable import ApusKeyspace
 
 /// Command sequences. Each write command of `TestNode` changes something in at least one of them. `2:` starts a line of
 /// a second client, which may block. `+5` advances the time by 5 ms. `<a>` stands for the reply to DUMP for the key

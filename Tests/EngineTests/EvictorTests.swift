@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `An evictor` {
     @Test func `lets partitions take turns, and skips none for a preferred one`() {

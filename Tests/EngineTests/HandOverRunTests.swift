@@ -1,7 +1,7 @@
 // Tests that the simulator finds the faults of hand-overs by the rules of Redis, and none when a majority decides.
 
-import NodeSimulator
-import Simulator
+import ApusNodeSimulator
+import ApusSimulator
 import Testing
 
 private struct Fault: CustomTestStringConvertible, Sendable {

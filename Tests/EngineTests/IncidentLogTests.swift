@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `An incident log` {
     private func entry(_ number: Int64) -> CommandLog.Entry {

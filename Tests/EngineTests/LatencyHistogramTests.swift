@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `A latency histogram` {
     @Test func `knows percentiles with a precision of one sixteenth`() {

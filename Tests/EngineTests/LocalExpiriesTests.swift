@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `Local expiries` {
     @Test func `keep only the last time of each key`() {

@@ -1,12 +1,12 @@
 // Tests commands that take long and therefore leave their worker: their replies, and their effects on other clients.
 
-import Commands
-import Keyspace
-import NodeSimulator
-import Protocol
+import ApusCommands
+import ApusKeyspace
+import ApusNodeSimulator
+import ApusProtocol
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 /// The smallest number of visited elements that makes a command count as long.
 private let count = Call.longVisit + 1

@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `A mailbox` {
     @Test func `delivers every message, and those of each sender in order`() {

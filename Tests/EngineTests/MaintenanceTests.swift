@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `The maintenance of a worker` {
     @Test func `resets its figures, but keeps its work`() {

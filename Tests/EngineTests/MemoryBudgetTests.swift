@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `The memory budget` {
     @Test func `is unlimited without maxmemory`() {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `A partition gate` {
     private func session() -> Session { Session(id: 1, worker: 0, now: 0) }

@@ -1,11 +1,11 @@
 // Tests publish/subscribe without sockets: delivery, cleanup after a disconnect, patterns, and keyspace notifications.
 
-import Configuration
-import NodeSimulator
-import Protocol
+import ApusConfiguration
+import ApusNodeSimulator
+import ApusProtocol
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `Publish/subscribe` {
     @Test(arguments: [1, 4])

@@ -1,7 +1,7 @@
 // Tests random commands with extreme arguments. `apus-simulate commands` runs the same calls, but its release build
 // lacks the assertions of the test build, such as the bounds checks of `Bytes`.
 
-import NodeSimulator
+import ApusNodeSimulator
 import Testing
 
 @Suite struct `Random calls` {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `The frame of a run` {
     private let session = Session(id: 1, worker: 0, now: 0)

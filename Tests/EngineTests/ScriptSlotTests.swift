@@ -1,10 +1,10 @@
 // Tests the state that a worker keeps for its script.
 
-import NodeSimulator
-import Protocol
+import ApusNodeSimulator
+import ApusProtocol
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `A script slot` {
     @Test func `creates only one runner`() {

@@ -1,8 +1,8 @@
 // Tests scripts together with other sessions: watches, blocked commands, long commands, and slow scripts.
 
-import Configuration
-import Engine
-import NodeSimulator
+import ApusConfiguration
+import ApusEngine
+import ApusNodeSimulator
 import Testing
 
 /// Each test runs in its own process, because adding the script commands to a command table renumbers the commands that

@@ -1,9 +1,9 @@
 // Tests when a worker looks for lost shard channels.
 
-import Cluster
+import ApusCluster
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `The check of shard channels` {
     @Test func `runs once for each new slot map`() {

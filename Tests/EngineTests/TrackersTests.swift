@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `The trackers of a worker` {
     @Test func `contain a session only while it tracks`() {

@@ -1,10 +1,10 @@
 // Tests client tracking without connections: which clients are told about a change, and what is forgotten.
 
-import Configuration
-import NodeSimulator
+import ApusConfiguration
+import ApusNodeSimulator
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `Client tracking` {
     /// Returns a RESP3 client with tracking on. Tracking is set directly, because CLIENT TRACKING is part of `Server`.

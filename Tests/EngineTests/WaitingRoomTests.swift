@@ -1,9 +1,9 @@
 // Tests the order in which waiting sessions and deadlines leave a worker's waiting room.
 
-import NodeSimulator
+import ApusNodeSimulator
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `A waiting room` {
     private let node = TestNode()

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `A worker's clock` {
     @Test func `keeps the distance of a deadline when the system's clock was set`() {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Engine
+@testable import ApusEngine
 
 @Suite struct `The obstacles of a worker` {
     @Test func `keep the bits of other features when the conditions change`() {

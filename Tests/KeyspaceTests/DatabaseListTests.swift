@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `Among many databases` {
     private let keyspace = Keyspace.standalone(databases: 1000)

@@ -1,9 +1,9 @@
 // Tests that defragmentation moves blocks without changing values, and that it frees memory.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct Defragmenting {
     @Test(arguments: [false, true])

@@ -1,9 +1,9 @@
 // Tests the hash table that stores large hashes and sets, against a dictionary.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// An `ElementTable` with its own allocator. The methods take arrays instead of `Bytes`.
 private final class OwnedTable {

@@ -1,9 +1,9 @@
 // Tests the memory layout of entries.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct Entries {
     @Test func `have types and encodings that are numbered without gaps`() {

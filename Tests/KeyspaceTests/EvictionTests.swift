@@ -1,9 +1,9 @@
 // Tests which keys are evicted under each policy.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// Returns a keyspace with `count` keys. Each key is a second newer than the one before. Every third key has an expiry,
 /// and newer keys expire later.

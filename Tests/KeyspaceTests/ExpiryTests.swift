@@ -1,9 +1,9 @@
 // Tests when keys expire, and how expired keys are found and removed.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `A key with expiry` {
     @Test func `exists until the last millisecond of its lifetime`() {

@@ -1,9 +1,9 @@
 // Tests that large values are freed in slices (steps of bounded work), and that all memory is freed in the end.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `Lazily freed values` {
     @Test(arguments: LargeValue.allCases)

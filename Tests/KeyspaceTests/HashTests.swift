@@ -1,9 +1,9 @@
 // Tests hashes and the expiry of their fields against a dictionary.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 private struct Run {
     let keyspace = Keyspace.standalone()

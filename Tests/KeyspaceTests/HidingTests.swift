@@ -1,9 +1,9 @@
 // Tests slots that are hidden during an import: counts, scans, active expiry and eviction skip their keys.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `A hidden slot` {
     /// Both keys are in slot 3443.

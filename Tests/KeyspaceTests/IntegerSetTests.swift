@@ -1,9 +1,9 @@
 // Tests the sorted array that stores small sets of integers, including its bytes in Redis's format.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// An `IntegerSet` with its own allocator.
 private final class OwnedIntegers {

@@ -1,9 +1,9 @@
 // Tests that prefetching a `KeyBatch` gives each key the same hash and slot as a single lookup does.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `A batch of keys` {
     /// Adds a string, and a small and a large hash, set and sorted set.

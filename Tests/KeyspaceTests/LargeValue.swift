@@ -1,8 +1,8 @@
 // Creates large collections for the tests of lazy freeing and defragmentation.
 
-import Protocol
+import ApusProtocol
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// The kinds of collections that consist of several allocations when they are large.
 enum LargeValue: CaseIterable {

@@ -1,10 +1,10 @@
 // Tests the listpacks of lists against an array. For fast access by index, large ones store marks: the offset of every
 // 64th element.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// A listpack of a list, and an array with its expected content.
 private final class ModelledListpack {

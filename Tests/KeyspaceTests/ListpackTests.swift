@@ -1,10 +1,10 @@
 // Tests listpacks against bytes from Redis and against an array. The full form is the format of Redis. The bare form
 // omits the length after each element, and the end byte.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// A listpack with its own allocator. The methods take strings instead of `Bytes`.
 private final class OwnedListpack {

@@ -1,9 +1,9 @@
 // Tests lists against an array, with several node sizes and compression depths.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// The limits of a keyspace for the lists of a test.
 struct ListShape: CustomTestStringConvertible, Sendable {

@@ -1,10 +1,10 @@
 // Tests the allocator: its size classes, its blocks, and the pages that it returns to the kernel.
 
-import CSystem
-import Protocol
+import ApusProtocol
+import CApusSystem
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct SizeClasses {
     @Test func `are multiples of 8, then sixteen per doubling, and those of jemalloc for large blocks`() {

@@ -1,9 +1,9 @@
 // Tests a keyspace against a dictionary with random operations, and checks its invariants.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// The expected content of a database.
 private struct Model {

@@ -1,9 +1,9 @@
 // Tests entries that are moved or copied to another key, and the access times of keys.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `A detached entry` {
     private let values = ["12", "short", String(repeating: "x", count: 900), String(repeating: "y", count: 100_000)]

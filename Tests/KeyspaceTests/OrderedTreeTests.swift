@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// A tree of integers.
 private enum Numbers: TreeContent {

@@ -1,9 +1,9 @@
 // Tests SCAN's cursor while tables are resized, and the choice of random keys.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `A scan` {
     private func name(_ number: Int) -> String { "key:\(number)" }

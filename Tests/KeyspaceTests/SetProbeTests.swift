@@ -1,9 +1,9 @@
 // Tests the repeated membership checks of SINTER and similar commands.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `A probe of a set` {
     /// The arguments are the number of generated members, and their pattern, in which `%` stands for a number.

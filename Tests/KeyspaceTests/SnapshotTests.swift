@@ -1,9 +1,9 @@
 // Tests incremental snapshots with random changes between their steps: a snapshot must equal the data at its start.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// The elements of each key, by database and key. Elements without an order are sorted.
 private typealias Contents = [String: [String]]

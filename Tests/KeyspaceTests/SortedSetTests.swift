@@ -1,9 +1,9 @@
 // Tests sorted sets against a dictionary of scores.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// A member of the model, with the order of a sorted set.
 private struct Scored: Comparable {

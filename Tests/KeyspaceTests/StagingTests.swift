@@ -1,9 +1,9 @@
 // Tests staged databases, which are loaded beside the live databases and stay invisible until they replace them.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `Staged databases` {
     /// Stores strings and hashes. Some have an expiry, or fields with one.

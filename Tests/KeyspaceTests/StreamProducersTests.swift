@@ -1,9 +1,9 @@
 // Tests how a stream remembers the messages of its producers, to detect repetitions.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// A message of the model.
 private struct Sent: Equatable {

@@ -1,9 +1,9 @@
 // Tests streams and their consumer groups against arrays and dictionaries.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 /// An entry of the model.
 private struct Record: Equatable {

@@ -1,9 +1,9 @@
 // Tests strings that are changed in place, and the hash function of keys.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `A string` {
     private func encoding(of name: String, in keyspace: Keyspace) -> String? {

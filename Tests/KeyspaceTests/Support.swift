@@ -1,8 +1,8 @@
 // Helpers for the tests of the keyspace: keyspaces with a fixed seed, and access with strings and arrays.
 
-import Protocol
+import ApusProtocol
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 extension Keyspace {
     static func standalone(databases: Int = 2) -> Keyspace {

@@ -1,9 +1,9 @@
 // Tests the hash table of keys: its size, its resizes, and its chained buckets.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Keyspace
+@testable import ApusKeyspace
 
 @Suite struct `A table` {
     @Test func `needs 64 bytes, and allocates nothing while it is empty`() {

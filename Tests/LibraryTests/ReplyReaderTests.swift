@@ -1,6 +1,6 @@
 // Tests the reader of replies with whole, split and damaged input.
 
-import Cluster
+import ApusCluster
 import Testing
 
 @testable import Apus

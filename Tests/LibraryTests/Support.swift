@@ -1,7 +1,7 @@
 // What the tests of the library share: servers that always stop, folders, waiting, and a view of the process.
 
 import Apus
-import CSystem
+import CApusSystem
 import Foundation
 import Synchronization
 import Testing

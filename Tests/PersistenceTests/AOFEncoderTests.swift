@@ -1,10 +1,10 @@
 // Tests the writing of append-only files: commands, timestamps and blocks, and the base file without RDB.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 @Suite struct `The encoder of append-only files` {
     @Test func `selects databases where they change`() throws {

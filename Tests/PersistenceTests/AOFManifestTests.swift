@@ -1,9 +1,9 @@
 // Tests the parsing and writing of the manifest of the append-only file.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 private func parsed(_ text: String) throws(AOFManifestError) -> AOFManifest {
     try Array(text.utf8).withBytes { (text) throws(AOFManifestError) in try AOFManifest(parsing: text) }

@@ -1,9 +1,9 @@
 // Tests the reading of append-only files: whole, incomplete and damaged ones, in pieces of any size.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// A command in RESP, from words with spaces between them.
 func command(_ text: String) -> [UInt8] {

@@ -1,9 +1,9 @@
 // Tests the reports of the tools that check RDB files and append-only files.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// The expected lines are those of redis-check-rdb 7.0.15 for the same files.
 @Suite struct `The check of an RDB file` {

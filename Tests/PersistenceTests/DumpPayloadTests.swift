@@ -1,10 +1,10 @@
 // Tests the payloads of DUMP and RESTORE: their footer, their strings, and the errors in invalid ones.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// Returns the string in `payload`.
 private func decode(_ payload: [UInt8]) throws(DumpError) -> [UInt8] {

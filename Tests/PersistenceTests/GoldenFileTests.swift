@@ -1,10 +1,10 @@
 // Tests the reading of RDB files that real servers have written.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 @Suite struct `An RDB file of a real server` {
     /// The items that all servers have saved.

@@ -1,10 +1,10 @@
 // Tests hashes in DUMP payloads.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// Returns the fields of the hash in `payload`, sorted, with their values and expiries, and its encoding.
 private func decode(_ payload: [UInt8]) throws(DumpError) -> (fields: [String], encoding: String) {

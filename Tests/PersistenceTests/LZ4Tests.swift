@@ -1,9 +1,9 @@
 // Tests the reading of LZ4 frames.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// The content of a frame that arrives in pieces.
 private func content(of frame: [UInt8], pieces: Int = .max) throws(LZ4Error) -> (content: [UInt8], isAtEnd: Bool) {

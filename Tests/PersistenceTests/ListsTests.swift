@@ -1,10 +1,10 @@
 // Tests lists in DUMP payloads.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// Returns the elements of the list in `payload`.
 private func decode(_ payload: [UInt8]) throws(DumpError) -> [String] {

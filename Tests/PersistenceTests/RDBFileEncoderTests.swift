@@ -1,10 +1,10 @@
 // Tests the writing of RDB files.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// Loads the keys of `file` into a new keyspace.
 func loaded(_ file: [UInt8]) throws -> Keyspace {

@@ -1,10 +1,10 @@
 // Tests the reading of RDB files: their items, errors, and the memory that a reader needs.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// Reads a file that arrives in pieces.
 func items(

@@ -1,10 +1,10 @@
 // Tests sets in DUMP payloads.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// Returns the members of the set in `payload`, sorted, and its encoding.
 private func decode(_ payload: [UInt8]) throws(DumpError) -> (elements: [String], encoding: String) {

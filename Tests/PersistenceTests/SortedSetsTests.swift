@@ -1,10 +1,10 @@
 // Tests sorted sets in DUMP payloads.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 /// Returns the members of the sorted set in `payload`, with their scores.
 private func decode(_ payload: [UInt8]) throws(DumpError) -> [String] {

@@ -1,10 +1,10 @@
 // Tests streams in DUMP payloads, with their groups and consumers.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Persistence
+@testable import ApusPersistence
 
 private func number(_ value: Int64?) -> String { value.map(String.init) ?? "?" }
 

@@ -1,9 +1,9 @@
 // Helpers for the persistence tests: hexadecimal text, DUMP payloads, a stand-in for a file, and random damage.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 
-@testable import Persistence
+@testable import ApusPersistence
 
 func bytes(hex: String) -> [UInt8] {
     let digits = hex.utf8.compactMap { hexDigit($0) }

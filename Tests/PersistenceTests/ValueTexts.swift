@@ -1,7 +1,7 @@
 // Values as texts, so that a test can show what a file contains.
 
-import Keyspace
-import Protocol
+import ApusKeyspace
+import ApusProtocol
 
 /// The value of `entry` as text, with spaces between the elements of a collection. Long strings are shortened.
 func valueText(of entry: Entry, in keyspace: Keyspace) -> String {

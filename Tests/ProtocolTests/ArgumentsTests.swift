@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Protocol
+@testable import ApusProtocol
 
 @Suite struct `Arguments` {
     @Test func `do not change while their vector grows`() {

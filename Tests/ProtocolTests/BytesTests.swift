@@ -1,6 +1,6 @@
 // Tests the loads of borrowed bytes at and beyond their bounds.
 
-import Protocol
+import ApusProtocol
 import Testing
 
 @Suite struct `The loads of borrowed bytes` {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Protocol
+@testable import ApusProtocol
 
 @Suite struct CRC64s {
     @Test(arguments: [("123456789", 0xE9C6_D914_C4B8_D9CA), ("", 0), ("\0", 0), ("a", 0x5FB3_5402_5B27_7B14)])

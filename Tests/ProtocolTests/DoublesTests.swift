@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Protocol
+@testable import ApusProtocol
 
 private func parse(_ text: String) -> Double? { Array(text.utf8).withBytes { parseDouble($0) } }
 private func parseLong(_ text: String) -> LongDouble? { Array(text.utf8).withBytes { parseLongDouble($0) } }

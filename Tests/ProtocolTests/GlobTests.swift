@@ -1,6 +1,6 @@
 // Tests the patterns of KEYS, SCAN and CONFIG GET.
 
-import Protocol
+import ApusProtocol
 import Testing
 
 @Suite struct `A glob pattern` {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Protocol
+@testable import ApusProtocol
 
 @Suite struct `Hash slots` {
     @Test(arguments: [

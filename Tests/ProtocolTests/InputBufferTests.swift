@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Protocol
+@testable import ApusProtocol
 
 @Suite struct `An input buffer` {
     @Test func `returns appended bytes in order, and accepts empty input`() {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Protocol
+@testable import ApusProtocol
 
 private func parse(_ text: String) -> Int64? { Array(text.utf8).withBytes { parseInteger($0) } }
 

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Protocol
+@testable import ApusProtocol
 
 private func written(version: UInt8, _ write: (ReplyBuffer) -> Void) -> String {
     let buffer = ReplyBuffer(capacity: 64)

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Protocol
+@testable import ApusProtocol
 
 /// The input of a connection. Bytes arrive in pieces, and complete requests are removed.
 private final class Connection {

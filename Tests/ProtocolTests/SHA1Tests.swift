@@ -1,6 +1,6 @@
 // Tests SHA-1 with the empty message and two examples of FIPS 180.
 
-import Protocol
+import ApusProtocol
 import Testing
 
 @Suite struct `SHA-1` {

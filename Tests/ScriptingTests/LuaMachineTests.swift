@@ -1,9 +1,9 @@
 // Tests both sources of Lua's memory. Servers on arm64 use LuaJIT's own heap.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Scripting
+@testable import ApusScripting
 
 @Suite struct `A Lua machine` {
     @Test(arguments: [false, true])

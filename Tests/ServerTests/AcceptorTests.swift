@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `An acceptor` {
     @Test func `pauses each socket on its own`() {

@@ -1,9 +1,9 @@
 // Tests the order in which a worker takes its pending work.
 
-import Engine
+import ApusEngine
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `An agenda` {
     private let inbox = Mailbox<Message> {}

@@ -1,9 +1,9 @@
 // Tests when publishers wait for the cluster bus, and when the bus waits for the workers.
 
-import Cluster
+import ApusCluster
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `The flow of the bus` {
     private let link = LinkID(rawValue: 1)

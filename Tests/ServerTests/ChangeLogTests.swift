@@ -1,13 +1,13 @@
 // Tests that a replica never gets bytes of a new history under the old replication ID.
 
-import Commands
-import Configuration
-import Engine
-import Keyspace
-import Protocol
+import ApusCommands
+import ApusConfiguration
+import ApusEngine
+import ApusKeyspace
+import ApusProtocol
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 private let oldID = String(repeating: "a", count: 40)
 private let newID = String(repeating: "b", count: 40)

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `The role of a client` {
     @Test func `keeps the options of a replica`() {

@@ -1,9 +1,9 @@
 // Tests how a worker lists, counts and frees its clients.
 
-import Engine
+import ApusEngine
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A client table` {
     @Test func `forgets a closed client and its subscription at once`() {

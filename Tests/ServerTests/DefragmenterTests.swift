@@ -1,9 +1,9 @@
 // Tests when a worker defragments, how much of its time it uses, and how it divides this time into slices.
 
-import Configuration
+import ApusConfiguration
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 private let millisecond: Int64 = 1_000_000
 private let second: Int64 = 1_000_000_000

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A divergence` {
     @Test func `keeps the offset of the first failure until a snapshot`() {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A rate` {
     @Test func `is the mean of the last sixteen samples`() {

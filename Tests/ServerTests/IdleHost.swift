@@ -1,8 +1,8 @@
 // A host for nodes that tests create without starting them.
 
-import Configuration
+import ApusConfiguration
 
-@testable import Server
+@testable import ApusServer
 
 struct IdleHost: NodeHost {
     let supervision = Supervision.no

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A log throttle` {
     @Test func `begins to count again in each second`() {

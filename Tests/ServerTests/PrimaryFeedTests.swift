@@ -1,9 +1,9 @@
 // Tests what a worker remembers about its primary.
 
-import Cluster
+import ApusCluster
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A primary feed` {
     @Test func `keeps a new connection when the former one closes`() {

@@ -1,9 +1,9 @@
 // Tests which clients get messages with a batch, and how long a worker pauses after it.
 
-import Engine
+import ApusEngine
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A push batch` {
     @Test func `has each client once, and takes it again after its turn`() {

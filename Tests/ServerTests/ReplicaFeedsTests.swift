@@ -1,9 +1,9 @@
 // Tests when a worker has changes to send to its replicas.
 
-import Engine
+import ApusEngine
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `Replica feeds` {
     @Test func `list a replica once`() {

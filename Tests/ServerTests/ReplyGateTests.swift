@@ -1,9 +1,9 @@
 // Tests when held replies may leave.
 
-import Engine
+import ApusEngine
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A reply gate` {
     /// Client 1 waits for the disk and for replicas, and client 2 only for the disk.

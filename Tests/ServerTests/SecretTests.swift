@@ -1,10 +1,10 @@
 // Tests the protocol of `cluster-secret`, and the change from one secret to another.
 
-import Cluster
-import Configuration
+import ApusCluster
+import ApusConfiguration
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 private let (red, blue, green) = (Array("red secret".utf8), Array("blue secret".utf8), Array("green secret".utf8))
 

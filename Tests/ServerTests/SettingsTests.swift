@@ -1,10 +1,10 @@
 // Tests that directives reach the parts of the server that have their own settings.
 
-import Cluster
-import Configuration
+import ApusCluster
+import ApusConfiguration
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 private func configuration(_ settings: [String: String]) throws -> Configuration {
     var configuration = Configuration()

@@ -1,9 +1,9 @@
 // Tests how a replica divides the replication stream into parts that it applies as a whole, such as transactions.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `The primary's stream` {
     private func command(_ words: String...) -> [UInt8] { ChangeGroup.command(words) }

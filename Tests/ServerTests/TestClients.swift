@@ -1,10 +1,10 @@
 // Clients for tests of the types that list them. Nothing is read from them or sent to them.
 
-import Cluster
-import Engine
+import ApusCluster
+import ApusEngine
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 func makeClient(_ id: Int64 = 1, role: Client.Role = .ordinary) -> Client {
     let address = SocketAddress(host: "127.0.0.1", port: 1)

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A traffic meter` {
     @Test func `counts bytes and system calls`() {

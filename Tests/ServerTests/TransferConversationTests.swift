@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A transfer's conversation` {
     private static let now: Int64 = 1_000_000

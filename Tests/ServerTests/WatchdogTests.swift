@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Server
+@testable import ApusServer
 
 @Suite struct `A watchdog` {
     private let pulses = [Pulse(), Pulse()]

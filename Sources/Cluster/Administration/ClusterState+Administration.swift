@@ -1,6 +1,6 @@
 // CLUSTER commands about nodes, epochs and roles. `ClusterState+SlotAdministration.swift` has the commands about slots.
 
-import Protocol
+import ApusProtocol
 
 extension ClusterState {
     public enum EpochBump: Equatable, Sendable {

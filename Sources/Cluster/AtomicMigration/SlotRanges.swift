@@ -1,6 +1,6 @@
 // Ranges of slots as CLUSTER MIGRATESLOTS and SYNCSLOTS name them.
 
-import Protocol
+import ApusProtocol
 
 /// The slots of one migration, in the ranges that the administrator has chosen.
 public struct SlotRanges: Equatable, Sendable, CustomStringConvertible {

@@ -1,6 +1,6 @@
 // The slots that are being moved with CLUSTER SETSLOT, as a primary tells them to a replica.
 
-import Protocol
+import ApusProtocol
 
 /// Each slot with the node at the other end of its move.
 public struct OpenSlots: Equatable, Sendable {

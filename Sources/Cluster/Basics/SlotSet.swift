@@ -1,7 +1,7 @@
 // A set of hash slots. Full packet headers contain one as a bitmap of 2048 bytes. Operations work on 64 slots at a
 // time.
 
-import Protocol
+import ApusProtocol
 
 /// A set of hash slots. A slot is an `Int` in `0 ..< slotCount`.
 ///

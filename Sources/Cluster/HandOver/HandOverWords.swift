@@ -6,7 +6,7 @@
 //     position   <standing>:<history>:<epoch>:<offset>
 //     terms      <epoch> <reason> <shard> :<known epoch>:… :<declined name>:… [<transfer>]…
 
-import Protocol
+import ApusProtocol
 
 extension SlotSet {
     var word: String { ranges.map(SlotSet.text(of:)).joined(separator: ",") }

@@ -1,6 +1,6 @@
 // Decides whether a MEET is accepted. Only an administrator joins two clusters, and only by force if that deletes keys.
 
-import Protocol
+import ApusProtocol
 
 extension ClusterState {
     /// Applies a MEET. From a stranger, it begins a handshake in the other direction, unless it is refused. A member

@@ -3,7 +3,7 @@
 // Like these servers, it accepts any white space between fields, ignores the rest of a line after a zero byte, and does
 // not check the fields that mean nothing after a restart.
 
-import Protocol
+import ApusProtocol
 
 extension NodesConfiguration {
     /// - Parameter busUsesTLS: whether the port in a file of Redis 7.0 is the one for TLS. The file does not say.

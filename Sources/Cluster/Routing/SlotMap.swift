@@ -1,7 +1,7 @@
 // The part of the cluster state that threads need to serve clients. A map is immutable, so each change publishes a new
 // map.
 
-import Protocol
+import ApusProtocol
 
 /// The owners of all slots and the cluster state at one moment.
 ///

@@ -1,6 +1,6 @@
 // The hash and the changes of the topology, which is what clients need to find keys: slots, addresses and replicas.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension ClusterState {
     /// A number that is equal on all nodes that agree about slots, addresses and replicas.

@@ -1,6 +1,6 @@
 // Checks whether this node may serve clients.
 
-import Protocol
+import ApusProtocol
 
 extension ClusterState {
     /// The cluster state that CLUSTER INFO shows.

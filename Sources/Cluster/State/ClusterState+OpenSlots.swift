@@ -3,7 +3,7 @@
 // Replicas get CLUSTER SETSLOT in the replication stream, and all open slots in or after a snapshot. They learn the owner of
 // a slot only from the bus, because voters compare the claim of a candidate with that of its primary.
 
-import Protocol
+import ApusProtocol
 
 extension ClusterState {
     /// Applies a CLUSTER SETSLOT that the primary has run.

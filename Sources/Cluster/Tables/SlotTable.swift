@@ -1,6 +1,6 @@
 // The owner of each slot, and the slots that are being moved.
 
-import Protocol
+import ApusProtocol
 
 /// The owners by slot. Each node also has a bitmap of its slots, and `ClusterState.setOwner` changes both.
 ///

@@ -1,6 +1,6 @@
 // The contents of CLUSTER NODES, INFO, SLOTS, SHARDS and LINKS. The commands write them as RESP.
 
-import Protocol
+import ApusProtocol
 
 /// Adjacent slots with one owner, and the nodes that serve them.
 public struct SlotRangeView: Equatable, Sendable {

@@ -1,6 +1,6 @@
 // Combines strings for BITOP, 64 bits at a time.
 
-internal import Protocol
+internal import ApusProtocol
 
 enum BitOperation {
     case and, or, xor, not

@@ -1,7 +1,7 @@
 // BITFIELD and BITFIELD_RO, which treat a string as an array of integers of up to 64 bits.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension BitmapCommands {
     static let bitfield = Command(

@@ -1,7 +1,7 @@
 // Commands that treat a string as an array of bits: SETBIT, GETBIT, BITCOUNT, BITPOS and BITOP.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum BitmapCommands {
     public static let all = [setbit, getbit, bitcount, bitpos, bitop, bitfield, bitfieldReadOnly]

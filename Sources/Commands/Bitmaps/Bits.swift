@@ -1,7 +1,7 @@
 // Reads and writes the bits of a string, up to 64 at a time. Bit 0 is the highest bit of the first byte.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The bits of borrowed bytes. All bits after the end are zero.
 struct Bits {

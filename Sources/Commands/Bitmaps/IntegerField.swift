@@ -1,6 +1,6 @@
 // The integer types of BITFIELD, with their bounds and overflow modes.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// An integer type: `i1` … `i64` or `u1` … `u63`. All of its values fit into a signed 64-bit integer.
 struct IntegerField {

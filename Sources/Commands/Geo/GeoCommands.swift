@@ -1,7 +1,7 @@
 // Geo commands, which store positions on earth in sorted sets.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum GeoCommands {
     public static let all = [

@@ -1,7 +1,7 @@
 // Parses the options of GEOSEARCH and the GEORADIUS family, and runs the search.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// A unit of length.
 struct GeoUnit {

@@ -4,8 +4,8 @@
 // - Source: the geohash of Gustavo Niemeyer, in the variant that Redis documents: latitudes end where Web Mercator
 //   ends.
 
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 
 /// A position in degrees.
 struct GeoPosition: Equatable {

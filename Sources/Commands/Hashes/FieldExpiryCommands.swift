@@ -1,7 +1,7 @@
 // Commands about the expiry of hash fields: HEXPIRE, HTTL, HPERSIST and their variants.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension HashCommands {
     static let hexpire = expiring(

@@ -1,6 +1,6 @@
 // Parses `FIELDS numfields field [field ...]`, the last arguments of HEXPIRE, HSETEX, HGETDEL and similar commands.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The fields that a command names after the word FIELDS.
 struct FieldList {

@@ -1,7 +1,7 @@
 // HSETEX, HGETEX and HGETDEL, which set or get fields and change their expiry or remove them.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension HashCommands {
     static let hsetex = Command(

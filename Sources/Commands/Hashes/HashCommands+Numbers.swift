@@ -1,7 +1,7 @@
 // HINCRBY and HINCRBYFLOAT, which add to the number in a field.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension HashCommands {
     static let hincrby = Command(

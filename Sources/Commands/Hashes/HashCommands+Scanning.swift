@@ -1,7 +1,7 @@
 // HSCAN and HRANDFIELD, which return some of a hash's fields.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension HashCommands {
     static let hscan = Command(

@@ -1,7 +1,7 @@
 // Hash commands that set, get and delete fields.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum HashCommands {
     public static let all = [

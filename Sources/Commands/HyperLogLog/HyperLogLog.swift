@@ -11,9 +11,9 @@
 // - Source: Flajolet and others, “HyperLogLog” (2007). The estimate follows Otmar Ertl, “New cardinality estimation
 //   algorithms for HyperLogLog sketches” (2017). The layout is documented by Redis.
 
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 
 /// A copy of a HyperLogLog string that can be changed.
 struct HyperLogLog {

@@ -1,7 +1,7 @@
 // HyperLogLog commands: PFADD, PFCOUNT, PFMERGE, and PFDEBUG and PFSELFTEST for tests.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum HyperLogLogCommands {
     public static let all = [pfadd, pfcount, pfmerge, pfdebug, pfselftest]

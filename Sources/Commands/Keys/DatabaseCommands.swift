@@ -1,7 +1,7 @@
 // Commands about whole databases: finding and counting keys, removing all of them, and swapping databases.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension KeyCommands {
     // MARK: Finding keys

@@ -1,8 +1,8 @@
 // DUMP and RESTORE, which copy values between servers.
 
-internal import Keyspace
-internal import Persistence
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
 
 extension KeyCommands {
     static let dump = Command(

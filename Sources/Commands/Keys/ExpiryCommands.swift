@@ -1,7 +1,7 @@
 // Commands about the expiry of keys: EXPIRE, TTL, PERSIST and their variants.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension KeyCommands {
     static let expire = expiring(

@@ -1,7 +1,7 @@
 // Commands about keys with values of any type: removing, checking, renaming, copying and moving them.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum KeyCommands {
     public static let all = [

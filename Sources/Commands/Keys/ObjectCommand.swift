@@ -1,7 +1,7 @@
 // OBJECT, which shows how the value of a key is stored, and how often it is used or when it was last used.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension KeyCommands {
     static let object = Command(

@@ -1,7 +1,7 @@
 // The cursor of SCAN. Its lowest bits are the number of the partition in which the scan continues, so a call usually
 // locks only one partition.
 
-public import Protocol
+public import ApusProtocol
 
 /// The cursor as clients see it. A scan visits the partitions in order. The bits above the partition number are a
 /// position within that partition.

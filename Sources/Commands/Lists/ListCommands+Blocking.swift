@@ -1,7 +1,7 @@
 // List commands that wait for elements: BLPOP, BRPOP, BLMPOP, BLMOVE and BRPOPLPUSH.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension ListCommands {
     static let blpop = Command(

@@ -1,7 +1,7 @@
 // List commands that find elements by index or by value.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension ListCommands {
     // MARK: By index

@@ -1,7 +1,7 @@
 // List commands that move an element from one list to another: LMOVE and RPOPLPUSH.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension ListCommands {
     static let lmove = Command(

@@ -1,7 +1,7 @@
 // List commands about the ends of a list and its length: LPUSH, LPOP, LMPOP, LLEN and their variants.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum ListCommands {
     public static let all = [

@@ -1,7 +1,7 @@
 // Commands about several sets: intersection, union and difference.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension SetCommands {
     static let sinter = Command(

@@ -1,7 +1,7 @@
 // Commands about a single set, and SMOVE.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum SetCommands {
     public static let all = [

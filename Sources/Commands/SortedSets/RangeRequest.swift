@@ -1,7 +1,7 @@
 // Parses the arguments of ZRANGE and its variants: bounds, kind of bounds, order, and limit.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 struct RangeRequest {
     enum Measure { case rank, score, name }

@@ -1,7 +1,7 @@
 // Parses and applies the options of ZADD, which decide whether and how the score of a member changes.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 struct ScoreUpdate: OptionSet {
     let rawValue: UInt8

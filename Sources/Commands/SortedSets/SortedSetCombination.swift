@@ -1,7 +1,7 @@
 // Computes the union, intersection or difference of sorted sets, and the scores of its members.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The arguments of ZUNION, ZINTER, ZDIFF and their variants. The sources may also be sets.
 struct SortedSetCombination {

@@ -1,7 +1,7 @@
 // Sorted-set commands that wait for members: BZPOPMIN, BZPOPMAX and BZMPOP.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension SortedSetCommands {
     static let bzpopmin = Command(

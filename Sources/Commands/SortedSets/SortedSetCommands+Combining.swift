@@ -1,7 +1,7 @@
 // Commands for the union, intersection and difference of sorted sets.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension SortedSetCommands {
     static let zunion = Command(

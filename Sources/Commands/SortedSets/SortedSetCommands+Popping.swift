@@ -1,7 +1,7 @@
 // Commands that pop members from an end of a sorted set, return random members, or scan a sorted set.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension SortedSetCommands {
     // MARK: Popping

@@ -1,7 +1,7 @@
 // Commands that list, store, count or remove a range of a sorted set.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension SortedSetCommands {
     // MARK: Listing

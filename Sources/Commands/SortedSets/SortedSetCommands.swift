@@ -1,7 +1,7 @@
 // Sorted-set commands that add, remove and count members, or return their scores and ranks.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum SortedSetCommands {
     public static let all = [

@@ -1,7 +1,7 @@
 // SORT and SORT_RO, which sort the elements of a list, a set or a sorted set.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum SortCommands {
     public static let all = [sort, sortReadOnly]

@@ -3,8 +3,8 @@
 // Integer-encoded values stay numbers. The bytes of all other elements and weights (the values that BY looks up) share
 // one array. Sorting moves only 16 bytes per element, and compares texts only if their 64-bit sort keys are equal.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 struct SortElements {
     /// An element or its weight.

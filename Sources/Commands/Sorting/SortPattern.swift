@@ -1,7 +1,7 @@
 // Builds key names for SORT from a pattern such as `weight_*`, in which an element replaces the asterisk.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The pattern after BY or GET. `name_*->field` means a field of the hash at the key.
 ///

@@ -1,7 +1,7 @@
 // Parses the options of SORT: the pattern to sort by, the limits, and the patterns to return for each element.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The options after the key of SORT.
 struct SortRequest {

@@ -1,7 +1,7 @@
 // Parses stream ids and ranges of ids, finds groups and consumers, and writes entries to replies.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The errors about `IDS count id ...`, whose texts depend on the command.
 struct IDListErrors {

@@ -1,7 +1,7 @@
 // XCLAIM and XAUTOCLAIM, which give pending entries to a consumer if they have been idle for long enough.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StreamCommands {
     static let xclaim = Command(

@@ -1,7 +1,7 @@
 // XGROUP, which creates, changes and removes consumer groups and their consumers.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StreamCommands {
     static let xgroup = Command(

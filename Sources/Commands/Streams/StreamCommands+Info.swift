@@ -1,7 +1,7 @@
 // XINFO, which describes a stream, its groups and their consumers.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StreamCommands {
     static let xinfo = Command(

@@ -1,7 +1,7 @@
 // XACK and XPENDING, which acknowledge and list pending entries: delivered ones that were not acknowledged yet.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StreamCommands {
     static let xack = Command(

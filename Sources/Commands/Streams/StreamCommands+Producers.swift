@@ -3,8 +3,8 @@
 //
 // - Source: the documentation of Redis 8.6 and 8.8, which introduced this.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StreamCommands {
     static let xcfgset = Command(

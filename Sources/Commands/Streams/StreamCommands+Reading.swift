@@ -1,7 +1,7 @@
 // XREAD and XREADGROUP, which read the entries after an id and can wait for new ones.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StreamCommands {
     static let xread = Command(

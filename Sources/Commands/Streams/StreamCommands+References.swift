@@ -3,8 +3,8 @@
 //
 // - Source: the documentation of Redis 8.2, which introduced these commands.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StreamCommands {
     static let xdelex = Command(

@@ -3,8 +3,8 @@
 //
 // - Source: the documentation of Redis 8.8, which introduced this command.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StreamCommands {
     static let xnack = Command(

@@ -1,7 +1,7 @@
 // Stream commands that append, count, read, delete and trim entries, and XSETID.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum StreamCommands {
     public static let all = [

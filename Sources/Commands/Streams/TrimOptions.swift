@@ -1,7 +1,7 @@
 // Parses and applies the trimming options of XADD and XTRIM.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// `MAXLEN | MINID [= | ~] threshold`, `LIMIT count`, and `KEEPREF | DELREF | ACKED`, in any order.
 struct TrimOptions {

@@ -1,7 +1,7 @@
 // LCS, which finds the longest common subsequence of two strings.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StringCommands {
     static let lcs = Command(

@@ -1,7 +1,7 @@
 // Commands that get or set the strings of several keys: MGET, MSET, MSETNX and MSETEX.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StringCommands {
     static let mget = Command(

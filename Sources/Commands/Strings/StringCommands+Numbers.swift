@@ -1,7 +1,7 @@
 // Commands that add to numbers: INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StringCommands {
     static let incr = Command(

@@ -1,7 +1,7 @@
 // Commands about parts and lengths of strings: APPEND, STRLEN, SETRANGE, GETRANGE and SUBSTR.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension StringCommands {
     static let append = Command(

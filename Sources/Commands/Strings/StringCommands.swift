@@ -1,7 +1,7 @@
 // Commands that get, set or delete the whole string of one key: GET, SET, their variants, and DELIFEQ.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum StringCommands {
     public static let all = [

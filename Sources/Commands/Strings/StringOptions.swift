@@ -1,7 +1,7 @@
 // Parses the options of SET, MSETEX and GETEX: conditions, GET and the expiry.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 struct StringOptions {
     /// The condition for the write.

@@ -1,7 +1,7 @@
 // Finds and stores lists, sets, sorted sets, hashes and streams for commands, and checks their type.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension Call {
     /// Returns the value of `key` for a command that reads, and counts a hit or a miss.

@@ -1,7 +1,7 @@
 // Shared code for commands about elements: counts, random elements and scans.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension Call {
     /// Returns the argument at `index` as a count of elements.

@@ -4,8 +4,8 @@
 // ready. If the body calls `waits` again, the client keeps its place in the queue and its deadline. Only `retryTime`
 // may change.
 
-public import Keyspace
-internal import Protocol
+public import ApusKeyspace
+internal import ApusProtocol
 
 /// The condition that a blocked command waits for.
 public struct WaitRequest {

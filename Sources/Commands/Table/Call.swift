@@ -1,8 +1,8 @@
 // A running command, with its arguments, locked keyspaces and reply.
 
-public import Keyspace
-public import Persistence
-public import Protocol
+public import ApusKeyspace
+public import ApusPersistence
+public import ApusProtocol
 
 /// The functions that a call needs from its worker, apart from access to keys.
 public protocol CallHost: AnyObject {

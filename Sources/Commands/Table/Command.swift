@@ -1,6 +1,6 @@
 // The declaration of a command: its name, metadata and implementation (`body`) in one place.
 
-public import Protocol
+public import ApusProtocol
 internal import Synchronization
 
 /// One command or subcommand. Dispatch, arity and flag checks, key extraction, routing, COMMAND and HELP read this

@@ -1,6 +1,6 @@
 // The errors that a command can throw, and their texts, which follow Redis and Valkey.
 
-public import Protocol
+public import ApusProtocol
 
 /// The reason why a command was refused. Throwing it allocates nothing.
 public enum CommandError: Error {

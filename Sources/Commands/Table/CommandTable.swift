@@ -1,6 +1,6 @@
 // Finds the command of a request, usually with one probe of a hash table.
 
-public import Protocol
+public import ApusProtocol
 internal import Synchronization
 
 /// All commands that a server knows, by name.

@@ -3,8 +3,8 @@
 // Replicas and the append-only file get these commands. Relative expiries become absolute times, and random choices are
 // replaced by their results. If a command changes something but propagates nothing, its own arguments are recorded.
 
-public import Keyspace
-public import Protocol
+public import ApusKeyspace
+public import ApusProtocol
 
 /// The effects of one command or one transaction, in order.
 ///

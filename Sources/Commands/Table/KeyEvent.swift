@@ -3,7 +3,7 @@
 // A command's body states the event together with the change: `call.didChange(key, .list("lpush"))`. While
 // `Call.isObserved` is false, an event costs only a test of that flag.
 
-public import Keyspace
+public import ApusKeyspace
 
 /// An event of a key: its class, and its name in Redis.
 public struct KeyEvent: Sendable {

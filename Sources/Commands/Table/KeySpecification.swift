@@ -1,6 +1,6 @@
 // Describes which arguments of a command are keys, and how the command uses them.
 
-public import Protocol
+public import ApusProtocol
 
 /// One group of keys of a command, as COMMAND INFO describes it.
 public struct KeySpecification: Sendable {

@@ -1,7 +1,7 @@
 // Parses options about expiry: EX, PX, EXAT, PXAT, KEEPTTL and PERSIST.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The option `EX`, `PX`, `EXAT` or `PXAT`, and the position of its number among the arguments.
 struct ExpiryClause {

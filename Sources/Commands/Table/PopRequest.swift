@@ -1,6 +1,6 @@
 // Parses the arguments of LMPOP, ZMPOP, BLMPOP and BZMPOP, which pop from the first non-empty key of several.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// `numkeys key [key ...] end [COUNT count]`
 struct PopRequest {

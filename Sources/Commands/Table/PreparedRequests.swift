@@ -2,8 +2,8 @@
 //
 // One loop handles the whole batch, which saves a call for each request.
 
-public import Keyspace
-public import Protocol
+public import ApusKeyspace
+public import ApusProtocol
 
 /// A request that is ready to run.
 @safe

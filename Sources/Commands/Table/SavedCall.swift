@@ -1,7 +1,7 @@
 // Sets a running command aside with its locks, so that its `Call` can run other commands meanwhile.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The state of a command that will go on. Its partitions stay locked.
 public struct SavedCall: ~Copyable {

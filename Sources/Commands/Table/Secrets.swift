@@ -1,6 +1,6 @@
 // Marks arguments that logs and monitors must not show, such as passwords.
 
-public import Protocol
+public import ApusProtocol
 
 /// The positions of a command's secret arguments.
 public enum Secrets: Sendable {

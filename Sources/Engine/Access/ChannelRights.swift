@@ -1,7 +1,7 @@
 // The channels to which a selector may publish and subscribe.
 
-internal import Commands
-internal import Protocol
+internal import ApusCommands
+internal import ApusProtocol
 
 struct ChannelRights {
     let allowAll: Bool

@@ -1,7 +1,7 @@
 // The commands that a selector allows. Rules are compiled to one flag for each command when they are added.
 
-internal import Commands
-internal import Protocol
+internal import ApusCommands
+internal import ApusProtocol
 
 struct CommandRights {
     /// Whether each command is allowed, indexed by `Command.index`.

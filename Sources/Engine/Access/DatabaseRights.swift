@@ -1,8 +1,8 @@
 // The databases that a selector may use, with the rules of Valkey 9.1.
 
-internal import Commands
-internal import Configuration
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusProtocol
 
 /// A limit to some databases. A selector without one may use all of them.
 struct DatabaseRights {

@@ -1,7 +1,7 @@
 // Why the ACL rules deny a command, and the error texts.
 
-public import Commands
-public import Protocol
+public import ApusCommands
+public import ApusProtocol
 
 public struct Denial: Sendable {
     /// In the order of the checks.

@@ -3,8 +3,8 @@
 // Each session has a copy of its user, so a check needs no lock. The check is skipped if one selector of the user
 // allows everything. After a change of users, each worker renews the copies of its sessions.
 
-public import Commands
-public import Protocol
+public import ApusCommands
+public import ApusProtocol
 internal import Synchronization
 
 extension Executor {

@@ -1,7 +1,7 @@
 // The keys that a selector may read and write.
 
-internal import Commands
-internal import Protocol
+internal import ApusCommands
+internal import ApusProtocol
 
 struct KeyRights {
     private struct Use: OptionSet {

@@ -1,7 +1,7 @@
 // The words that describe a user, such as `on`, `~cache:*` or `+@read`, and the errors in them.
 
-public import Commands
-public import Configuration
+public import ApusCommands
+public import ApusConfiguration
 
 /// One word of ACL SETUSER, or a whole selector in parentheses.
 public typealias Rule = [UInt8]

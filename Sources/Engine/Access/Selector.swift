@@ -1,8 +1,8 @@
 // A selector: commands, and the keys, channels and databases with which they are allowed.
 
-internal import Commands
-internal import Configuration
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusProtocol
 
 public struct Selector: Sendable {
     private var commands: CommandRights

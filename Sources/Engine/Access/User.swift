@@ -1,9 +1,9 @@
 // A user: a name, passwords, and selectors. A call is allowed if one of the selectors allows its command and all its
 // keys, channels and databases.
 
-public import Commands
-internal import Configuration
-public import Protocol
+public import ApusCommands
+internal import ApusConfiguration
+public import ApusProtocol
 
 public struct User: Sendable {
     /// The reason why a list of rules is invalid.

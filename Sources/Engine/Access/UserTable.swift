@@ -1,6 +1,6 @@
 // All users of a node, and how they are read from `user` lines and from the ACL file.
 
-public import Configuration
+public import ApusConfiguration
 
 /// The table always contains the default user. If `change` or `load` fails, the table stays as it was.
 public struct UserTable: Sendable {

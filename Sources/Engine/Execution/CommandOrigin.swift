@@ -1,6 +1,6 @@
 // The source of the commands that are running.
 
-public import Cluster
+public import ApusCluster
 
 /// Commands that do not come from a client have been accepted before, here or on another node. They ignore most
 /// conditions (`Conditions.whileReplaying`).

@@ -1,7 +1,7 @@
 // The conditions as one worker has adopted them, and what they mean for a command.
 
-public import Cluster
-internal import Commands
+public import ApusCluster
+internal import ApusCommands
 
 /// Thread: the worker's.
 struct ConditionView {

@@ -1,6 +1,6 @@
 // The settings that a worker reads while it runs commands, in the units in which it needs them.
 
-public import Configuration
+public import ApusConfiguration
 internal import Glibc
 
 /// Thread: a worker's own copy.

@@ -1,8 +1,8 @@
 // Checks that can keep a command from running, and the replies that refuse it. Most commands skip these checks.
 
-internal import Commands
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension Executor {
     /// Runs, queues, postpones or refuses a command on the slow path, for example because an obstacle is set.

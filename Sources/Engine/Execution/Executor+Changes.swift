@@ -1,9 +1,9 @@
 // Reactions to changed keys: transactions that watch them fail, commands that wait for them may run, and tracking
 // clients get invalidations. Also removes the keys of a slot.
 
-public import Commands
-public import Keyspace
-internal import Protocol
+public import ApusCommands
+public import ApusKeyspace
+internal import ApusProtocol
 
 extension Executor: CallHost {
     public var isClusterEnabled: Bool { core.isClusterEnabled }

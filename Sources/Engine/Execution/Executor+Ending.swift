@@ -1,7 +1,7 @@
 // Frees what a node holds when it has ended, so that several nodes can come and go in one process.
 
-internal import Commands
-internal import Keyspace
+internal import ApusCommands
+internal import ApusKeyspace
 
 extension Executor {
     /// Frees all keys, and drops the messages and conditions, which may refer to the node. No other thread may use the

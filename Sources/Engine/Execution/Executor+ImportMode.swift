@@ -1,8 +1,8 @@
 // In `import-mode`, a program copies the data of another server to this primary. That server decides when keys are
 // removed, so neither expiry nor eviction removes them here. Only the program's clients see expired keys.
 
-internal import Commands
-internal import Keyspace
+internal import ApusCommands
+internal import ApusKeyspace
 
 extension Executor {
     /// All partitions must be locked.

@@ -1,7 +1,7 @@
 // MONITOR: shows the commands that run to monitoring clients. Also posts messages to workers and wakes them.
 
-internal import Commands
-public import Protocol
+internal import ApusCommands
+public import ApusProtocol
 
 extension Executor {
     /// Sends a command to all monitoring clients, unless its flags hide it. Secret arguments are replaced. The messages

@@ -1,7 +1,7 @@
 // Begins and ends pauses of commands. Keys must not expire during a pause, so the keyspaces are told, too.
 
-internal import Commands
-internal import Keyspace
+internal import ApusCommands
+internal import ApusKeyspace
 
 extension Executor {
     /// Pauses commands until `end`. A pause for the same reason is never shortened or weakened. All partitions must be

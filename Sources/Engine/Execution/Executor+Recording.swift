@@ -1,7 +1,7 @@
 // Passes the changes of commands to a recorder, while the partitions are still locked.
 
-public import Commands
-internal import Keyspace
+public import ApusCommands
+internal import ApusKeyspace
 
 /// Receives all changes of the data as commands. The server's recorder is `ChangeLog`.
 public protocol ChangeRecorder: AnyObject, Sendable {

@@ -1,11 +1,11 @@
 // Locks the partitions that a command needs, and checks whether this node serves their keys. Also adopts changed
 // `Conditions`.
 
-internal import Cluster
-internal import Commands
-public import Keyspace
-internal import Protocol
-internal import Scripting
+internal import ApusCluster
+internal import ApusCommands
+public import ApusKeyspace
+internal import ApusProtocol
+internal import ApusScripting
 internal import Synchronization
 
 enum Taking {

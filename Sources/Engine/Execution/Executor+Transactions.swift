@@ -1,9 +1,9 @@
 // EXEC, and the watches that can make it fail. Also unregisters watches and waits that have ended.
 
-internal import Cluster
-internal import Commands
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension Executor {
     /// Runs the queued commands of `session`, and writes their replies as one array. Runs none if the transaction was

@@ -1,9 +1,9 @@
 // Keys that clients change on a writable replica (`replica-read-only no`). The primary does not know of these
 // changes, so this node removes the keys itself when they expire.
 
-internal import Commands
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension Executor {
     /// The number of keys with an expiry that clients of this worker have changed on a replica.

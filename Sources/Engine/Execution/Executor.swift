@@ -11,11 +11,11 @@
 //     serve      run blocked commands that wait for the changed keys (`Executor+Waiting`)
 //     release    unlock, at the end of the run or before other partitions are locked
 
-public import Cluster
-public import Commands
-internal import Keyspace
-public import Persistence
-public import Protocol
+public import ApusCluster
+public import ApusCommands
+internal import ApusKeyspace
+public import ApusPersistence
+public import ApusProtocol
 
 /// Why a run of commands ended before its input did.
 public enum Interruption {

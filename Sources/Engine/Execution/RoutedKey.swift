@@ -1,9 +1,9 @@
 // Finds the keys that decide which node of a cluster runs a command.
 
-internal import Cluster
-internal import Commands
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 
 struct RoutedKey {
     let key: Key

@@ -1,7 +1,7 @@
 // The time of a worker's present turn. Commands use this copy, because reading the system's clocks is slow.
 
-internal import Commands
-internal import Keyspace
+internal import ApusCommands
+internal import ApusKeyspace
 
 /// Thread: the worker's.
 struct WorkerClock {

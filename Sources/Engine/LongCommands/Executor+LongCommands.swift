@@ -9,10 +9,10 @@
 // Blocking commands, replayed commands and those of a transaction or script stay on their worker. So does SORT with
 // patterns, because it may read any key.
 
-internal import Cluster
-internal import Commands
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension Executor {
     public var mayLeaveWorker: Bool {

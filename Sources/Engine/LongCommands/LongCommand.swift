@@ -1,9 +1,9 @@
 // A command that would block its worker for more than about a millisecond. It runs on a thread of its own, which
 // borrows the values of its keys.
 
-public import Commands
-public import Keyspace
-internal import Protocol
+public import ApusCommands
+public import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 /// The command, and the partition in which it works. No other thread uses that partition, so nothing is locked.

@@ -1,8 +1,8 @@
 // Evicts keys when the process exceeds `maxmemory`: before a command runs, and in idle time.
 
-internal import Commands
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The result of reclaiming memory.
 private enum Room {

@@ -3,8 +3,8 @@
 // The work is done in slices. A slice locks the partition for at most 50 µs, so commands hardly wait for it. It repeats
 // a small step, and reads the clock after each one.
 
-internal import Commands
-internal import Keyspace
+internal import ApusCommands
+internal import ApusKeyspace
 
 /// How a slice of maintenance has ended.
 public enum MaintenanceResult {

@@ -1,7 +1,7 @@
 // The channels and patterns of the node. A publisher finds the workers with subscribers here, and each worker delivers
 // the message to its own clients.
 
-internal import Protocol
+internal import ApusProtocol
 internal import Synchronization
 
 /// Thread: any. A publisher holds the lock while it finds the channel and matches the patterns.

@@ -1,9 +1,9 @@
 // Publishes events of keys, as `notify-keyspace-events` asks for.
 
-public import Commands
-public import Configuration
-public import Keyspace
-internal import Protocol
+public import ApusCommands
+public import ApusConfiguration
+public import ApusKeyspace
+internal import ApusProtocol
 
 extension Executor {
     public func keyEvent(_ event: KeyEvent, of key: Key, database: Int) {

@@ -9,9 +9,9 @@
 // whatever workers the publishers belong to. Only messages that are published at the same time can reach two workers in
 // different orders.
 
-public import Cluster
-internal import Commands
-public import Protocol
+public import ApusCluster
+internal import ApusCommands
+public import ApusProtocol
 
 extension Executor {
     // MARK: Publishing

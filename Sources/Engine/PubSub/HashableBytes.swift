@@ -1,6 +1,6 @@
 // A byte string that serves as the key of a dictionary.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Bytes that are hashed in one step. An array would hash them one by one.
 struct HashableBytes: Hashable, Sendable {

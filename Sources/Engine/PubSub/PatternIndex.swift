@@ -1,6 +1,6 @@
 // Finds the patterns that match a channel, without testing those whose literal beginning differs.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Patterns by their literal beginning: the bytes before the first special character. A channel can only match a
 /// pattern if it begins with these bytes.

@@ -1,6 +1,6 @@
 // Maps prefixes of channels or keys to groups of patterns or clients.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Finds all stored prefixes of a text. This takes one lookup for each distinct length of the stored prefixes.
 struct PrefixTable<Group: Collection & Sendable>: Sendable {

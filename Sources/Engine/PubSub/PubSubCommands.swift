@@ -1,7 +1,7 @@
 // Publish/subscribe: SUBSCRIBE, PUBLISH, PUBSUB and their variants.
 
-public import Commands
-internal import Protocol
+public import ApusCommands
+internal import ApusProtocol
 
 public enum PubSubCommands {
     public static let all = [

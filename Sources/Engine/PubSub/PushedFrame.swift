@@ -1,6 +1,6 @@
 // A message that the server sends without a request, such as a published message or an invalidation.
 
-internal import Protocol
+internal import ApusProtocol
 internal import Synchronization
 
 /// An encoded message. All receivers on all workers share its bytes.

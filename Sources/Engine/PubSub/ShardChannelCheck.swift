@@ -1,6 +1,6 @@
 // Makes a worker compare its shard channels with each slot map only once (`Executor.endLostSubscriptions`).
 
-internal import Cluster
+internal import ApusCluster
 
 /// Thread: the worker's.
 struct ShardChannelCheck {

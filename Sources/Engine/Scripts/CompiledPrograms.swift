@@ -1,7 +1,7 @@
 // A worker's Lua environment for scripts or for functions, with the programs that it has compiled.
 
-internal import Protocol
-internal import Scripting
+internal import ApusProtocol
+internal import ApusScripting
 
 /// Thread: the worker's.
 final class CompiledPrograms {

@@ -4,9 +4,9 @@
 // The stalled work stays on the stack. The executor sets its state aside, and lets the worker do one limited turn of
 // its event loop. Nothing in such a turn may wait for a partition or use Lua.
 
-internal import Commands
-internal import Keyspace
-public import Protocol
+internal import ApusCommands
+internal import ApusKeyspace
+public import ApusProtocol
 
 extension Executor {
     /// Lets the worker handle messages from other threads, and also serve clients if a script is slow.

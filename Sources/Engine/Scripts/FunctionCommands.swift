@@ -1,9 +1,9 @@
 // FUNCTION, which loads, lists and removes libraries of functions.
 
-internal import Commands
-internal import Persistence
-internal import Protocol
-internal import Scripting
+internal import ApusCommands
+internal import ApusPersistence
+internal import ApusProtocol
+internal import ApusScripting
 
 enum FunctionCommands {
     static let function = Command(

@@ -1,6 +1,6 @@
 // The libraries of a node, and their functions by name.
 
-internal import Scripting
+internal import ApusScripting
 
 struct Libraries: Sendable {
     private var byName: [String: Program] = [:]

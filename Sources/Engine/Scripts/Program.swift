@@ -1,8 +1,8 @@
 // Lua source text as all workers share it: a script of EVAL, or a library of functions.
 
-internal import Commands
-internal import Protocol
-internal import Scripting
+internal import ApusCommands
+internal import ApusProtocol
+internal import ApusScripting
 internal import Synchronization
 
 /// Each worker compiles a program when it first uses it. Thread: any.

@@ -1,8 +1,8 @@
 // The scripts that a worker has looked up recently. Finding one of them needs no lock, no hash and no allocation.
 
-internal import Commands
-internal import Protocol
-internal import Scripting
+internal import ApusCommands
+internal import ApusProtocol
+internal import ApusScripting
 
 /// Thread: the worker's.
 struct RecentScripts {

@@ -1,6 +1,6 @@
 // The scripts that EVALSHA can run.
 
-internal import Protocol
+internal import ApusProtocol
 
 struct ScriptCache {
     private final class Item {

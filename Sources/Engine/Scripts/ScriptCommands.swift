@@ -1,8 +1,8 @@
 // EVAL and its variants, FCALL, and SCRIPT.
 
-public import Commands
-internal import Protocol
-internal import Scripting
+public import ApusCommands
+internal import ApusProtocol
+internal import ApusScripting
 
 public enum ScriptCommands {
     public static let all: [Command] = [

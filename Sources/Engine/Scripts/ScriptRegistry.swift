@@ -3,9 +3,9 @@
 // Libraries are a part of the data. They change only while all partitions are locked or the data are being loaded. So a
 // snapshot has them as they were when it began, and they do not change while a script runs.
 
-internal import Commands
-internal import Protocol
-internal import Scripting
+internal import ApusCommands
+internal import ApusProtocol
+internal import ApusScripting
 internal import Synchronization
 
 /// Thread: any.

@@ -1,10 +1,10 @@
 // Admits and runs the commands of a script.
 
-internal import Cluster
-internal import Commands
-internal import Keyspace
-internal import Protocol
-internal import Scripting
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import ApusScripting
 internal import Synchronization
 
 extension ScriptRunner: ScriptHost {

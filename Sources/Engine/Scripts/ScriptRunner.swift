@@ -3,10 +3,10 @@
 // A script is like a transaction: its partitions stay locked, its commands take the usual steps, and their changes are
 // recorded together at the end. `ScriptRunner+Commands` has the rules for these commands.
 
-internal import Commands
-internal import Keyspace
-internal import Protocol
-internal import Scripting
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import ApusScripting
 internal import Synchronization
 
 /// Thread: the worker's.

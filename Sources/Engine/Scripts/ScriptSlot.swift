@@ -1,8 +1,8 @@
 // The place in which a worker runs one script at a time, and the state of the worker while it is stalled.
 
-internal import Commands
-internal import Protocol
-internal import Scripting
+internal import ApusCommands
+internal import ApusProtocol
+internal import ApusScripting
 
 /// Thread: the worker's.
 struct ScriptSlot {

@@ -1,8 +1,8 @@
 // A script that has run for longer than `busy-reply-threshold`, as other clients see it.
 
-internal import Commands
-internal import Keyspace
-internal import Scripting
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusScripting
 internal import Synchronization
 
 /// Thread: any.

@@ -1,8 +1,8 @@
 // A session: the state of one client, without its socket.
 
-public import Cluster
-public import Commands
-public import Protocol
+public import ApusCluster
+public import ApusCommands
+public import ApusProtocol
 
 /// The state of the conversation with one client.
 ///

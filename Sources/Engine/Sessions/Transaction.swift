@@ -1,8 +1,8 @@
 // The commands between MULTI and EXEC.
 
-public import Commands
-internal import Keyspace
-public import Protocol
+public import ApusCommands
+internal import ApusKeyspace
+public import ApusProtocol
 
 /// Commands that are queued for EXEC.
 public final class Transaction {

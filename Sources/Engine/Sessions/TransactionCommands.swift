@@ -1,8 +1,8 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH.
 
-public import Commands
-internal import Keyspace
-internal import Protocol
+public import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 
 public enum TransactionCommands {
     public static let all = [multi, exec, discard, watch, unwatch]

@@ -1,7 +1,7 @@
 // WATCH: keys whose change makes the next EXEC fail.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 /// The keys of one WATCH command.

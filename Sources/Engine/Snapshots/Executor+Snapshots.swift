@@ -1,8 +1,8 @@
 // The workers' part of a snapshot: they copy keys in slices, and preserve keys that a command is about to change.
 
-internal import Commands
-public import Keyspace
-internal import Protocol
+internal import ApusCommands
+public import ApusKeyspace
+internal import ApusProtocol
 
 extension Executor {
     /// Begins a snapshot of all data. Only one can run at a time. No command may be running.

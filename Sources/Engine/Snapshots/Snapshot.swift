@@ -6,7 +6,7 @@
 // If the writing thread falls behind, the workers stop copying, except for what a command is about to change. These
 // copies must wait in memory. Near the limit, such commands are delayed briefly. Above it, the snapshot is given up.
 
-public import Keyspace
+public import ApusKeyspace
 internal import Synchronization
 
 /// A part of a snapshot, for the thread that writes it.

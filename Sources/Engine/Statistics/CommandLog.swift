@@ -1,8 +1,8 @@
 // The last commands that took long or were large, as SLOWLOG and COMMANDLOG show them.
 
-internal import Commands
-public import Configuration
-internal import Protocol
+internal import ApusCommands
+public import ApusConfiguration
+internal import ApusProtocol
 
 /// The commands of one kind that one worker ran.
 public struct CommandLog {

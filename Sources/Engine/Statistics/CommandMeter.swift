@@ -3,7 +3,7 @@
 // One reading of the processor's counter ends the time of a command and begins that of the next one. Consecutive calls
 // of one quick command share a reading.
 
-internal import Cluster
+internal import ApusCluster
 
 /// Thread: the worker's.
 struct CommandMeter: ~Copyable {

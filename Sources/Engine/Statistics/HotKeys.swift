@@ -1,9 +1,9 @@
 // Finds the keys that clients use most often, for HOTKEYS.
 
-internal import Cluster
-internal import Commands
-public import Configuration
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+public import ApusConfiguration
+internal import ApusProtocol
 internal import Synchronization
 
 /// Counts a sample of the accesses in windows of time, and reports the last complete window. Times are Unix

@@ -1,8 +1,8 @@
 // Processor time and traffic of each hash slot, counted by one thread while `cluster-slot-stats-enabled` is on.
 
-internal import Cluster
-internal import Commands
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusProtocol
 
 /// Time and bytes by slot.
 ///

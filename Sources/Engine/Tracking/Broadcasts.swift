@@ -1,6 +1,6 @@
 // The prefixes of keys about which clients want to be told (CLIENT TRACKING … BCAST).
 
-internal import Protocol
+internal import ApusProtocol
 internal import Synchronization
 
 /// A key that has changed, and the client that has changed it.

@@ -1,8 +1,8 @@
 // Remembers the keys that tracking clients read, and tells them about changes.
 
-internal import Commands
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension Executor {
     // MARK: Switching

@@ -4,7 +4,7 @@
 // invalidation (`TrackedKeys`). With BCAST, clients are told about all keys that begin with a prefix, whether they have
 // read them or not (`Broadcasts`).
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The options and the state of CLIENT TRACKING for one client.
 ///

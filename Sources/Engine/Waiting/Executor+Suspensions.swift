@@ -3,9 +3,9 @@
 // No thread waits with the client, and the worker reads no requests from it meanwhile. If the client disconnects,
 // `abandon` ends its wait at once.
 
-internal import Commands
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// Why a session waits.
 public enum Suspension {

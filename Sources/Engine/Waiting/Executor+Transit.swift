@@ -1,8 +1,8 @@
 // Makes commands wait while another thread works with their keys (`KeysInTransit`), as for MIGRATE or a long command.
 
-internal import Commands
-public import Keyspace
-internal import Protocol
+internal import ApusCommands
+public import ApusKeyspace
+internal import ApusProtocol
 
 extension Executor {
     /// Whether a command must wait because it may touch a key in transit.

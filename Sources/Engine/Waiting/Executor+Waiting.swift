@@ -5,10 +5,10 @@
 // for these keys are served in the order in which they came, before the partitions are unlocked. A client whose command
 // uses keys in transit is served later.
 
-internal import Cluster
-public import Commands
-internal import Keyspace
-public import Protocol
+internal import ApusCluster
+public import ApusCommands
+internal import ApusKeyspace
+public import ApusProtocol
 
 extension Executor {
     /// Whether the running command may block. Commands of a transaction or script never do.

@@ -1,10 +1,10 @@
 // The engine's state for each partition: watched, awaited and tracked keys, keys in transit, and the reactions to
 // expiry and eviction.
 
-internal import Commands
-internal import Configuration
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// Guarded by the partition's lock.
 final class KeyObservers: @unchecked Sendable {

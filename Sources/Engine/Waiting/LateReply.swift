@@ -4,7 +4,7 @@
 // transaction, the session is suspended until all gaps are filled. No partition is locked meanwhile. Only a script
 // keeps its locks and waits for the other thread.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Thread: the client's worker.
 public final class LateReply: @unchecked Sendable {

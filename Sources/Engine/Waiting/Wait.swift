@@ -3,10 +3,10 @@
 // It is registered in the partitions of its keys. The worker that changes one of these keys runs the waiting command
 // again, and sends the reply to the worker of the client.
 
-internal import Commands
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 /// A key of a database, named by its hash. If two keys share a hash, a command may be run again needlessly.

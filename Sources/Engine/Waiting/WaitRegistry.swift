@@ -1,8 +1,8 @@
 // The commands that wait for keys of one partition, and which of these keys are ready: they have changed or a retry
 // time has come, so the commands must be retried.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// Guarded by the partition's lock.
 struct WaitRegistry {

@@ -2,7 +2,7 @@
 //
 // The room only keeps them. The executor takes them out before it continues them, because they may have to wait again.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Thread: the worker's.
 struct WaitingRoom {

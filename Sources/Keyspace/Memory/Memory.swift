@@ -5,7 +5,7 @@
 // own blocks need no further synchronization. jemalloc's size classes leave about a tenth of a small block unused. And
 // callers pass the size of a block to `free`, so the size need not be looked up.
 
-internal import CSystem
+internal import CApusSystem
 
 /// A partition's allocator. It counts the sizes of blocks, not the requested sizes.
 ///

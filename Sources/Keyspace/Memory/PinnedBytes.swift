@@ -1,7 +1,7 @@
 // Lets the snapshot's thread read a huge element where it is stored, so that no worker has to copy it.
 
-internal import CSystem
-internal import Protocol
+internal import ApusProtocol
+internal import CApusSystem
 internal import Synchronization
 
 /// Bytes in a large block of `Memory` that stay valid as long as this object exists.

@@ -1,6 +1,6 @@
 // Computes the hash and the slot of a key.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The hash function and the mapping from keys to slots, which all partitions of a node share.
 struct KeyLocator {

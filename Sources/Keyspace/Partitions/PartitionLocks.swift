@@ -1,6 +1,6 @@
 // One lock for each partition, on a cache line of its own.
 
-internal import CSystem
+internal import CApusSystem
 internal import Glibc
 internal import Synchronization
 

@@ -3,7 +3,7 @@
 // The partition of a key is its slot modulo the number of partitions. Outside a cluster there are no hash slots, and a
 // few bits of the key's hash serve as its slot.
 
-public import Protocol
+public import ApusProtocol
 
 /// All keyspaces of a node, each guarded by a lock.
 ///

@@ -1,6 +1,6 @@
 // A large value as a snapshot receives it: first a description of the value, and then its elements in parts.
 
-public import Protocol
+public import ApusProtocol
 
 /// The properties of a large value at the moment of the snapshot.
 public struct CopiedValue: Sendable {

@@ -1,6 +1,6 @@
 // A large stream as a snapshot receives it: first its state and groups, then its blocks, and then its pending entries.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The state, groups and consumers of a stream at the moment of the snapshot.
 public struct CopiedStream: Sendable {

@@ -1,6 +1,6 @@
 // Copies of entries, which workers make for the thread that writes a snapshot.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Memory: owns the copies and the keyspace that they are allocated in. Thread: one at a time. The batch is handed from
 /// thread to thread.

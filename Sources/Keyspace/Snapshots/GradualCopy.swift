@@ -8,7 +8,7 @@
 //
 // Huge elements are pinned instead of copied (`PinnedBytes`), so no structure may change them in place.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Receives the copies that a snapshot needs. Thread: any.
 public protocol SnapshotOutput: AnyObject, Sendable {

@@ -3,7 +3,7 @@
 // At its beginning, the copy numbers the nodes. A node loses its number when it is copied, which happens before its
 // elements change. The copy keeps nodes that are removed, so that removing many nodes does not have to copy them.
 
-internal import Protocol
+internal import ApusProtocol
 
 final class ListCopy: GradualCopy, @unchecked Sendable {
     private let list: Quicklist

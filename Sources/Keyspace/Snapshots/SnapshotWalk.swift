@@ -6,7 +6,7 @@
 //
 // A small value is copied immediately. A large one is only noted: `GradualCopy` copies it later, in parts.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The state of the walk through one partition.
 struct SnapshotWalk {

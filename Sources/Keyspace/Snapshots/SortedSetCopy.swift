@@ -3,7 +3,7 @@
 // Each member is stored as an `Entry`, whose access bits are otherwise unused. Here they contain the number of the last
 // copy that must skip the member, because the member is already copied or is newer than the snapshot.
 
-internal import Protocol
+internal import ApusProtocol
 
 final class SortedSetCopy: GradualCopy, @unchecked Sendable {
     private let members: SortedMembers

@@ -5,7 +5,7 @@
 // is about to change is copied early. The walk skips such entries, and new ones. Removed groups and blocks stay
 // allocated at least until they are copied.
 
-internal import Protocol
+internal import ApusProtocol
 
 final class StreamCopy: GradualCopy, @unchecked Sendable {
     /// The walk through the pending entries of a group.

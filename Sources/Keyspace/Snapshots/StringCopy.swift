@@ -3,7 +3,7 @@
 // During the copy, the capacity word of the `StringBlock` holds a pointer to the copy. A piece is copied early if
 // SETRANGE or a similar command is about to overwrite it. APPEND overwrites no piece.
 
-internal import Protocol
+internal import ApusProtocol
 
 final class StringCopy: GradualCopy, @unchecked Sendable {
     private let block: StringBlock

@@ -4,7 +4,7 @@
 // shrinks, because only the last bucket is ever added or removed. Before elements enter or leave a bucket, it is
 // copied.
 
-internal import Protocol
+internal import ApusProtocol
 
 final class TableCopy: GradualCopy, @unchecked Sendable {
     private let table: ElementTable

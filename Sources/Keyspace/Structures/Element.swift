@@ -13,7 +13,7 @@
 //
 // Long elements have their own blocks, so that a search through a bucket reads only a few cache lines.
 
-public import Protocol
+public import ApusProtocol
 
 /// An element of a set or a hash. A member of a set is a field without a value. Valid until the next change of the
 /// table.

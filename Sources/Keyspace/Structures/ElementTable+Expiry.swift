@@ -4,7 +4,7 @@
 // which no element expires, and a search reads only the lanes that are due. A bucket and the one that is split off it
 // differ only in their highest bit, so elements stay in their lane when the table grows or shrinks.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension ElementTable {
     private static let bucketsPerLane = 16

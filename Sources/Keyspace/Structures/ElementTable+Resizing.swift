@@ -4,7 +4,7 @@
 // With up to 512 buckets, the directory is one page of addresses, which grows by doubling. With more buckets, it is a
 // list of such pages. So growing the directory copies at most one page (4 KiB) or the list of pages.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension ElementTable {
     static let leastBucketCount = 4

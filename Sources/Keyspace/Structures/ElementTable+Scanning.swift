@@ -1,7 +1,7 @@
 // Iterates over a table of elements: all at once, with a cursor while the table changes, or at random. Also checks the
 // invariants.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension ElementTable {
     /// Visits all elements until `body` returns false. `body` must not change the table.

@@ -12,7 +12,7 @@
 //
 // Source of the idea: Witold Litwin, “Linear hashing” (1980).
 
-internal import Protocol
+internal import ApusProtocol
 
 /// A pointer to the header of a table of elements.
 ///

@@ -9,7 +9,7 @@
 //
 // Source of the RDB format: Redis's intset. The bytes in `IntegerSetTests` were taken from redis-server 7.0.
 
-public import Protocol
+public import ApusProtocol
 
 /// A pointer to a block of sorted integers. A change may reallocate the block.
 ///

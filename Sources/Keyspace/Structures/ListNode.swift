@@ -1,6 +1,6 @@
 // A node of a list: a listpack, or a single huge element. It may be compressed.
 
-public import Protocol
+public import ApusProtocol
 
 /// The maximum size of a node: Redis's `list-max-listpack-size`.
 struct ListNodeLimit {

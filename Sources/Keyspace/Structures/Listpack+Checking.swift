@@ -1,6 +1,6 @@
 // Validates listpacks: untrusted bytes from files and clients, and listpacks in memory for tests.
 
-public import Protocol
+public import ApusProtocol
 
 extension Listpack {
     /// Whether `bytes` are a valid listpack in the full form: all elements are in bounds, the lengths after them match,

@@ -1,7 +1,7 @@
 // Converts listpacks to the full or the bare form (see `Listpack.swift`), and computes their size in these forms. RDB
 // files contain the full form.
 
-public import Protocol
+public import ApusProtocol
 
 extension Listpack {
     /// The size in the given form, bare or full. Takes O(*n*) between the full and the bare form.

@@ -5,7 +5,7 @@
 // costs almost nothing. A larger listpack, up to 64 KiB, has the marked form (`MarkedListpack`), which stores the
 // offset of every 64th element.
 
-public import Protocol
+public import ApusProtocol
 
 /// A text that is searched for. Elements store the text of an integer as a number, so it is also compared as a number.
 public struct SearchText {

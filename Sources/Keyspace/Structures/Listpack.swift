@@ -26,7 +26,7 @@
 //
 // Source: the listpack specification. The bytes in `ListpackTests` were taken from redis-server 7.0.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// A pointer to a listpack. A change may reallocate the block.
 ///

@@ -1,6 +1,6 @@
 // Writes elements of a listpack: a head, the content, and in the full form their length.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// An element that will be written into a listpack, with its encoded size.
 struct ListpackElement {

@@ -1,6 +1,6 @@
 // Inserts, replaces and removes elements of a long list. Nodes are filled, split, joined and compressed.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension Quicklist {
     // MARK: The ends

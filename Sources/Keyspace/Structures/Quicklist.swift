@@ -13,7 +13,7 @@
 //
 // Redis links its nodes. A ring with two words for each node is smaller, and a search through it reads memory in order.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// One of the two ends of a list.
 public enum ListEnd: Sendable {

@@ -4,7 +4,7 @@
 // So `Table` serves as the index, with its incremental resizing, its cursor for scans and its accounting. The tree and
 // the table point to the same entries. The table owns them.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// A member and its score in one allocation. Only defragmentation changes its address.
 @safe

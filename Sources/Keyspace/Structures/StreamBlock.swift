@@ -9,7 +9,7 @@
 // number of the entry's other listpack elements, and serves to read a block in the full form backwards. A deleted entry
 // stays in its place and has a flag.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// A block in the tree of its stream.
 @safe

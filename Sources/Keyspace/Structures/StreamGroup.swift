@@ -6,7 +6,7 @@
 // until a consumer claims it. Groups that need the order of the deliveries have a third tree for it
 // (`DeliveryOrder.swift`).
 
-public import Protocol
+public import ApusProtocol
 
 /// A record in a tree that is sorted by name.
 protocol NamedRecord: BitwiseCopyable {

@@ -1,6 +1,6 @@
 // The id of an entry in a stream: a time in milliseconds, and a sequence number within this millisecond.
 
-public import Protocol
+public import ApusProtocol
 
 /// Ids are ordered by time, then by sequence number.
 public struct StreamID: BitwiseCopyable, Hashable, Comparable, Sendable {

@@ -1,6 +1,6 @@
 // A stream: its blocks in the order of their ids, its state, its consumer groups, and its XADD IDMP records.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The structure of a stream.
 ///

@@ -1,7 +1,7 @@
 // A producer of XADD IDMP: the idempotent ids (*names*) of its messages. They are found by name, and linked in the
 // order of their arrival.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// A message with the name that its producer gave it.
 ///

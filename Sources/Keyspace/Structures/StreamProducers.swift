@@ -5,7 +5,7 @@
 // forgotten first. When a producer sends a message, its stale names are removed, and also those of one producer that is
 // chosen round-robin. There is no background search for stale names.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// How long the names of messages are remembered, and how many names per producer.
 public struct MessageLimits: Sendable, Equatable {

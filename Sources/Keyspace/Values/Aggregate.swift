@@ -5,7 +5,7 @@
 // `ListValue` and the similar types are views of such an entry. They change it in place, including the pointer and the
 // encoding. A structure does not know its entry. The switches in this file contain operations that every structure has.
 
-public import Protocol
+public import ApusProtocol
 
 /// A pointer to the structure of an aggregate, with its type and encoding.
 ///

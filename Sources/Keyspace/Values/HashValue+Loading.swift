@@ -1,6 +1,6 @@
 // Gives access to small hashes for saving, and loads hashes from untrusted bytes. Rejects duplicate fields.
 
-public import Protocol
+public import ApusProtocol
 
 extension HashValue {
     /// The fields and values of a small hash. The listpack is valid until the next change of the hash.

@@ -1,6 +1,6 @@
 // Iterates over the fields of a hash: all at once, with a cursor while the hash changes, or at random.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension HashValue {
     /// The number of fields that have not expired.

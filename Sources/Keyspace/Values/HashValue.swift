@@ -3,7 +3,7 @@
 // A small hash is a listpack in the bare form: field, value, field, value, …. A large one is a table of elements. A
 // hash also becomes a table when a field gets an expiry.
 
-public import Protocol
+public import ApusProtocol
 
 /// A view of the hash that an entry holds.
 ///

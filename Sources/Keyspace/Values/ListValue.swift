@@ -1,6 +1,6 @@
 // Lists: a short list is one listpack, a long one a quicklist.
 
-public import Protocol
+public import ApusProtocol
 
 /// A view of the list that an entry holds.
 ///

@@ -1,6 +1,6 @@
 // Speeds up repeated membership tests on one set, with a temporary index if the set is a listpack.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// A set for many membership tests. The set must not change while the probe exists.
 ///

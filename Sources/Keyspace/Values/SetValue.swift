@@ -1,7 +1,7 @@
 // Sets: collections without duplicates. A small set is a sorted array of integers or a listpack in the bare form. A
 // large one is a hash table.
 
-public import Protocol
+public import ApusProtocol
 
 /// A view of the set that an entry holds.
 public struct SetValue: AggregateValue {

@@ -1,6 +1,6 @@
 // Ranges of a sorted set: by score or by member.
 
-public import Protocol
+public import ApusProtocol
 
 public struct ScoreRange {
     public let minimum: Double

@@ -1,7 +1,7 @@
 // Gives access to small sorted sets for saving, and loads sorted sets from untrusted bytes. Rejects duplicate members
 // and scores that are NaN.
 
-public import Protocol
+public import ApusProtocol
 
 extension SortedSetValue {
     /// The members and scores of a small set. The listpack is valid until the next change of the set.

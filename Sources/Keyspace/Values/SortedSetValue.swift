@@ -3,7 +3,7 @@
 // A small set is a listpack in the bare form, in this order: member, score, member, score, …. An integral score within
 // ±2⁶² is stored as an integer, any other as text. A large set is a `SortedMembers`.
 
-public import Protocol
+public import ApusProtocol
 
 /// A view of the sorted set that an entry holds.
 @safe

@@ -1,6 +1,6 @@
 // The consumer groups of a stream: their consumers, their positions, and their pending entries.
 
-public import Protocol
+public import ApusProtocol
 
 extension StreamValue {
     public var groupCount: Int { log.groupCount }

@@ -1,6 +1,6 @@
 // Gives access to the blocks of a stream for saving, and loads them from untrusted bytes.
 
-public import Protocol
+public import ApusProtocol
 
 extension StreamValue {
     /// Visits the blocks in order, with their ids. The listpacks are valid until the next change of the stream.

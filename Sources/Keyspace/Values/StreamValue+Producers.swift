@@ -1,7 +1,7 @@
 // XADD IDMP. A stream remembers the idempotent ids (*names*) of messages for a while, and does not add a remembered
 // message again.
 
-public import Protocol
+public import ApusProtocol
 
 /// A message that its producer identifies by a name or by its content.
 public struct StreamMessage {

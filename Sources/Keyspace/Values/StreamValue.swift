@@ -1,6 +1,6 @@
 // Streams: entries are appended, read by range, deleted, and trimmed from the front.
 
-public import Protocol
+public import ApusProtocol
 
 /// A view of the stream that an entry holds. A stream may be empty, so its key stays until it is deleted.
 @safe

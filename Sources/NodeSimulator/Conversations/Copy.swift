@@ -1,9 +1,9 @@
 // A copy of a node's data that is built only from the changes that the commands report.
 
-public import Commands
-public import Engine
-internal import Keyspace
-internal import Protocol
+public import ApusCommands
+public import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// A second node that applies all changes of the original node, as a replica would. Its clock is ahead, and its hash
 /// seed differs. So the data are likely to differ if a reported change depends on the time or on random numbers.

@@ -1,7 +1,7 @@
 // A client that talks to a `TestNode` in lines of text.
 
-public import Engine
-public import Protocol
+public import ApusEngine
+public import ApusProtocol
 
 /// A client of a test node.
 public final class TestClient {

@@ -1,12 +1,12 @@
 // The engine of a node, without real threads and sockets. The test advances the clock, delivers the workers' messages,
 // and runs the background work for which a real node would start threads.
 
-internal import Cluster
-public import Commands
-public import Configuration
-public import Engine
-public import Keyspace
-internal import Protocol
+internal import ApusCluster
+public import ApusCommands
+public import ApusConfiguration
+public import ApusEngine
+public import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 /// Each reading advances this counter by a microsecond, so time limits end at the same point when a seed is repeated.

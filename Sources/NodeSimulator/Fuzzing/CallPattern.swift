@@ -1,6 +1,6 @@
 // The syntax of a command, preprocessed so that the fuzzer can generate random calls quickly.
 
-internal import Commands
+internal import ApusCommands
 
 /// One argument of a command, and the words that random calls pass for it.
 struct ArgumentPattern {

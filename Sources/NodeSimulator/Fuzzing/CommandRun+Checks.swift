@@ -1,10 +1,10 @@
 // Checks a node's data during a fuzzer run, and checks for leaks at the end of the run.
 
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension CommandRun {
     /// All keys are deleted when they use more bytes than this.

@@ -1,12 +1,12 @@
 // The events between random calls: time passes, workers do their periodic work, threads end, clients leave, settings
 // and slots change.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Persistence
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
 
 extension CommandRun {
     func causeEvent() {

@@ -3,11 +3,11 @@
 // Everything follows from the seed: the node's workers and clock, the clients, and the order of all events. So the seed
 // and a number of calls repeat a failure.
 
-internal import Cluster
-internal import Commands
-internal import Engine
-internal import Keyspace
-public import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+public import ApusProtocol
 
 /// One fuzzer run: a node and its clients, typically for tens of thousands of calls.
 public final class CommandRun {

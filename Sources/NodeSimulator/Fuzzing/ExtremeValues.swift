@@ -1,6 +1,6 @@
 // The words of random calls: keys, ordinary arguments, and values that may break parsers and arithmetic.
 
-internal import Commands
+internal import ApusCommands
 
 /// Arguments of commands as bytes. `Tests/fuzz/values.py` is the counterpart for the fuzzer that uses sockets.
 enum Words {

@@ -1,8 +1,8 @@
 // Generates random calls of commands from their declared syntax. Most calls are valid or nearly valid, so that they get
 // past the first argument checks.
 
-internal import Cluster
-internal import Commands
+internal import ApusCluster
+internal import ApusCommands
 
 struct RandomCalls {
     var random: SeededGenerator

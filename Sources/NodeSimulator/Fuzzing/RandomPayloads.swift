@@ -1,7 +1,7 @@
 // Makes payloads for RESTORE with a correct checksum and, in most cases, changed content.
 
-internal import Cluster
-internal import Protocol
+internal import ApusCluster
+internal import ApusProtocol
 
 struct RandomPayloads {
     /// `learn` ignores payloads with more bytes, because most mutations would hit their elements and not their

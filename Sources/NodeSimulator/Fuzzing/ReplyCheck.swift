@@ -1,7 +1,7 @@
 // Checks that a server's bytes are complete and valid replies in RESP2 or RESP3.
 
-internal import Commands
-internal import Protocol
+internal import ApusCommands
+internal import ApusProtocol
 
 /// Reads one reply after the other.
 struct ReplyCheck {

@@ -1,8 +1,8 @@
 // Slot maps for the command fuzzer. Most of its keys are in one hash slot, and each map puts that slot into another
 // state.
 
-internal import Cluster
-internal import Protocol
+internal import ApusCluster
+internal import ApusProtocol
 
 /// The state of the slot of `prefix`. The node serves all other slots except 16383, which a second node owns.
 enum SlotState: CaseIterable {
@@ -60,5 +60,5 @@ enum SlotState: CaseIterable {
         return state.slotMap
     }
 
-    private static func hashSlot(of text: String) -> Int { Array(text.utf8).withBytes { Protocol.hashSlot(of: $0) } }
+    private static func hashSlot(of text: String) -> Int { Array(text.utf8).withBytes { ApusProtocol.hashSlot(of: $0) } }
 }

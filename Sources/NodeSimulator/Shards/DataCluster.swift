@@ -3,8 +3,8 @@
 // Replication is simulated: a replica needs some time to connect, and then gets random parts of the changes that it
 // lacks. Clients append numbers to lists, and a write is acknowledged when the write quorum has it.
 
-internal import Cluster
-internal import Simulator
+internal import ApusCluster
+internal import ApusSimulator
 
 /// Not thread-safe.
 final class DataCluster {

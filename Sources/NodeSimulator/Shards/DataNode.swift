@@ -1,11 +1,11 @@
 // The data of one simulated process: an engine that runs the commands of clients, and the log of its changes, which
 // replicas copy.
 
-internal import Cluster
-internal import Commands
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// A list that clients append to.
 struct ListKey: Equatable {

@@ -1,8 +1,8 @@
 // A seeded simulation in which faults meet failovers and slot migrations. It checks for lost acknowledged writes.
 
-internal import Cluster
-internal import Protocol
-public import Simulator
+internal import ApusCluster
+internal import ApusProtocol
+public import ApusSimulator
 
 /// Three to five primaries. Two of them have keys, and one or two replicas.
 ///

@@ -1,7 +1,7 @@
 // The conversation of an atomic slot migration, as `Server/Migration` has it. The state machines decide on the owner.
 
-internal import Cluster
-internal import Simulator
+internal import ApusCluster
+internal import ApusSimulator
 
 /// Moves the slot of one list.
 struct SimulatedMigration {

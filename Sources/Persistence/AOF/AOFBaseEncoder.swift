@@ -1,8 +1,8 @@
 // Writes keys and function libraries as commands: for a base file without the RDB format (`aof-use-rdb-preamble no`),
 // or for another node.
 
-public import Keyspace
-public import Protocol
+public import ApusKeyspace
+public import ApusProtocol
 
 /// Encodes the base of an append-only file sequentially, and passes the bytes to `output` in pieces.
 ///

@@ -11,7 +11,7 @@
 // So a reader detects a block that is incomplete or corrupted. The first line tells the reader to expect a checksum.
 // Commands outside blocks, such as those that Redis has written, have no checksum.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Computes and verifies the last line of one block.
 struct AOFBlock {

@@ -3,7 +3,7 @@
 // If an intact block follows, the damage is not just an incomplete write at the end of the file. The file must then not
 // be truncated, because valid commands would be lost.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Searches arbitrary bytes line by line.
 struct AOFBlockSearch {

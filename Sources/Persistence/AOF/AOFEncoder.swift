@@ -1,7 +1,7 @@
 // Encodes commands for an append-only file, and adds SELECT, timestamps, replication positions and the checksum lines
 // of `AOFBlock`.
 
-public import Protocol
+public import ApusProtocol
 
 /// The comment before the commands of a second: "#TS:" and the Unix time (`aof-timestamp-enabled`).
 enum AOFTimestamp {

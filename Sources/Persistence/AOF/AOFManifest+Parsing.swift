@@ -1,6 +1,6 @@
 // Parses the manifest of the append-only file.
 
-public import Protocol
+public import ApusProtocol
 
 /// The reason why a manifest is refused. The texts are those of Redis.
 public struct AOFManifestError: Error, Equatable, CustomStringConvertible {

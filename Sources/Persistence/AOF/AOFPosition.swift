@@ -1,6 +1,6 @@
 // The replication ID and offset that the commands of an append-only file have reached.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// A position in the replication stream. After a restart, it allows a partial resynchronization instead of a full one.
 ///

@@ -1,6 +1,6 @@
 // Reads an append-only file that arrives in pieces: commands, or an RDB file and then commands.
 
-public import Protocol
+public import ApusProtocol
 
 public enum AOFItem {
     /// An item of the RDB file with which the append-only file begins.

@@ -1,6 +1,6 @@
 // Finds the ends of commands and comments in an append-only file, however many pieces they arrive in.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The reason why bytes are neither a command nor a comment.
 public enum AOFSyntaxError: Error, Equatable, Sendable {

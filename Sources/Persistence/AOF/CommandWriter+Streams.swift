@@ -3,8 +3,8 @@
 // Data that no command of Redis 7.0 can set is lost, such as the seen times of consumers and the idempotent ids of
 // producers. Entries that XNACK has released are assigned to a consumer with an empty name, as in RDB files.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension CommandWriter {
     mutating func write(_ stream: StreamValue, _ key: Bytes) {

@@ -1,7 +1,7 @@
 // Writes commands in RESP. In files, they form checksummed blocks.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// Passes commands to `output` in pieces. If there is a `logOffset`, they form blocks as `AOFBlock` describes.
 struct CommandWriter {

@@ -3,7 +3,7 @@
 // The output was compared with that of redis-check-aof 7.0.15. In addition, this check verifies the checksums that Apus
 // writes (`AOFBlock`).
 
-public import Protocol
+public import ApusProtocol
 
 /// Checks the parts of an append-only file in their order. The caller stops when `hasFailed` is true.
 public struct AOFCheck {

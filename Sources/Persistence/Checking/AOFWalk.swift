@@ -1,6 +1,6 @@
 // Walks through the commands of an append-only file, and reports errors as redis-check-aof does.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Checks the syntax of one file, and tracks the current offset and line number.
 struct AOFWalk {

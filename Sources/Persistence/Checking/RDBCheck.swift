@@ -3,8 +3,8 @@
 // The lines were compared with those of redis-check-rdb 7.0.15 for healthy files and for 30 kinds of damage. Where
 // redis-check-rdb prints a line number of its source code as the reason, this report describes the error in words.
 
-internal import Keyspace
-public import Protocol
+internal import ApusKeyspace
+public import ApusProtocol
 
 /// The result of a check.
 public struct RDBCheck {

@@ -12,7 +12,7 @@
 //
 // - Source: the specification of the LZ4 frame format.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The reason why a frame cannot be read.
 public enum LZ4Error: Error, Equatable, Sendable {

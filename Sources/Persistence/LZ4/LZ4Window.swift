@@ -7,7 +7,7 @@
 //
 // - Source: the specification of the LZ4 block format. `lz4` 1.9.4 created the frames in the tests.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The earlier output, to which a block may refer, followed by the output of the current block.
 ///

@@ -1,6 +1,6 @@
 // Computes the checksums of LZ4 frames.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// XXH32 with the seed 0. Call `update` for each piece of the data, and read `value` at the end.
 ///

@@ -1,7 +1,7 @@
 // The payload of DUMP and RESTORE: a value in RDB format, the version (2 bytes) and a CRC-64 of both (8 bytes).
 
-public import Keyspace
-public import Protocol
+public import ApusKeyspace
+public import ApusProtocol
 
 /// The reason why a payload is refused. Redis has one error text for each.
 public enum DumpError: Error, Equatable {

@@ -1,7 +1,7 @@
 // A buffer for a part of an RDB file that is being read. Each `RDBKey` refers to such a buffer, so that its value need
 // not be copied before it is decoded.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// A block of bytes that only grows at its end, up to its capacity.
 ///

@@ -2,7 +2,7 @@
 //
 // The decoder checks the length of a string against the remaining input before it allocates memory for the string.
 
-public import Protocol
+public import ApusProtocol
 
 /// Reads `bytes` element by element. It must not be used after an error.
 ///

@@ -1,6 +1,6 @@
 // Encodes the basic elements of the RDB format: lengths, strings and numbers.
 
-public import Protocol
+public import ApusProtocol
 
 /// Appends RDB elements to bytes in memory, or passes them to `output` in blocks.
 public struct RDBEncoder {

@@ -1,6 +1,6 @@
 // The errors in RDB data, as texts for the log.
 
-public import Protocol
+public import ApusProtocol
 
 /// An error in RDB data. Its offset counts from the first byte that the decoder was given.
 public enum RDBError: Error, Equatable {

@@ -8,8 +8,8 @@
 //     [0xFC milliseconds] [0xF8 idle seconds or 0xF9 frequency] type key value    a key; repeatable
 //     0xFF checksum               the end; the checksum covers everything before it
 
-public import Keyspace
-public import Protocol
+public import ApusKeyspace
+public import ApusProtocol
 
 /// Encodes an RDB file sequentially. The bytes stay in memory, or are passed to `output` in blocks, usually of about 64
 /// KiB.

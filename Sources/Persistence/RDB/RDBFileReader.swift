@@ -6,7 +6,7 @@
 // decompresses such a file. Offsets then refer to the decompressed data, except for `positionInFile` and errors in the
 // frame.
 
-public import Protocol
+public import ApusProtocol
 
 /// The rules by which files and DUMP payloads are accepted.
 public struct RDBReadingRules: Sendable {

@@ -1,7 +1,7 @@
 // The items that `RDBFileReader` returns, and the loading of a key into a keyspace.
 
-public import Keyspace
-public import Protocol
+public import ApusKeyspace
+public import ApusProtocol
 
 public enum RDBItem: Sendable {
     /// The first item.

@@ -1,6 +1,6 @@
 // Decodes the items of an RDB file once they have arrived completely. Also reads and writes the file's magic string.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Decodes items, and keeps the state for the next key: its database, expiry, and idle time or frequency.
 struct RDBItemDecoder {

@@ -1,6 +1,6 @@
 // Finds the end of an item in an RDB file without decoding it, however many pieces the item arrives in.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Skips the parts of one item.
 ///

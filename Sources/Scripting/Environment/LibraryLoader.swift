@@ -1,6 +1,6 @@
 // `redis.register_function`, with which the code of a library announces its functions.
 
-internal import Protocol
+internal import ApusProtocol
 
 public struct RegisteredFunction {
     public let name: String

@@ -2,7 +2,7 @@
 //
 // Source: Redis Lua API reference, "RESP2 to Lua type conversion" and "RESP3 to Lua type conversion".
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Reads a reply that this server has written, so it is complete and valid.
 struct ReplyReader {

@@ -2,7 +2,7 @@
 //
 // Source: Redis Lua API reference, "Lua to RESP2 type conversion" and "Lua to RESP3 type conversion".
 
-internal import Protocol
+internal import ApusProtocol
 
 struct ResultWriter {
     private let machine: LuaMachine

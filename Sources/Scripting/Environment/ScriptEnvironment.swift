@@ -1,7 +1,7 @@
 // Compiles and runs the scripts of EVAL, or the functions of FCALL, in a sandbox.
 
+public import ApusProtocol
 internal import Glibc
-public import Protocol
 
 /// Thread: one worker's.
 public final class ScriptEnvironment {

@@ -2,7 +2,7 @@
 //
 // Source: Redis Lua API reference, "Script flags".
 
-public import Protocol
+public import ApusProtocol
 
 /// The flags that a script or function declares. They decide when it may run and what it may do.
 public struct ScriptFlags: OptionSet, Sendable {

@@ -1,6 +1,6 @@
 // The interface between a script and the server that runs it.
 
-public import Protocol
+public import ApusProtocol
 
 /// The functions that a script needs from its worker.
 public protocol ScriptHost: AnyObject {

@@ -2,7 +2,7 @@
 //
 // Source: Redis Lua API reference, "redis object".
 
-internal import Protocol
+internal import ApusProtocol
 
 final class ServerLibrary {
     /// The version of RESP in which the running script gets replies.

@@ -1,6 +1,6 @@
 // Integers of any size and floating-point numbers in either byte order, for `cmsgpack` and `struct`.
 
-internal import Protocol
+internal import ApusProtocol
 
 enum ByteOrder {
     case littleEndian, bigEndian

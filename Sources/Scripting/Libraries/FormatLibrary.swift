@@ -3,9 +3,9 @@
 //
 // Source: the Lua 5.1 manual, and the replies of Redis 8.8 and Valkey 9.1.
 
-internal import CLua
+internal import ApusProtocol
+internal import CApusLua
 internal import Glibc
-internal import Protocol
 
 enum FormatLibrary {
     static func push(on machine: LuaMachine) { machine.pushLibrary(["format": format, "tonumber": toNumber]) }

@@ -1,6 +1,6 @@
 // The library `cjson`, with the interface and the error texts of Lua CJSON 2.1.0.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The settings of one instance of the library.
 struct JSONSettings: BitwiseCopyable {

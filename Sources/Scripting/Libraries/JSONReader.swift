@@ -1,7 +1,7 @@
 // `cjson.decode`: reads JSON, and pushes it as a Lua value.
 
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 
 struct JSONReader {
     /// The raw values appear in error texts. Reading a string, a number, a boolean or null also pushes it.

@@ -1,6 +1,6 @@
 // `cjson.encode`: writes a Lua value as JSON.
 
-internal import Protocol
+internal import ApusProtocol
 
 struct JSONWriter {
     let machine: LuaMachine

@@ -2,7 +2,7 @@
 //
 // Source: the MessagePack specification. As in Redis, the types bin and ext are not supported.
 
-internal import Protocol
+internal import ApusProtocol
 
 enum MessagePackLibrary {
     static func push(on machine: LuaMachine) {

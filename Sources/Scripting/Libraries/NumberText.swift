@@ -1,7 +1,7 @@
 // Numbers as Lua 5.1 writes them.
 
-internal import CLua
-internal import Protocol
+internal import ApusProtocol
+internal import CApusLua
 
 extension Double {
     /// Calls `body` with the text of `%.14g`, or with fewer digits. The bytes are valid only during the call.

@@ -1,7 +1,7 @@
 // The functions of Lua's library `string` that take patterns.
 
-internal import CLua
-internal import Protocol
+internal import ApusProtocol
+internal import CApusLua
 
 enum PatternLibrary {
     /// Pushes the library. The sandbox builds `gmatch` from `next_match`.

@@ -2,7 +2,7 @@
 //
 // Source: Lua 5.1 Reference Manual, section 5.4.1.
 
-internal import Protocol
+internal import ApusProtocol
 
 struct PatternMatcher {
     private enum Capture {

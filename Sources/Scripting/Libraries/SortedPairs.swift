@@ -3,7 +3,7 @@
 // LuaJIT visits the fields of a table in an order that differs between interpreters. But scripts expect equal tables to
 // have equal encodings, for example to remove a JSON text from a set.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension ReplyBuffer {
     /// Calls `write` with the positions of each key and value of a table, and then sorts the written pairs by their

@@ -2,7 +2,7 @@
 //
 // Source: Redis Lua API reference, "struct library".
 
-internal import Protocol
+internal import ApusProtocol
 
 enum StructLibrary {
     static func push(on machine: LuaMachine) { machine.pushLibrary(["pack": pack, "unpack": unpack, "size": size]) }

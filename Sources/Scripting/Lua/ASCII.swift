@@ -1,6 +1,6 @@
 // Treats bytes as ASCII characters, for the parsers of this target.
 
-internal import Protocol
+internal import ApusProtocol
 
 extension UInt8 {
     var isDigit: Bool { self &- 0x30 < 10 }

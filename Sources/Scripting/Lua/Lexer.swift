@@ -1,6 +1,6 @@
 // Divides Lua 5.1 source text into tokens. It accepts any bytes, and leaves errors to the compiler.
 
-internal import Protocol
+internal import ApusProtocol
 
 struct Lexer {
     enum Token {

@@ -1,6 +1,6 @@
 // The errors of Swift functions that scripts call, and the checks of their arguments.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// An error that is raised in Lua after the Swift function has returned.
 enum LuaError: Error {

@@ -1,7 +1,7 @@
 // One Lua interpreter, with limits for its memory and a way to stop it.
 
-internal import CLua
-internal import Protocol
+internal import ApusProtocol
+internal import CApusLua
 
 /// Memory: owns the Lua state and its context. Thread: one at a time.
 @safe

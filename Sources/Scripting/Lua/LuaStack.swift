@@ -1,7 +1,7 @@
 // A safe interface to the stack through which Lua and Swift exchange values.
 
-internal import CLua
-internal import Protocol
+internal import ApusProtocol
+internal import CApusLua
 
 /// The stack of a running function. Positions count from 1, or from -1 at the top.
 ///

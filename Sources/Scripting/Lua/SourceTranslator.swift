@@ -10,7 +10,7 @@
 //
 // `Sandbox` defines the inserted functions.
 
-internal import Protocol
+internal import ApusProtocol
 
 struct SourceTranslator {
     /// A block that is open.

@@ -3,7 +3,7 @@
 // Publishers wait for a link that is slow, and the bus waits for workers that are slow. Neither waits long for a side
 // that takes nothing: a link is then closed at its limit, and messages for a worker are dropped at theirs.
 
-internal import Cluster
+internal import ApusCluster
 
 /// Times are monotonic milliseconds.
 struct BusFlow {

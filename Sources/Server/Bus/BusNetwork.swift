@@ -1,9 +1,9 @@
 // The sockets of the cluster bus: opens, accepts and closes them, checks `cluster-secret`, and passes the bytes of
 // packets to and from the state machine.
 
-internal import Cluster
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusEngine
 internal import Glibc
 
 /// Thread: the cluster's.

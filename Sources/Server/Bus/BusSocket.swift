@@ -1,7 +1,7 @@
 // The socket of one link of the cluster bus, with its unsent bytes.
 
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 
 /// Thread: the cluster's.
 final class BusSocket {

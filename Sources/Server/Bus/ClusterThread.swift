@@ -3,11 +3,11 @@
 // It serves no clients and reads no keys, so a slow command does not delay heartbeats. But heartbeats stop if a worker
 // is stuck for seconds (`Watchdog`).
 
-internal import Cluster
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 /// Runs the cluster's state machine. Thread: its own, from `start` on.

@@ -1,6 +1,6 @@
 // Looks up the host names that nodes announce. A lookup can take seconds, so it runs on another thread.
 
-internal import Cluster
+internal import ApusCluster
 
 /// Thread: the cluster's.
 final class HostResolver: @unchecked Sendable {

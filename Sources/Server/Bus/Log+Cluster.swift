@@ -1,6 +1,6 @@
 // Converts the log levels of the cluster's state machine to those of the log.
 
-internal import Cluster
+internal import ApusCluster
 
 extension Log.Level {
     init(_ level: LogLevel) {

@@ -1,11 +1,11 @@
 // Creates the cluster's thread, and does on a worker what that thread must not do: find and delete keys, pause writes.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 extension Node {

@@ -4,7 +4,7 @@
 // The worker takes one item at a time. So if an item stalls the worker, the turns during the stall continue with the
 // next one.
 
-internal import Engine
+internal import ApusEngine
 
 /// Thread: the worker's.
 struct Agenda {

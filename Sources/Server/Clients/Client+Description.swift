@@ -1,8 +1,8 @@
 // Describes a client for CLIENT LIST and the log.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 
 extension Client {
     var flagText: String {

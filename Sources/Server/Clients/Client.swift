@@ -1,10 +1,10 @@
 // A client: a session with its connection.
 
-internal import Cluster
-internal import Commands
-internal import Engine
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 
 /// One connected client.
 ///

@@ -3,8 +3,8 @@
 // The state of a client changes only when the worker serves it. The worker notes these clients, and the census counts
 // them again before it is read.
 
-internal import Engine
-internal import Protocol
+internal import ApusEngine
+internal import ApusProtocol
 
 /// Thread: the worker's.
 struct ClientCensus {

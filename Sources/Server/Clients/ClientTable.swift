@@ -1,6 +1,6 @@
 // The clients of one worker: finds them by their id, counts them, and keeps them alive.
 
-internal import Engine
+internal import ApusEngine
 
 /// Thread: the worker's.
 struct ClientTable {

@@ -1,6 +1,6 @@
 // Lists of field names that a client has prepared for HIMPORT, so that it does not send them with every hash.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The lists of one client.
 struct Fieldsets {

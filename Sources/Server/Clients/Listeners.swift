@@ -1,6 +1,6 @@
 // The sockets on which the node listens for clients, or for the cluster bus.
 
-internal import Configuration
+internal import ApusConfiguration
 internal import Glibc
 internal import Synchronization
 

@@ -1,7 +1,7 @@
 // What a worker knows about the primary whose changes it runs. Only the first worker of a replica has a primary.
 
-internal import Cluster
-internal import Engine
+internal import ApusCluster
+internal import ApusEngine
 
 /// Thread: the worker's.
 struct PrimaryFeed {

@@ -1,6 +1,6 @@
 // The clients that get messages with the next batch, and the pause before it. `Worker+Pushing` explains the pause.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Thread: the worker's. Times are monotonic nanoseconds.
 struct PushBatch {

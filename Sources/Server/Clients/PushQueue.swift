@@ -1,6 +1,6 @@
 // The messages that a client has not received yet. All receivers of a message share its bytes.
 
-internal import Protocol
+internal import ApusProtocol
 
 struct PushQueue {
     /// Messages before `firstIndex` were sent, and are empty.

@@ -1,6 +1,6 @@
 // The session in which the commands of an append-only file run. It has no connection.
 
-internal import Engine
+internal import ApusEngine
 
 /// Thread: the first worker's.
 final class ReplaySession: Session {

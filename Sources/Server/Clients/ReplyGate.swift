@@ -1,6 +1,6 @@
 // Decides when held replies may leave: after the disk and enough replicas have the changes before them.
 
-internal import Configuration
+internal import ApusConfiguration
 
 /// Thread: the worker's.
 struct ReplyGate {

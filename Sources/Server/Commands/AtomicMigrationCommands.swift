@@ -1,10 +1,10 @@
 // The commands of Valkey 9 that move slots atomically. `SlotMigration` lists the steps of a migration.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 
 enum AtomicMigrationCommands {
     static let all = [migrateSlots, cancelSlotMigrations, getSlotMigrations, syncSlots]

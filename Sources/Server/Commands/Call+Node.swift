@@ -1,10 +1,10 @@
 // Gives commands access to their client, their worker, the other workers and the cluster thread.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 
 extension Call {
     /// The connection that has sent the command. Nil for a command of an append-only file, which may be any command.

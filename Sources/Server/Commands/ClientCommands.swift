@@ -1,10 +1,10 @@
 // CLIENT, which shows and controls the connections of the node.
 
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 enum ClientCommands {

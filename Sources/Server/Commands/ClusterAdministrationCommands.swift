@@ -1,11 +1,11 @@
 // The subcommands of CLUSTER that change members, roles and epochs, show replicas and failure reports, and save
 // nodes.conf.
 
-internal import Cluster
-internal import Commands
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 enum ClusterAdministrationCommands {
     static let all = [

@@ -1,8 +1,8 @@
 // CLUSTER, and the commands with which clients use a cluster: READONLY, READWRITE and ASKING.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 
 enum ClusterCommands {
     static let all = [cluster, readonly, readwrite, asking]

@@ -3,11 +3,11 @@
 // A cursor is `fingerprint-{tag}-position`. Clients and nodes route it like a key, so the tag selects the slot. The
 // position is only valid on nodes with the same fingerprint. Other nodes restart the scan of the slot.
 
-internal import Cluster
-internal import Commands
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 enum ClusterScanCommand {
     static let all = [clusterScan]

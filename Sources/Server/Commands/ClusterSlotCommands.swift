@@ -1,10 +1,10 @@
 // The subcommands of CLUSTER that compute, assign and move slots, and that show or delete the keys of a slot.
 
-internal import Cluster
-internal import Commands
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 enum ClusterSlotCommands {
     static let all = [

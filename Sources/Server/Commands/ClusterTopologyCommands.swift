@@ -1,9 +1,9 @@
 // Commands that start and end a subscription to changes of the cluster's topology. Only Apus has these commands.
 
-internal import Cluster
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 
 enum ClusterTopologyCommands {
     static let all = [subscribe, unsubscribe]

@@ -1,9 +1,9 @@
 // The subcommands of CLUSTER that show the cluster's state, nodes, slots, shards and links.
 
-internal import Cluster
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 
 enum ClusterViewCommands {
     static let all = [myID, myShardID, info, nodes, slots, shards, links]

@@ -1,8 +1,8 @@
 // COMMAND, which describes the command table to clients.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 
 enum CommandCommand {
     static let all = [command]

@@ -1,8 +1,8 @@
 // COMMANDLOG, which shows slow commands, large requests and large replies. SLOWLOG uses the same code.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 
 enum CommandLogCommands {
     static let all = [

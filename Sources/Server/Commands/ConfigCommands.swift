@@ -1,13 +1,13 @@
 // CONFIG, which reads and changes the configuration for all workers, rewrites the configuration file, and resets
 // statistics.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 enum ConfigCommands {

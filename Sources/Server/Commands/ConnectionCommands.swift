@@ -1,11 +1,11 @@
 // Commands about the client's own connection: PING, ECHO, HELLO, AUTH, SELECT, RESET and QUIT.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 enum ConnectionCommands {
     static let all = [ping, echo, hello, auth, quit, reset, select]

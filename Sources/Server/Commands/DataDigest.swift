@@ -1,8 +1,8 @@
 // A digest of data that does not depend on the order of keys. Equal data has equal digests for any number of
 // partitions.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// A digest of 160 bits. The digest of no data is zero.
 struct DataDigest {

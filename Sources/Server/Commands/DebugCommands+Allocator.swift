@@ -1,9 +1,9 @@
 // DEBUG MALLCTL and MALLCTL-STR, which give access to jemalloc, the allocator of large blocks.
 
-internal import CSystem
-internal import Commands
+internal import ApusCommands
+internal import ApusProtocol
+internal import CApusSystem
 internal import Glibc
-internal import Protocol
 
 extension DebugCommands {
     static let allocatorFigure = Command(

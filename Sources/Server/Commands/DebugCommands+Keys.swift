@@ -1,10 +1,10 @@
 // The subcommands of DEBUG that show how keys and values are stored.
 
-internal import Commands
-internal import Engine
-internal import Keyspace
-internal import Persistence
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
 
 extension DebugCommands {
     static let object = Command(

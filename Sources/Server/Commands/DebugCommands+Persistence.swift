@@ -1,11 +1,11 @@
 // The subcommands of DEBUG about persistence. They reload the data without a restart, switch off checksum validation,
 // and delay writes to the append-only file.
 
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 extension DebugCommands {

@@ -1,12 +1,12 @@
 // DEBUG, for tests and troubleshooting. It requires `enable-debug-command`.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 enum DebugCommands {

@@ -1,8 +1,8 @@
 // FAILOVER, which exchanges the roles of this primary and a replica.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 extension ReplicationCommands {

@@ -3,10 +3,10 @@
 //
 // The client's connection stores the names. The result is an ordinary hash, as HSET would create it.
 
-internal import Commands
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 enum HashImportCommands {
     static let all = [himport]

@@ -1,8 +1,8 @@
 // HOTKEYS, which shows the keys that clients use most often. Its syntax and replies follow Valkey 9.2.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 
 enum HotKeysCommands {
     static let all = [

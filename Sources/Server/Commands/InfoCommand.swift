@@ -1,12 +1,12 @@
 // INFO, which describes the node mostly with the sections and field names of Redis and Valkey.
 
-internal import CSystem
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import CApusSystem
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 enum InfoCommand {

@@ -1,6 +1,6 @@
 // Writes the texts of LATENCY GRAPH and LATENCY DOCTOR.
 
-internal import Engine
+internal import ApusEngine
 
 enum LatencyReport {
     /// Draws a column of up to four rows for each of the last 80 samples, with the latest on the right. The age of the

@@ -1,11 +1,11 @@
 // Reports the memory usage of the process, with statistics of jemalloc, the kernel and the partitions.
 
-internal import CSystem
-internal import Commands
-internal import Engine
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import CApusSystem
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 /// A snapshot of the memory usage in bytes.

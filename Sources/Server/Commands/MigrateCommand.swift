@@ -5,11 +5,11 @@
 // arrival the target has confirmed, and the waiting commands continue. If a reply is lost, both servers may have the
 // key. With COPY, no other command waits and no key is removed.
 
-internal import Commands
-internal import Engine
-internal import Keyspace
-internal import Persistence
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
 
 enum MigrateCommand {
     static let all = [migrate]

@@ -1,7 +1,7 @@
 // MODULE LIST, with which tools look for modules. Apus cannot load any.
 
-internal import Commands
-internal import Protocol
+internal import ApusCommands
+internal import ApusProtocol
 
 enum ModuleCommands {
     static let all = [

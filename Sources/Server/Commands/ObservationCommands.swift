@@ -1,10 +1,10 @@
 // MONITOR, SLOWLOG and LATENCY, which show what the server does and how long it takes.
 
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 enum ObservationCommands {
     static let all = [slowlog, latency, monitor]

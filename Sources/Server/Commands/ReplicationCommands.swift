@@ -1,12 +1,12 @@
 // Commands about replication: REPLICAOF, ROLE, WAIT, and those that replicas send.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Persistence
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
 
 enum ReplicationCommands {
     static let all = [replicaof, slaveof, role, failover, wait, psync, sync, replconf]

@@ -1,8 +1,8 @@
 // Commands about saving the data to the RDB file and the append-only file.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 enum SavingCommands {

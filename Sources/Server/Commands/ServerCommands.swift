@@ -1,11 +1,11 @@
 // TIME, LOLWUT, SHUTDOWN and MEMORY.
 
-internal import CSystem
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import CApusSystem
 
 enum ServerCommands {
     static let all = [time, lolwut, shutdown, memory]

@@ -1,11 +1,11 @@
 // CLUSTER SLOT-STATS, which shows how many keys each slot of this node has, and the costs of serving it.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 enum SlotStatsCommand {
     static let all = [slotStats]

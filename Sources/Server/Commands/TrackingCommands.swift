@@ -1,8 +1,8 @@
 // CLIENT TRACKING and the commands about it: clients that cache values are told when keys change.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 extension ClientCommands {

@@ -1,9 +1,9 @@
 // ACL, which shows and changes the users and their rights.
 
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 enum UserCommands {

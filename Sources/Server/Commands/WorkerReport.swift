@@ -1,8 +1,8 @@
 // The statistics that each worker contributes to INFO.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 
 struct WorkerReport: Sendable {
     let clients: ClientCensus.Counts

@@ -1,6 +1,6 @@
 // The secrets that links of the cluster bus may use. While a cluster changes its secret, these include the former ones.
 
-internal import Configuration
+internal import ApusConfiguration
 internal import Glibc
 
 struct ClusterSecrets: Equatable, Sendable {

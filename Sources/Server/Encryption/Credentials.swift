@@ -1,7 +1,7 @@
 // Keeps the node's certificates and keys, and loads them again when the settings or the files change.
 
-internal import CSystem
-internal import Configuration
+internal import ApusConfiguration
+internal import CApusSystem
 internal import Glibc
 internal import Synchronization
 

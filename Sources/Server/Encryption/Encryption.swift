@@ -1,7 +1,7 @@
 // Applies the TLS settings to the node, and decides which connections are encrypted.
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
 internal import Glibc
 internal import Synchronization
 

@@ -3,8 +3,8 @@
 // A handshake takes about a millisecond of CPU, and anybody can ask for one. So workers and the cluster's thread get an
 // incoming TLS connection only when its handshake is complete.
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
 internal import Glibc
 
 /// Memory: owns each descriptor until its handshake is complete. Thread: its own, except for `accept`.

@@ -10,7 +10,7 @@
 // HMAC with another label gives the key of each direction. The code of a record covers its number on the link. So a
 // recording is of no use on another link, or at another place of the same one. Nothing is encrypted.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// Thread: one.
 final class SecretSession {

@@ -1,8 +1,8 @@
 // The list of all commands of the server, by family.
 
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
 
 enum CommandFamilies {
     static let all: [[Command]] = [

@@ -1,10 +1,10 @@
 // Reads the configuration of a node that is about to start, and checks that this machine can run it.
 
-internal import Commands
-package import Configuration
-internal import Engine
+internal import ApusCommands
+package import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
 internal import Glibc
-internal import Keyspace
 
 extension LoadingEnvironment {
     /// The real files, processors and commands.

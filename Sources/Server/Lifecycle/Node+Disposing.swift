@@ -1,7 +1,7 @@
 // Returns the threads, descriptors and memory of a node that has ended. The executable exits instead.
 
-internal import Commands
-internal import Engine
+internal import ApusCommands
+internal import ApusEngine
 
 extension Node {
     /// Joins the threads, closes all connections, and frees the keys. A node that has not ended yet ends without saving.

@@ -1,7 +1,7 @@
 // Connections for code that runs in the node's own process.
 
-internal import Commands
-internal import Engine
+internal import ApusCommands
+internal import ApusEngine
 
 extension Node {
     /// Returns a connection to a worker. It speaks RESP3, needs no password, and has no idle timeout.

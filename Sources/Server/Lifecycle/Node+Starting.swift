@@ -1,11 +1,11 @@
 // Starts a node: checks its configuration, opens its sockets, starts its threads, and loads its files.
 
-internal import Cluster
-package import Configuration
-internal import Engine
+internal import ApusCluster
+package import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 extension Node {

@@ -1,8 +1,8 @@
 // MIGRATE's connections to other servers, on a thread of their own, so that no worker waits for a network.
 
-internal import Engine
+internal import ApusEngine
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 /// Sends the keys of many transfers at the same time. Connections are kept for up to ten seconds after a transfer.

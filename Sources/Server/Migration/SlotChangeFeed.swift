@@ -1,9 +1,9 @@
 // Passes the changes of slots that are being moved to their migrations.
 
-internal import Cluster
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 /// Tells which slot a recorded command changes.

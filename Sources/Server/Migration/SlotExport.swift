@@ -1,10 +1,10 @@
 // The source's part in a slot migration. `SlotMigration` has all steps.
 
-internal import Cluster
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 /// Moves slots to another node.

@@ -1,9 +1,9 @@
 // The connection of a slot migration on the source: sends commands, and receives the messages of the target.
 
-internal import Cluster
-internal import Commands
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 
 /// The reason why a migration failed, as CLUSTER GETSLOTMIGRATIONS shows it.
 struct SlotMigrationFailure: Error {

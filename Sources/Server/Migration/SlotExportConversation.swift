@@ -1,11 +1,11 @@
 // The conversation of a slot migration on the source, after the target has accepted the slots.
 
-internal import Cluster
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 /// Thread: that of the export.

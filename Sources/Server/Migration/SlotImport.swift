@@ -1,9 +1,9 @@
 // The end of a slot migration on the target: it takes the slots, or deletes the keys. `SlotMigration` has all steps.
 
-internal import Cluster
-internal import Commands
-internal import Engine
-internal import Keyspace
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
 internal import Synchronization
 
 /// The state of a connection that moves slots here. Thread: its worker's.

@@ -15,9 +15,9 @@
 // After a restart it deletes them too, like all keys of slots that it does not own. Its replicas get the keys at once,
 // and hide them as well (`SlotMigrations+Tracking`).
 
-internal import Cluster
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 /// Thread: any.

@@ -1,12 +1,12 @@
 // A replica follows the slot migrations to its primary. Their keys arrive like all others, but clients must not see them
 // before the primary owns the slots.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 extension SlotMigrations {

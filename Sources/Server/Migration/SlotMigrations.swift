@@ -1,10 +1,10 @@
 // All atomic slot migrations of a node: those that are running, and the log of those that have ended.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 /// Thread: any.

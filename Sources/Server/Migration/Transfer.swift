@@ -1,6 +1,6 @@
 // The keys that one MIGRATE sends to another server, and the result.
 
-internal import Protocol
+internal import ApusProtocol
 
 /// The target and the credentials of a transfer. Transfers share a connection only if all of this is equal.
 struct TransferTarget: Hashable, Sendable {

@@ -3,7 +3,7 @@
 // No key is sent before the target has accepted AUTH and SELECT. Redis sends everything at once: if the target then
 // refuses AUTH, keys may still arrive, and exist on both servers.
 
-internal import Protocol
+internal import ApusProtocol
 
 struct TransferConversation {
     /// The target has sent a line that is too long, was not asked for, or is neither a status nor an error.

@@ -1,9 +1,9 @@
 // The filters of CLIENT LIST and CLIENT KILL.
 
-internal import Commands
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// Conditions, all of which a client must meet. The last one of a repeated option counts, but ids are combined.
 struct ClientFilter: Sendable {

@@ -1,7 +1,7 @@
 // Counts the memory of clients, and closes the largest ones when it exceeds `maxmemory-clients`.
 
-internal import Engine
-internal import Protocol
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 extension Client {

@@ -4,7 +4,7 @@
 // The rules are those of Redis's active-defrag directives. The work is done in short slices, so that clients are served
 // between them.
 
-internal import Configuration
+internal import ApusConfiguration
 
 /// The values of the directives.
 struct DefragmentationPolicy: Equatable {

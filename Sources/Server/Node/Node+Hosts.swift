@@ -1,8 +1,8 @@
 // Connects storage and replication with the workers and with the parts above them.
 
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
 
 extension Node: StorageHost {
     func writeRefusalDidChange() { replication.updateWriteRefusal(configuration.current) }

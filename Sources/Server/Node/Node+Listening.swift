@@ -1,7 +1,7 @@
 // Moves the TCP sockets for clients and the cluster bus, and checks the limit of open files for them.
 
-internal import Cluster
-internal import Configuration
+internal import ApusCluster
+internal import ApusConfiguration
 internal import Glibc
 internal import Synchronization
 

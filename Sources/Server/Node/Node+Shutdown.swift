@@ -1,11 +1,11 @@
 // Shuts the node down. Before that, replicas get the last changes, the data are saved, and a replica takes over this node's
 // slots if that is wanted.
 
-internal import Cluster
-package import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCluster
+package import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 /// A shutdown that has begun.

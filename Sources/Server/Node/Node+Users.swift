@@ -1,7 +1,7 @@
 // Loads and saves the users of the node, and applies changes of them to the clients.
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
 internal import Glibc
 internal import Synchronization
 

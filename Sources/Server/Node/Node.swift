@@ -1,10 +1,10 @@
 // The node: its workers, and their shared state besides the keys.
 
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 /// The objects that exist once per node.

@@ -1,6 +1,6 @@
 // The line between a node and the program that runs it. A node changes nothing that belongs to the whole process.
 
-package import Configuration
+package import ApusConfiguration
 
 /// The functions that a node needs from its program: the executable, or the library in another program.
 ///

@@ -1,7 +1,7 @@
 // Logs a new client in as the user that its certificate names (`tls-auth-clients-user`).
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
 
 extension Worker {
     /// If the certificate names no enabled user, the client keeps the default user. ACL LOG then shows the last of the

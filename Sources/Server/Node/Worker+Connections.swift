@@ -1,9 +1,9 @@
 // Accepts a worker's clients, reads and runs their requests, and closes them.
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 extension Worker {

@@ -1,6 +1,6 @@
 // Closes the clients of a worker whose node has ended.
 
-internal import Engine
+internal import ApusEngine
 
 extension Worker {
     /// Handles the last messages, which may bring connections, and closes all clients. The node's threads must have

@@ -1,10 +1,10 @@
 // Decides whether the server goes on when it cannot apply or store a change. After such a failure, its data may differ
 // from those of the primary or the append-only file.
 
-internal import Cluster
-internal import Configuration
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 extension Worker {

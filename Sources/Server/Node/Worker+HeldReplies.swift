@@ -1,9 +1,9 @@
 // Holds replies back until the disk (`appendfsync always`) or enough replicas (`replica-write-quorum`) have all changes
 // that the replies may depend on.
 
-internal import Configuration
-internal import Engine
-internal import Protocol
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 extension Worker {

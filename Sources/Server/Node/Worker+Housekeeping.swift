@@ -2,11 +2,11 @@
 // The first worker also starts saves and does the periodic work of replication. In idle turns a worker continues with
 // unfinished work. Maintenance locks one partition at a time, for a short slice of work.
 
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 /// The state of a worker's housekeeping.

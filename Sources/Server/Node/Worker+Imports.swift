@@ -3,13 +3,13 @@
 // The source is a client of a worker. Its commands run like those of other clients, but only on the slots that it
 // moves. Replies are discarded; the source gets only `SlotMigrationMessage`s.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 extension Worker {

@@ -1,13 +1,13 @@
 // Runs the changes that the primary sends. Its connection is a client of the first worker, with more rights and without
 // replies.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 extension Worker {

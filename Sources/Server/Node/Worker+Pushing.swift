@@ -4,10 +4,10 @@
 // other clients for as long as the batch has taken, up to 10 ms. Messages that arrive meanwhile are sent together. The
 // more is published, the fewer system calls a message needs.
 
-internal import Cluster
-internal import Configuration
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 
 extension Worker {
     /// Sends a message to a client with the next batch.

@@ -1,9 +1,9 @@
 // Serves the replicas of a worker: registers them, sends them the change log, and handles their ACKs and timeouts.
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 extension Worker {

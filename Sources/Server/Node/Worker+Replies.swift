@@ -1,10 +1,10 @@
 // Sends replies: writes them at once if the socket takes them, keeps the rest, and enforces the output limits.
 
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 extension Worker {

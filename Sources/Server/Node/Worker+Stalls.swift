@@ -1,6 +1,6 @@
 // A limited turn of the event loop, while a script keeps the worker from finishing its present turn.
 
-internal import Engine
+internal import ApusEngine
 internal import Glibc
 
 extension Worker {

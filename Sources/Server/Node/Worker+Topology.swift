@@ -6,9 +6,9 @@
 // its endpoint is null, its port is 0 and its node is empty. A notice has no ranges if something else has changed, such
 // as the replicas, or if the topology changed while the client subscribed. CLUSTER SLOTS returns the details.
 
-internal import Cluster
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusEngine
+internal import ApusProtocol
 
 extension Worker {
     /// - Parameter known: the hash of the topology in the command's reply.

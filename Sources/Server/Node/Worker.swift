@@ -3,12 +3,12 @@
 // A worker reads and answers the commands of its clients, and runs most of them itself. Other threads reach these
 // clients by sending messages to the worker.
 
-internal import CSystem
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
+internal import CApusSystem
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 /// Memory: owns its read buffer. Thread: its mutable state belongs to its own thread, from `start` on.

@@ -1,10 +1,10 @@
 // The disk thread of the append-only file: it writes and syncs the current part, and switches to new parts.
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusPersistence
+internal import ApusProtocol
 internal import Glibc
-internal import Persistence
-internal import Protocol
 internal import Synchronization
 
 /// The state of the disk thread.

@@ -1,9 +1,9 @@
 // Rewrites the append-only file: a snapshot becomes its new base, and the older parts are deleted.
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusPersistence
 internal import Glibc
-internal import Persistence
 internal import Synchronization
 
 extension AppendOnlyFile {

@@ -4,13 +4,13 @@
 // `appendfsync always`, a reply is sent only after all changes before it were synced (`Worker+HeldReplies`). Many
 // replies share one sync, and the workers serve other clients meanwhile.
 
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Persistence
-internal import Protocol
 internal import Synchronization
 
 /// Thread: any, except for `disk`.

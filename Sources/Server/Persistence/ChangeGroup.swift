@@ -1,7 +1,7 @@
 // Commands as the change log stores them.
 
-internal import Commands
-internal import Protocol
+internal import ApusCommands
+internal import ApusProtocol
 
 /// A sequence of changes, usually of one command or transaction. If they must be applied together, they are enclosed in
 /// MULTI and EXEC.

@@ -4,12 +4,12 @@
 // Its bytes are the stream of the replication protocol. The offset of a byte is the number of bytes before it. Blocks of
 // the log are freed when they are older than the backlog and no replica needs them.
 
-internal import CSystem
-internal import Commands
-internal import Engine
-internal import Keyspace
-internal import Persistence
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
+internal import CApusSystem
 internal import Synchronization
 
 /// The replication IDs of a history, which is a sequence of changes. Nodes with the same id have the same bytes at the

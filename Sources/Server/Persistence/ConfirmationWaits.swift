@@ -1,8 +1,8 @@
 // Waits until replicas or the disk have confirmed changes: for WAIT, WAITAOF, slot imports and the shutdown.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 /// Thread: any. Its lock is taken before those of the change log, the append-only file and `Replication`.

@@ -1,9 +1,9 @@
 // Loads an RDB file from the disk, or piece by piece as it arrives from a primary.
 
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusPersistence
+internal import ApusProtocol
 internal import Glibc
-internal import Persistence
-internal import Protocol
 internal import Synchronization
 
 /// Thread: one, which must not be a worker.

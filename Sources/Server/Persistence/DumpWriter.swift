@@ -1,11 +1,11 @@
 // Encodes the keys of a node as an RDB file, or as commands that create them again.
 
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Persistence
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
 
 /// The auxiliary fields (`facts`) and other metadata of an RDB file. They are collected when the snapshot begins.
 struct DumpHeader: Sendable {

@@ -1,12 +1,12 @@
 // Stores the keys of an RDB file. One thread reads the file, and the workers decode the values.
 
-internal import Cluster
-internal import Commands
-internal import Engine
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Persistence
-internal import Protocol
 internal import Synchronization
 
 /// Collects keys by partition, and passes them to the workers in batches. A worker stores the keys of its own

@@ -1,7 +1,7 @@
 // Puts the parts of large values into the order in which a file needs them.
 
-internal import Engine
-internal import Keyspace
+internal import ApusEngine
+internal import ApusKeyspace
 
 /// The large values of a snapshot that are not written yet, with the parts that have arrived.
 ///

@@ -1,7 +1,7 @@
 // How far the current loading is, for INFO and the log.
 
-internal import Persistence
-internal import Protocol
+internal import ApusPersistence
+internal import ApusProtocol
 internal import Synchronization
 
 /// The state of the current loading, or of the last one.

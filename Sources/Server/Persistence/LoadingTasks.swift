@@ -1,6 +1,6 @@
 // A bounded queue of tasks from the thread that reads a file to the workers that store its data.
 
-internal import Engine
+internal import ApusEngine
 internal import Synchronization
 
 /// Tasks of one loading. The reading thread waits if the workers fall behind.

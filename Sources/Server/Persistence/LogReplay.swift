@@ -1,9 +1,9 @@
 // Runs the commands of an append-only file. One thread reads the file, and the first worker runs the commands.
 
-internal import Commands
-internal import Engine
-internal import Persistence
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusPersistence
+internal import ApusProtocol
 
 /// Thread: the one that reads the file, which must not be a worker. `run` belongs to the first worker.
 final class LogReplay: @unchecked Sendable {

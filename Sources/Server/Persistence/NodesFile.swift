@@ -9,8 +9,8 @@
 // A draft applies only to the versions of nodes.conf that its first line names. So a draft is ignored if it is older than
 // nodes.conf after a loss of power, or if an operator has changed nodes.conf.
 
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 /// A failed write ends the node, because the node must not announce a vote or an epoch that is not on the disk.

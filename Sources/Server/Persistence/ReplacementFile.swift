@@ -1,8 +1,8 @@
 // A large file that replaces another one when it is complete. After a crash, either the old file or the new one exists.
 
-internal import CSystem
+internal import ApusProtocol
+internal import CApusSystem
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 /// Memory: owns its descriptor. Thread: one at a time.

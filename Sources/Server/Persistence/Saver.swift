@@ -1,11 +1,11 @@
 // Saves the data to the RDB file: when a `save` point is reached, on request, and before the server ends.
 
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 /// The history of saving, as INFO shows it. Times are steady milliseconds.

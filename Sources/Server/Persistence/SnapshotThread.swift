@@ -1,11 +1,11 @@
 // Writes all data to a file or to replicas, or some slots to another node, while commands keep running.
 
-internal import Cluster
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 /// The destination of a snapshot. Thread: one at a time.

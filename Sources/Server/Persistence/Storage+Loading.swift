@@ -1,12 +1,12 @@
 // Loads the data while the workers serve clients. Commands that need the data are refused until the end, unless the old
 // data stay in use.
 
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
-internal import Persistence
-internal import Protocol
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
 internal import Synchronization
 
 enum LoadingFailure: Error, CustomStringConvertible {

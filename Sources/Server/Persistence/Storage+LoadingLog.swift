@@ -1,12 +1,12 @@
 // Loads the append-only file at the start or for DEBUG LOADAOF. Creates the file at the start if there is none.
 
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Persistence
-internal import Protocol
 internal import Synchronization
 
 extension Storage {

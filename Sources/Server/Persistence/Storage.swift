@@ -1,8 +1,8 @@
 // The data on the disk: the state that saving, loading and the append-only file share.
 
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
 internal import Synchronization
 
 /// The functions that `Storage` needs from the rest of the node. Those with an executor run on its worker.

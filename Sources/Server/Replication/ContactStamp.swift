@@ -1,8 +1,8 @@
 // Remembers across a restart when a replica last had all data of its primary. The times of its data files do not tell
 // this, because it also writes them while it is cut off or has diverged.
 
-internal import CSystem
-internal import Configuration
+internal import ApusConfiguration
+internal import CApusSystem
 internal import Glibc
 
 /// An empty file beside nodes.conf, whose time of modification is the value.

@@ -1,8 +1,8 @@
 // Receives the RDB file of a full resynchronization, and stores it on the disk or loads it directly.
 
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 /// Thread: that of the link.

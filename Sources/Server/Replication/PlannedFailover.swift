@@ -1,8 +1,8 @@
 // A planned failover: this primary waits until a replica has all changes, and then exchanges the roles with it.
 
-internal import Commands
-internal import Engine
-internal import Protocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 struct PlannedFailover: Sendable {

@@ -1,7 +1,7 @@
 // Checks which node is at the other end of a connection, before any data are copied. Addresses are reused within
 // seconds, and a copy of the wrong node replaces the right data.
 
-internal import Cluster
+internal import ApusCluster
 internal import Glibc
 internal import Synchronization
 

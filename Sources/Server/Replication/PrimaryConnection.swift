@@ -1,9 +1,9 @@
 // A blocking connection to another node, for the conversation before a stream of commands. The threads of replication and of
 // slot migrations use it.
 
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 
 /// Memory: owns its descriptor until `release`. Thread: one.
 final class PrimaryConnection {

@@ -1,10 +1,10 @@
 // Replaces the data of a replica by a snapshot of its primary.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
-internal import Keyspace
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
 internal import Synchronization
 
 extension PrimaryLink {

@@ -1,13 +1,13 @@
 // The connection to the primary: connects, agrees on a common history, and receives a snapshot if there is none. Then a
 // worker takes over the connection, and runs the primary's changes like the commands of a client.
 
-internal import Cluster
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
 internal import Glibc
-internal import Keyspace
-internal import Protocol
 internal import Synchronization
 
 enum PrimaryLinkError: Error, CustomStringConvertible {

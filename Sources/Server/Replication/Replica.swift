@@ -1,7 +1,7 @@
 // A replica of this node, as its connection shows it.
 
-internal import Cluster
-internal import Protocol
+internal import ApusCluster
+internal import ApusProtocol
 
 /// Thread: the worker of the connection.
 final class Replica {

@@ -3,8 +3,8 @@
 // The command travels in the replication stream, as in Valkey. So a replica knows that a slot is open before it sees a
 // key leave or arrive.
 
-internal import Cluster
-internal import Engine
+internal import ApusCluster
+internal import ApusEngine
 
 extension Replication {
     /// A replica that has been silent for longer is not waited for.

@@ -1,7 +1,7 @@
 // The section about replication in INFO.
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
 internal import Synchronization
 
 struct ReplicationReport {

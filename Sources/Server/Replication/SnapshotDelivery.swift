@@ -1,9 +1,9 @@
 // Sends a snapshot of all data to replicas that cannot continue with the change log alone.
 
-internal import Configuration
-internal import Engine
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 /// The connection of a replica that needs a snapshot.

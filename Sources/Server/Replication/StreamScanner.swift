@@ -1,7 +1,7 @@
 // Divides the primary's stream into parts that are applied as a whole: commands, and complete transactions.
 
-internal import Commands
-internal import Protocol
+internal import ApusCommands
+internal import ApusProtocol
 
 /// Thread: one.
 struct StreamScanner {

@@ -3,9 +3,9 @@
 // Replies wait until then (`Worker+HeldReplies`), also those of reads, since a read may show a change that could still be
 // lost. `ClusterState+WriteQuorum` has the matching rules for failovers.
 
-internal import Commands
-internal import Configuration
-internal import Engine
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
 internal import Synchronization
 
 /// Thread: any.

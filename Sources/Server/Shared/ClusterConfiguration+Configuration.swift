@@ -1,7 +1,7 @@
 // Translates the configuration for the cluster's state machine.
 
-internal import Cluster
-internal import Configuration
+internal import ApusCluster
+internal import ApusConfiguration
 
 extension ClusterConfiguration {
     init(_ configuration: Configuration) {

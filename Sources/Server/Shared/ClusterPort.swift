@@ -1,9 +1,9 @@
 // The connection between workers and the cluster's thread: workers send requests, and it answers with bytes.
 
-internal import Cluster
-internal import Configuration
-internal import Engine
-internal import Protocol
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
 internal import Synchronization
 
 /// The operations that requests can use on the cluster's thread.

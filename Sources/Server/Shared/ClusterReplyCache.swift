@@ -1,7 +1,7 @@
 // A cache of replies about the cluster's topology. They are long in a large cluster, and many clients ask for them.
 
-internal import Cluster
-internal import Protocol
+internal import ApusCluster
+internal import ApusProtocol
 
 /// The last reply to each of a few commands, for each kind of client. Thread: the cluster's.
 final class ClusterReplyCache {

@@ -1,6 +1,6 @@
 // The configuration in force, for all threads. Each worker also has a copy, which needs no lock.
 
-internal import Configuration
+internal import ApusConfiguration
 internal import Synchronization
 
 /// Thread: any.

@@ -1,8 +1,8 @@
 // Lets the first worker do what other threads must not do, because they lock no partition.
 
-internal import Cluster
-internal import Engine
-internal import Keyspace
+internal import ApusCluster
+internal import ApusEngine
+internal import ApusKeyspace
 
 extension Core {
     /// Runs `body` on the first worker, and waits for its end. Thread: any, except for a worker's.

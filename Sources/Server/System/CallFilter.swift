@@ -1,6 +1,6 @@
 // Knows whether a filter of system calls (seccomp) may end the process for a call that it can do without.
 
-internal import CSystem
+internal import CApusSystem
 internal import Synchronization
 
 package enum CallFilter {

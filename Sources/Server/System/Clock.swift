@@ -1,7 +1,7 @@
 // The system's clocks, and the frequency of the processor's time stamp counter.
 
-internal import CSystem
-internal import Engine
+internal import ApusEngine
+internal import CApusSystem
 internal import Glibc
 
 extension Ticks {

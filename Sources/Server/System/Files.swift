@@ -1,8 +1,8 @@
 // File system operations, such as reading and replacing whole files, syncing folders, and looking up paths and sizes.
 
-internal import CSystem
+internal import ApusProtocol
+internal import CApusSystem
 internal import Glibc
-internal import Protocol
 
 package enum Files {
     /// Returns the bytes of a file. If it cannot be read, returns nil and sets errno.

@@ -1,6 +1,6 @@
 // Converts the log levels of redis.conf to those of the log.
 
-internal import Configuration
+internal import ApusConfiguration
 
 extension Log.Level {
     init(_ level: LogLevel) {

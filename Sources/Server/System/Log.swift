@@ -1,6 +1,6 @@
 // The log, with the levels of Redis. Any thread may write.
 
-package import Configuration
+package import ApusConfiguration
 internal import Glibc
 internal import Synchronization
 

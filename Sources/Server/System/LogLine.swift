@@ -1,6 +1,6 @@
 // Formats a line of the log as `log-format` and `log-timestamp-format` ask. The formats are those of Valkey 9.1.
 
-internal import Configuration
+internal import ApusConfiguration
 internal import Glibc
 
 struct LogLine {

@@ -2,7 +2,7 @@
 //
 // The only file that calls epoll. Another engine (io_uring, kqueue) must offer the same: watch, unwatch, wait, wake.
 
-internal import CSystem
+internal import CApusSystem
 internal import Glibc
 
 /// Waits until descriptors become ready, or until another thread calls `wake`.

@@ -1,6 +1,6 @@
 // The time that the processor has spent for the process or for a part of it.
 
-internal import CSystem
+internal import CApusSystem
 internal import Glibc
 
 struct ProcessorTime: Sendable {

@@ -1,6 +1,6 @@
 // TCP and Unix sockets: system calls with Swift errors.
 
-internal import CSystem
+internal import CApusSystem
 internal import Glibc
 
 /// A failed system call, with its error code.

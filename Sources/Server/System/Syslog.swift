@@ -1,7 +1,7 @@
 // Copies the lines of the log to the system's log (`syslog-enabled`).
 
-internal import CSystem
-internal import Configuration
+internal import ApusConfiguration
+internal import CApusSystem
 
 enum Syslog {
     /// The severity of debug messages in RFC 5424. Each higher level of the log has the next lower number.

@@ -1,7 +1,7 @@
 // How much memory the process has, and how much more it can get, according to the kernel.
 
+internal import ApusProtocol
 internal import Glibc
-internal import Protocol
 
 package enum SystemMemory {
     package static var pageByteCount: Int { sysconf(Int32(_SC_PAGESIZE)) }

@@ -1,6 +1,6 @@
 // Binds threads to the processors that `server_cpulist` and similar directives name.
 
-internal import CSystem
+internal import CApusSystem
 
 extension Thread {
     /// Lets the calling thread, and the threads that it starts, run only on some processors.

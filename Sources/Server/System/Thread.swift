@@ -1,6 +1,6 @@
 // Starts threads of the operating system.
 
-internal import CSystem
+internal import CApusSystem
 internal import Glibc
 
 /// The threads of a node are started by its `Lifecycle`.

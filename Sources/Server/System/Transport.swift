@@ -1,7 +1,7 @@
 // A connected socket, with or without TLS, and the `Connector` that opens outgoing connections.
 
+package import ApusProtocol
 internal import Glibc
-package import Protocol
 
 /// Memory: the holder closes the descriptor. Thread: one that reads and one that writes at a time.
 package struct Transport: Sendable {

@@ -1,7 +1,7 @@
 // The keys of simulated nodes, and their replication. A replica connects to an address, as a real one does, and copies
 // whichever node lets it.
 
-import Cluster
+import ApusCluster
 
 /// The data of all nodes of a `Simulation`. The keys never change, so any key that no node has is lost.
 struct KeyStores {

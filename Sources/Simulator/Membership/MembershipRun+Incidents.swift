@@ -1,6 +1,6 @@
 // The incidents of a `MembershipRun`. None of them destroys the last copy of a key by itself.
 
-import Cluster
+import ApusCluster
 
 extension MembershipRun {
     mutating func play(_ incident: Incident) {

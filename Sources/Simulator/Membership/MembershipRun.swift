@@ -1,8 +1,8 @@
 // A seeded simulation of what happens every day under a supervisor: two clusters share a network, and one of them
 // suffers an incident. `MembershipRun+Incidents` plays these.
 
-import Cluster
-import Protocol
+import ApusCluster
+import ApusProtocol
 
 /// Two clusters never merge by themselves, no node drops the last copy of a key, and clients find all keys afterwards.
 ///

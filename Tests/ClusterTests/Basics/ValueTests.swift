@@ -1,9 +1,9 @@
 // Tests the small values of the cluster: ids, sets of slots, addresses and flags.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `The id of a node` {
     @Test func `has a text of 40 digits, and the same order as its text`() throws {

@@ -1,10 +1,10 @@
 // Tests the codec of the cluster bus: packets captured from Redis and Valkey survive a round trip, invalid packets are
 // refused, and a byte stream is split into packets.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `Packets of the cluster bus` {
     @Test(arguments: CapturedPacket.all)

@@ -3,7 +3,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A lease` {
     private let start = Instant(milliseconds: 1_000_000)

@@ -1,10 +1,10 @@
 // Tests which nodes a heartbeat mentions, which nodes get failure reports, and which heartbeats the bandwidth limit
 // delays.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 /// Returns a node under test with `count` peers. Each peer owns one slot and has just sent a PONG.
 private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfiguration) -> Void = { _ in }) -> Subject {

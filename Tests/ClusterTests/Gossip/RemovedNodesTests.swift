@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `The removed nodes` {
     private let start = Instant(milliseconds: 1_000_000)

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 private func intact(history: UInt64, epoch: UInt64, offset: UInt64) -> DataPosition {
     DataPosition(standing: .intact, history: history, epoch: epoch, offset: offset)

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 private func id(_ digit: Character) -> NodeID { Peer(digit).id }
 

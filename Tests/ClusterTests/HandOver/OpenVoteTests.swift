@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A voter with the rules of a majority` {
     private var cluster: FourNodes

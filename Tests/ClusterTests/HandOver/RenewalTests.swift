@@ -1,9 +1,9 @@
 // Tests the elections of primaries in simulated clusters.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A primary that needs a new epoch` {
     private func formed(primaries: Int, seed: UInt64 = 1) throws -> Simulation {

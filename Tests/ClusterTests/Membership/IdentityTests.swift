@@ -1,10 +1,10 @@
 // Tests the id of a cluster, and which MEETs join two clusters.
 
-import Protocol
-import Simulator
+import ApusProtocol
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 /// Two clusters of two primaries each, the nodes 0 and 1, and 2 and 3. Node 4 is new.
 private func twoClusters(secondOwns range: Range<Int> = 0..<slotCount) throws -> Simulation {

@@ -1,9 +1,9 @@
 // Tests the small types behind identity, secrets and open slots.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `The texts of identity and open slots` {
     private let one = Peer("a").id

@@ -1,6 +1,6 @@
 // Runs each incident of `MembershipRun`, and shows that its checks find the faults of the classic rules.
 
-import Simulator
+import ApusSimulator
 import Testing
 
 @Suite struct `An everyday incident` {

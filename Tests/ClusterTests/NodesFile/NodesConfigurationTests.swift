@@ -3,7 +3,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 /// nodes.conf files that Redis and Valkey have written.
 enum SavedFile {

@@ -1,9 +1,9 @@
 // Tests where a command must run: the rules of redirection in the order of Valkey 9.1, and the exact error texts.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A command` {
     /// Returns the slot map of a primary that owns slots 0 to 4095, migrates slot 1 and imports slot 4096. With

@@ -1,9 +1,9 @@
 // Tests the hash of the topology, and the changes between two slot maps.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `The hash of the topology` {
     @Test(arguments: 0..<5)

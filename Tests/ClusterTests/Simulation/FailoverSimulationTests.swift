@@ -1,9 +1,9 @@
 // Tests failovers of whole clusters in the simulator: elections, CLUSTER FAILOVER, migrating replicas, and the lease.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A simulated failover` {
     @Test(arguments: 0..<5)

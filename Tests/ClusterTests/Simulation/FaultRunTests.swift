@@ -1,10 +1,10 @@
 // Tests the cluster simulator: runs with random faults break no safety rule, a seed repeats a run exactly, broken rules
 // are reported, and simulated faults have the intended effect.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A run of random faults` {
     @Test(arguments: 0..<6 as Range<UInt64>)

@@ -1,9 +1,9 @@
 // Tests a few thousand hostile packets and damaged files. `apus-simulate fuzz` does longer runs.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A node under hostile traffic` {
     @Test(arguments: 0..<4)

@@ -1,8 +1,8 @@
 // Tests whole clusters in the simulator: how they form, and how they survive partitions and crashes.
 
-import Cluster
-import Protocol
-import Simulator
+import ApusCluster
+import ApusProtocol
+import ApusSimulator
 import Testing
 
 /// A cluster whose nodes own equal shares of the slots. Node 0 has met all others.

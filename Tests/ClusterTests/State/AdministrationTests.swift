@@ -1,9 +1,9 @@
 // Tests the CLUSTER commands that change nodes, epochs and slots, their errors, and CLUSTER REPLICAS and INFO.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A CLUSTER command` {
     @Test func `adds all given slots or none`() throws {

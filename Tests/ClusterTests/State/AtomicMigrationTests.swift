@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `An atomic slot migration` {
     /// The texts come from Valkey 9.1. Node `a` is the first peer, and `myself` is the node under test, which owns 0-4095.

@@ -3,7 +3,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A contact query` {
     /// A healthy cluster of four nodes that understand light MODULE messages. Each peer has been sent its first query.

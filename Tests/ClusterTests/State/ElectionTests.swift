@@ -1,10 +1,10 @@
 // Tests how a replica replaces its primary: when it asks for votes, and which votes count. The delays are those of
 // Valkey.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 /// A cluster of three primaries with slots. The node under test is a replica of the first primary, which can have
 /// further replicas (`siblings`).

@@ -3,7 +3,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 /// The node under test and three peers, each with a quarter of the slots.
 struct FourNodes {

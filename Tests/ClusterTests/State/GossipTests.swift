@@ -1,9 +1,9 @@
 // Tests the contents of heartbeats, and what a node learns from them.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `Gossip` {
     @Test func `of a member adds nodes without a handshake`() throws {

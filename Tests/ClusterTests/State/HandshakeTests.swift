@@ -1,9 +1,9 @@
 // Tests the handshake of CLUSTER MEET, and how addresses are learned.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A handshake` {
     @Test func `begins with MEET to a node with a temporary id, and ends when PONG brings the real id`() throws {

@@ -1,10 +1,10 @@
 // Tests the lease: a primary stops serving clients unless it has recent contacts (answers to its own messages) with a
 // majority of the primaries. docs/cluster-lease.md has the reasons.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `The lease of a primary` {
     /// A healthy cluster of four nodes with a node timeout of two seconds. This node and two of the others make a

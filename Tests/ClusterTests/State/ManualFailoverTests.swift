@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `CLUSTER FAILOVER on a replica` {
     @Test func `pauses the primary's writers, waits for all data, and asks for forced votes`() throws {

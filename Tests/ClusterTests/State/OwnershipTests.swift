@@ -1,9 +1,9 @@
 // Tests epochs and slots: which claim wins, and what an unknown node cannot change.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A claim to a slot` {
     @Test func `with a greater epoch wins, and the former owner deletes its keys`() throws {

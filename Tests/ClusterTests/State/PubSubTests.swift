@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A published message` {
     private let publication = Publication(channel: Array("chan".utf8), message: Array("hello".utf8))

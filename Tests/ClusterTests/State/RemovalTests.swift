@@ -1,9 +1,9 @@
 // Tests CLUSTER FORGET EVERYWHERE: all members remove a node, including those that could not be reached.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A removed node` {
     /// Simulates five nodes. Node 4 crashes, and node 0 forgets it while node 3 is down. Node 3 restarts after the

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 extension Peer {
     /// The same node as a primary that owns the slots of `former`.

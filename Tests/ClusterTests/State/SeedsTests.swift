@@ -1,9 +1,9 @@
 // Tests nodes that find each other through `cluster-seeds`.
 
-import Simulator
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A seed node` {
     @Test(arguments: [

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 /// A cluster of four nodes whose first peer is dead. Its replica, the candidate, asks this node for its vote.
 struct Ballot {

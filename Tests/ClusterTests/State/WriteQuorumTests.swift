@@ -1,10 +1,10 @@
 // Tests the rules of `replica-write-quorum` that protect acknowledged writes: which replica may replace a dead primary,
 // and what a primary does after a restart.
 
-import Protocol
+import ApusProtocol
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `With replica-write-quorum 1, a replica of a dead primary` {
     private func shard(siblings names: [Character]) throws -> Shard {

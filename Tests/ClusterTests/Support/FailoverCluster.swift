@@ -1,10 +1,10 @@
 // Simulated clusters with replicas. The test simulates replication, and checks safety rules after every step.
 
-import Protocol
-import Simulator
+import ApusProtocol
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 /// Primaries 0 ..< p with equal shares of the slots. Primary i has the replicas p + i, 2p + i, and so on.
 ///

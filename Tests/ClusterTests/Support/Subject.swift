@@ -1,6 +1,6 @@
 // One node under test, and peers whose packets the test writes.
 
-@testable import Cluster
+@testable import ApusCluster
 
 /// A simulated peer. Tests set the header of its packets.
 struct Peer {

@@ -1,10 +1,10 @@
 // Tests that the contents of CLUSTER NODES, SLOTS and SHARDS can be cached: a cached view always equals a fresh one.
 
-import Protocol
-import Simulator
+import ApusProtocol
+import ApusSimulator
 import Testing
 
-@testable import Cluster
+@testable import ApusCluster
 
 @Suite struct `A view of the cluster` {
     /// The contents of CLUSTER SLOTS and SHARDS.

@@ -1,7 +1,7 @@
 // Encodes large values that a snapshot has copied in parts: the type and the count first, and then each part.
 
-public import Keyspace
-internal import Protocol
+public import ApusKeyspace
+internal import ApusProtocol
 
 extension RDBEncoder {
     /// Writes the type of a value and its length: the number of elements, of list or stream nodes, or of bytes.

@@ -6,8 +6,8 @@
 //     earliest expiry; count; for each field its expiry − earliest + 1 (0: no expiry), field, value
 //     earliest expiry; a listpack of field, value, expiry (0: none), …
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension RDBEncoder {
     /// Writes the type and the fields of `hash`.

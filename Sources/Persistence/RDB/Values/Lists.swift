@@ -1,7 +1,7 @@
 // Encodes and decodes lists in RDB format. They are written as nodes, as in Redis 7. All older encodings are decoded.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The encodings of a list node, with their numbers in the format.
 private enum NodeContainer {

@@ -1,7 +1,7 @@
 // Encodes and decodes sets in RDB format: as an intset, as a listpack (from version 11 on), or member by member.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 extension RDBEncoder {
     /// Writes the type and the members of `set`.

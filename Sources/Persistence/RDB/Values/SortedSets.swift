@@ -1,8 +1,8 @@
 // Encodes and decodes sorted sets in RDB format: as a listpack, or as members with binary scores. Older encodings are
 // only decoded.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// The special length bytes of a score that is stored as text. No text follows them. `firstSpecial` means NaN.
 enum ScoreText {

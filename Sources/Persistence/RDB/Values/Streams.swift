@@ -23,8 +23,8 @@
 // the empty name, which is added with the seen time 0 if it does not exist. The decoder recognizes released entries by
 // this consumer and their delivery time of 0.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 // MARK: - Encoding
 

@@ -1,7 +1,7 @@
 // Chooses the RDB type with which a value is written, and the reader for each type.
 
-public import Keyspace
-public import Protocol
+public import ApusKeyspace
+public import ApusProtocol
 
 extension RDBEncoder {
     /// Writes the type and the value of `entry`.

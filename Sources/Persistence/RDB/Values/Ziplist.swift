@@ -16,8 +16,8 @@
 //
 // - Source: the ziplist specification. Redis 7.0 and Valkey 9.1 accept the payloads in `ListsTests`.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// Reads an untrusted ziplist from its first entry on.
 struct ZiplistReader {

@@ -9,8 +9,8 @@
 //
 // - Source: the zipmap specification. Redis 7.0 and Valkey 9.1 accept the payloads in `HashesTests`.
 
-internal import Keyspace
-internal import Protocol
+internal import ApusKeyspace
+internal import ApusProtocol
 
 /// Reads an untrusted zipmap from its first field on. Fields and values follow in turn.
 struct ZipmapReader {

@@ -1,6 +1,6 @@
 // The fields of an X.509 certificate that INFO and the authentication of clients need.
 
-internal import COpenSSL
+internal import CApusOpenSSL
 internal import Glibc
 
 struct Certificate: Sendable {

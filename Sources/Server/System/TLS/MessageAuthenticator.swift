@@ -1,7 +1,7 @@
 // HMAC-SHA-256 from OpenSSL.
 
-internal import COpenSSL
-internal import Protocol
+internal import ApusProtocol
+internal import CApusOpenSSL
 
 /// Computes the codes of messages with one key.
 ///

@@ -2,9 +2,9 @@
 //
 // OpenSSL's own socket layer makes a system call for each record, and does not tell when a read has emptied the socket.
 
-internal import COpenSSL
+internal import ApusProtocol
+internal import CApusOpenSSL
 internal import Glibc
-internal import Protocol
 
 /// Reads and writes a socket for OpenSSL, and buffers the output while the socket is full.
 ///

@@ -1,9 +1,9 @@
 // The encryption of one connection. Reads and writes behave like those of a non-blocking socket.
 
-internal import COpenSSL
-internal import Configuration
+internal import ApusConfiguration
+internal import ApusProtocol
+internal import CApusOpenSSL
 internal import Glibc
-internal import Protocol
 internal import Synchronization
 
 /// Memory: owns OpenSSL's state, but no descriptor. Thread: any. A lock guards the state, because the thread of a

@@ -1,7 +1,7 @@
 // Loads certificates, keys and the other TLS settings into OpenSSL.
 
-internal import COpenSSL
-internal import Configuration
+internal import ApusConfiguration
+internal import CApusOpenSSL
 
 struct TLSError: Error, CustomStringConvertible {
     let description: String
