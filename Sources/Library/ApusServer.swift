@@ -31,7 +31,7 @@ public final class ApusServer: Sendable {
     /// Runs a command as the user `default`, in database 0, and returns its reply. It needs no password.
     ///
     /// Many tasks may call at the same time, and a blocking command such as BLPOP delays no other call. Commands that
-    /// change their connection, such as MULTI and SELECT, need ``withConnection(_:)``.
+    /// depend on their connection, such as MULTI, SELECT and WAIT, need ``withConnection(_:)``.
     ///
     /// - Throws: ``ApusError``, also for an error reply; `CancellationError` if the task is cancelled. That ends a
     ///   blocking command, but another command may still run.

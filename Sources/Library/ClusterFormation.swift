@@ -13,6 +13,9 @@ struct ClusterFormation {
 
     func run() async throws {
         let (primaries, replicas, servers) = (cluster.primaries, cluster.replicas, cluster.servers)
+        for server in servers where try await Self.isMember(server) {
+            throw ApusError.startFailed("The directory already contains a cluster")
+        }
         try await assignSlots()
         try await meet()
         try await wait(until: "all servers know each other", on: servers) { server in
@@ -70,6 +73,11 @@ struct ClusterFormation {
                 try await Task.sleep(for: .milliseconds(20))
             }
         }
+    }
+
+    /// Whether the files of `server` come from an earlier cluster.
+    private static func isMember(_ server: ApusServer) async throws -> Bool {
+        try await !lines(of: server.call("CLUSTER", "INFO")).contains("cluster_current_epoch:0")
     }
 
     /// Returns the flags of each node that `server` knows.

@@ -18,9 +18,10 @@ final class PendingCall: Sendable {
         "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe", "monitor", "sync",
         "psync", "replconf", "client|reply",
     ]
-    /// These commands change the meaning of later ones on their connection.
+    /// These commands change the meaning of later ones on their connection, or refer to earlier ones.
     private static let stateful: Set = [
-        "multi", "watch", "select", "auth", "hello", "reset", "quit", "readonly", "asking", "himport",
+        "multi", "watch", "wait", "waitaof", "select", "auth", "hello", "reset", "quit", "readonly", "asking",
+        "himport",
         "client|tracking",
         "client|no-touch", "client|import-source", "client|capa",
     ]
@@ -41,7 +42,7 @@ final class PendingCall: Sendable {
             throw .invalidCall("'\(name)' needs a client library that is connected to the server's address")
         }
         if connection == nil, let name = names.first(where: Self.stateful.contains) {
-            throw .invalidCall("'\(name)' changes its connection, which other calls share. Use withConnection")
+            throw .invalidCall("'\(name)' depends on its connection, which other calls share. Use withConnection")
         }
         return command.mayBlock
     }

@@ -37,6 +37,7 @@ import Testing
 
     @Test(arguments: [
         [], ["MULTI"], ["select", "1"], ["SUBSCRIBE", "news"], ["Client", "Reply", "off"], ["watch2", "a"],
+        ["WAIT", "1", "1"],
     ])
     func `are refused if they would disturb other calls`(words: [String]) async throws {
         try await withServer(.init(directives: ["rename-command": "WATCH watch2"])) { server in

@@ -18,6 +18,16 @@ import Testing
         await cluster.shutdown()
     }
 
+    @Test func `refuses the directory of an earlier cluster`() async throws {
+        try await withFolder { folder in
+            try await ApusCluster.start(primaries: 1, configuration: .init(directory: folder)).shutdown()
+
+            await #expect(throws: ApusError.startFailed("The directory already contains a cluster")) {
+                try await ApusCluster.start(primaries: 1, configuration: .init(directory: folder))
+            }
+        }
+    }
+
     @Test(arguments: [(0, 0), (-1, 1), (3, -1), (1001, 0), (2, Int.max)])
     func `refuses an impossible size`(primaries: Int, replicasEach: Int) async {
         await #expect(throws: ApusError.self) {

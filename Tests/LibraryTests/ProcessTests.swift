@@ -70,7 +70,9 @@ import Testing
                 let commands = [
                     ["BLPOP", "queue", "0"], ["WAIT", "5", "0"], ["SUNIONSTORE", "copy", "set", "other"],
                 ]
-                let calls = commands.map { words in Task { try? await primary.call(arguments: words) } }
+                let calls = commands.map { words in
+                    Task { try? await primary.withConnection { try await $0.call(arguments: words) } }
+                }
                 try await primary.wait(for: "blocked_clients", toBe: "2")
 
                 for server in number < 4 ? [primary, replica, member] : [member, replica, primary] {

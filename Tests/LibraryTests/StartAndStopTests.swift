@@ -127,23 +127,37 @@ import Testing
         }
     }
 
-    @Test(arguments: ["1", "4"])
-    func `stops beside an endless script, and keeps none of its writes`(workers: String) async throws {
+    @Test(arguments: ["no", "yes"], ["1", "4"])
+    func `stops beside an endless script, and neither keeps nor confirms its writes`(
+        appendOnly: String,
+        workers: String
+    ) async throws {
         try await withFolder { folder in
             let log = LogLines()
             let configuration = ApusConfiguration(
                 directory: folder,
-                directives: ["appendonly": "yes", "busy-reply-threshold": "20", "io-threads": workers],
+                directives: ["appendonly": appendOnly, "busy-reply-threshold": "20", "io-threads": workers],
                 log: log.add
             )
             let server = try await ApusServer.start(configuration)
             try await server.call("SET", "whole", 1)
-            let script = Task { try await server.call("EVAL", Self.endlessScript, 1, "half") }
+            try await server.call("SAVE")
+            let script = Task {
+                try await server.withConnection { connection in
+                    for words in [
+                        ["MULTI"], ["SET", "before", "1"], ["EVAL", Self.endlessScript, "1", "half"],
+                        ["SET", "after", "1"],
+                    ] {
+                        try await connection.call(arguments: words)
+                    }
+                    return try await connection.call("EXEC")
+                }
+            }
             try await wait(until: "the script is slow") { log.contains("Slow script") }
 
             await server.shutdown()
 
-            await #expect(throws: ApusError.self) { try await script.value }
+            await #expect(throws: ApusError.stopped(failure: nil)) { try await script.value }
             try await withServer(configuration) { server in
                 let keys = try await server.call("KEYS", "*")
                 #expect(keys == ["whole"])

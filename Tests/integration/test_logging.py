@@ -80,7 +80,7 @@ def test_a_crash_is_reported(start, sign, reports):
 
     assert node.stop(sign) == -sign
 
-    report = rf"(?s)crashed by signal: {sign.value}\nKilled by PID: {os.getpid()}.*STACK TRACE.*\$s10ApusServer.*REPORT END"
+    report = rf"(?s)crashed by signal: {sign.value}\nKilled by PID: {os.getpid()}.*STACK TRACE.*\$s11ApusProgram.*REPORT END"
     assert bool(re.search(report, node.log())) == (reports == "yes")
 
 

@@ -141,7 +141,11 @@ final class ScriptRunner {
     static let killedText = "Script killed by user with SCRIPT KILL..."
 
     func pollScript() -> String? {
-        guard !executor.host.hasEnded else { return "The node has stopped" }
+        guard !executor.host.hasEnded else {
+            // No reply may confirm the other commands of a transaction, because their changes are lost.
+            executor.session?.obstacles.insert(.killed)
+            return "The node has stopped"
+        }
         guard executor.core.ticks.now() >= deadline else { return nil }
         guard let run, let script else { return "FUNCTION LOAD timeout" }
         let slow = slow ?? announce(script, run)

@@ -60,5 +60,7 @@ enum SlotState: CaseIterable {
         return state.slotMap
     }
 
-    private static func hashSlot(of text: String) -> Int { Array(text.utf8).withBytes { ApusProtocol.hashSlot(of: $0) } }
+    private static func hashSlot(of text: String) -> Int {
+        Array(text.utf8).withBytes { ApusProtocol.hashSlot(of: $0) }
+    }
 }

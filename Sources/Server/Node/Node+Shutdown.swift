@@ -41,6 +41,7 @@ extension Node {
     /// Begins a shutdown. Without NOW, it first pauses writes until the replicas have all changes, for at most
     /// `shutdown-timeout`. All partitions must be locked, so that no command is interrupted.
     func shutDown(_ options: ShutdownOptions, for client: Ticket?, _ executor: Executor) {
+        guard !lifecycle.hasEnded else { return }
         let timeout = options.contains(.now) ? 0 : Int64(executor.worker.configuration.shutdownTimeoutSeconds) * 1000
         let new = PlannedShutdown(options: options, deadline: executor.now + timeout, clients: [])
         let hasBegun = shutdown.withLock { shutdown in

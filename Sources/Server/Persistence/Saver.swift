@@ -179,6 +179,8 @@ final class Saver: Sendable {
     ///
     /// - Parameter hasPosition: whether the file gets the replication ID and offset.
     func saveNow(_ configuration: Configuration, _ executor: Executor, hasPosition: Bool = true) throws(SystemError) {
+        // After the end, the data may have a part of an aborted script.
+        guard !storage.lifecycle.hasEnded else { throw SystemError("save", code: ECANCELED) }
         discardRunningSave()
         // Like a snapshot, the file also gets the keys that have expired. A primary skips them when it loads the file.
         let modes = executor.call.keyspaces.map { exchange(&$0.lazyExpiry, with: .ignore) }

@@ -38,7 +38,7 @@ package final class Lifecycle: Sendable {
         return unsafe Unmanaged<Lifecycle>.fromOpaque(lifecycle).takeUnretainedValue().hasEnded
     }
 
-    /// Ends the node. The caller may hold locks. In the executable, this call does not return.
+    /// Ends the node. The caller may hold locks. In the executable, the first call exits.
     ///
     /// - Parameter failure: why the node cannot go on; nil after a shutdown.
     func end(failure: String? = nil) {
