@@ -4,12 +4,11 @@ internal import ApusProtocol
 
 struct ClusterFormation {
     private let cluster: ApusCluster
-    private let deadline: ContinuousClock.Instant
 
-    init(_ cluster: ApusCluster) {
-        self.cluster = cluster
-        deadline = .now + .seconds(60 + cluster.servers.count)
-    }
+    /// About a minute. Attempts are counted instead of the time, because other tasks may keep this one from running.
+    private static let greatestAttemptCount = 3000
+
+    init(_ cluster: ApusCluster) { self.cluster = cluster }
 
     func run() async throws {
         let (primaries, replicas, servers) = (cluster.primaries, cluster.replicas, cluster.servers)
@@ -66,8 +65,9 @@ struct ClusterFormation {
         _ isReached: (ApusServer) async throws -> Bool
     ) async throws {
         for server in servers {
-            while try await !isReached(server) {
-                guard ContinuousClock.now < deadline else {
+            for attempt in 1... {
+                if try await isReached(server) { break }
+                guard attempt < Self.greatestAttemptCount else {
                     throw ApusError.startFailed("The time ran out before \(goal), at \(server.address)")
                 }
                 try await Task.sleep(for: .milliseconds(20))

@@ -215,9 +215,14 @@ import Testing
 
 @Suite struct `Additional commands of a test node` {
     @Test func `do not renumber the commands that it shares with other nodes`() {
-        let usual = TestNode().core.table.all.map(\.name)
+        let usual = TestNode().core.table.all
+        let numbers = usual.map(\.index)
 
-        #expect(TestNode(others: ScriptCommands.all).core.table.all.map(\.name).starts(with: usual))
+        let larger = TestNode(others: ScriptCommands.all).core.table
+
+        #expect(usual.map(\.index) == numbers)
+        #expect(Set(larger.all.map(\.index)).count == larger.all.count)
+        #expect(larger.all.allSatisfy { $0.index < larger.indexCount })
     }
 }
 
