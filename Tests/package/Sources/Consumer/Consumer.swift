@@ -21,7 +21,9 @@ enum Consumer {
         let answer = try await channel.executeThenClose { input, output in
             let greeting = settings.string(forKey: "greeting", default: "missing")
             try await output.write(ByteBuffer(string: "SET greeting \(greeting)\r\nQUIT\r\n"))
-            return try await input.reduce("") { $0 + String(buffer: $1) }
+            var answer = ""
+            for try await piece in input { answer += String(buffer: piece) }
+            return answer
         }
         let stored = try await server.call("GET", "greeting")
         await server.shutdown()
