@@ -1,4 +1,4 @@
-// What a program says about a server before it starts.
+// The settings that a program gives a server, and the values that describe it.
 
 /// The settings of a server in this process.
 ///

@@ -1,4 +1,4 @@
-// What the tests of the library share: servers that always stop, folders, waiting, and a view of the process.
+// Shared parts of the tests of the library: servers that always stop, folders, waiting, and a view of the process.
 
 import Apus
 import CApusSystem
@@ -53,7 +53,7 @@ final class LogLines: Sendable {
     func contains(_ text: String) -> Bool { lines.withLock { $0.contains { $0.message.contains(text) } } }
 }
 
-/// What the process has. Only an exit test may compare two of these, because other tests run at the same time.
+/// The resources of the process. Only an exit test may compare two of these, because other tests run at the same time.
 struct Resources {
     /// The threads of Dispatch and of the test runner have the name of the program.
     let nodeThreads = names(in: "/proc/self/task").compactMap { text(of: "/proc/self/task/\($0)/comm") }.filter {

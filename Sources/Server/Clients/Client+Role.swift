@@ -1,4 +1,4 @@
-// What the other end of a connection is: an application, or another node.
+// The role of the other end of a connection: an application, or another node.
 
 extension Client {
     enum Role {

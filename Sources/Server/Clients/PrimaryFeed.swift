@@ -1,4 +1,4 @@
-// What a worker knows about the primary whose changes it runs. Only the first worker of a replica has a primary.
+// The primary whose changes a worker runs. Only the first worker of a replica has a primary.
 
 internal import ApusCluster
 internal import ApusEngine
