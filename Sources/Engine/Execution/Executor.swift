@@ -219,7 +219,7 @@ public final class Executor {
     func begin(_ session: Session) {
         frame.beginRun(of: session)
         reply.version = session.version
-        // Nobody reads the replies to replayed commands, and a limit must not keep their changes from being applied.
+        // Replies to replayed commands are discarded, and a limit must not keep their changes from being applied.
         reply.limit = isReplaying ? .max : settings.replyByteLimit(of: session)
         call.database = session.database
         call.notesAccess = !session.isNoTouch
