@@ -6,7 +6,7 @@ import ApusProtocol
 /// A cluster with replicas that repeatedly loses primaries, at random moments.
 ///
 /// In a `FaultRun` anything fails at any time, so two nodes may serve the same slot there. This run meets the
-/// conditions of the lease (docs/cluster-lease.md): clocks are at most 1 % wrong, no administrator acts, and the
+/// conditions of the lease (docs/internals/lease.md): clocks are at most 1 % wrong, no administrator acts, and the
 /// cluster is healthy for twice the node timeout before the next fault.
 public struct FailoverRun {
     public private(set) var cluster: Simulation

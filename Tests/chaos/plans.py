@@ -1,7 +1,7 @@
 """Chooses the hand-overs and faults of one round. Times are seconds since the start of the round.
 
-A plan stays within the promise of docs/write-quorum.md. A round begins with a healthy cluster, and has at most `quorum`
-victims in each shard (one with the quorum 0). A partition only cuts links that end at its victim.
+A plan stays within the promise of docs/internals/write-quorum.md. A round begins with a healthy cluster, and has at
+most `quorum` victims in each shard (one with the quorum 0). A partition only cuts links that end at its victim.
 """
 
 import math

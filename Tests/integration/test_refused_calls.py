@@ -1,5 +1,5 @@
 """Each system call can be refused. The server then works without it, fails the command that needs it, or ends with a
-reason. It never crashes or hangs, and it keeps what it has saved. docs/host.md lists the calls.
+reason. It never crashes or hangs, and it keeps what it has saved. docs/internals/host.md lists the calls.
 """
 
 import contextlib

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the Promela models of docs/hand-over.md with spin. Needs `spin` and `gcc`.
+"""Checks the Promela models of docs/internals/hand-over.md with spin. Needs `spin` and `gcc`.
 
 Each configuration either holds in an exhaustive search, or must violate one named invariant. The violations show that
 the models find the faults of the old rules, need each new rule, and reach writes after each kind of hand-over.

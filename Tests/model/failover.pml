@@ -1,4 +1,5 @@
-/* Planned and automatic failover within one shard, by the rules of docs/hand-over.md, with a write quorum of 1.
+/* Planned and automatic failover within one shard, by the rules of docs/internals/hand-over.md, with a write
+ * quorum of 1.
  *
  * Nodes 0 to 2 form the shard, and node 0 is its first primary. Nodes 3 and 4 are the primaries of two other shards.
  *

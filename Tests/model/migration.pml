@@ -1,4 +1,4 @@
-/* The migration of one slot between two shards while both can fail over, by the rules of docs/hand-over.md,
+/* The migration of one slot between two shards while both can fail over, by the rules of docs/internals/hand-over.md,
  * with a write quorum of 1.
  *
  * Node 0 is the source and node 1 its replica. Node 2 is the target and node 3 its replica. Node 4 is the third voter.

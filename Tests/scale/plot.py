@@ -1,5 +1,5 @@
-"""Creates the main table and the plots of docs/cluster-scale.md from the output of `apus-simulate scale`, which has one
-JSON object per line.
+"""Creates the main table and the plots of docs/internals/gossip.md from the output of `apus-simulate scale`, which
+has one JSON object per line.
 
 Usage: plot.py RESULTS.jsonl DIRECTORY. Writes the plots to DIRECTORY as SVG files, and prints the table.
 """

@@ -1,4 +1,4 @@
-// The identity of a cluster. docs/membership.md has its rules.
+// The identity of a cluster. docs/internals/membership.md has its rules.
 
 /// 128 bits: the time at which the id was chosen in 48 bits, and 80 random ones. When two clusters join, the lesser id
 /// stays, which is that of the older cluster.

@@ -1,4 +1,4 @@
-// How long a primary can be sure that no automatic failover has replaced it. docs/cluster-lease.md has the proof.
+// How long a primary can be sure that no automatic failover has replaced it. docs/internals/lease.md has the proof.
 //
 // A contact is proof that another primary has heard from this node. The time of a contact is the moment when this node
 // sent the message that was answered. The other primary cannot suspect this node until one node timeout after that

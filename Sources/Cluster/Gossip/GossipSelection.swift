@@ -3,7 +3,7 @@
 // A gossip entry can introduce a new node, report a suspected one, make a PING unnecessary because a node was just
 // heard from, or repair what the receiver has missed. Redis and Valkey send a random tenth of the nodes and all
 // suspected ones for all four purposes: these are the classic rules. The frugal rules have one rule for each purpose,
-// and leave out all other entries (docs/cluster-scale.md).
+// and leave out all other entries (docs/internals/gossip.md).
 
 /// Remembers which nodes the last heartbeats have mentioned, and chooses those of the next one.
 ///

@@ -1,8 +1,8 @@
-// Connects the parts of a hand-over with packets, ticks and nodes.conf. docs/hand-over.md explains the protocol.
+// Connects the parts of a hand-over with packets, ticks and nodes.conf (docs/internals/hand-over.md).
 
 extension ClusterState {
-    /// Whether this node begins hand-overs by the rules of docs/hand-over.md. It does unless it has heard from a member
-    /// that lacks them. It follows them as a voter in any case.
+    /// Whether this node begins hand-overs by the rules of docs/internals/hand-over.md. It does unless it has heard
+    /// from a member that lacks them. It follows them as a voter in any case.
     public var decidesByMajority: Bool {
         !configuration.usesClassicHandOvers && !nodes.indices.contains { nodes[$0].handOverFlags == [] }
     }

@@ -1,4 +1,4 @@
-// The voter's part in an election with terms. docs/hand-over.md lists the rules.
+// The voter's part in an election with terms. docs/internals/hand-over.md lists the rules.
 
 /// An AUTH_REQUEST with its terms.
 struct VoteRequest: Sendable {

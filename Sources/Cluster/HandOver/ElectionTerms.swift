@@ -1,4 +1,4 @@
-// The terms of an election, which a candidate sends before its request for votes. docs/hand-over.md has the rules.
+// The terms of an election, which a candidate sends before its request for votes (docs/internals/hand-over.md).
 
 /// Slots that the winner of an election takes from another shard.
 public struct SlotTransfer: Equatable, Sendable {

@@ -1,5 +1,5 @@
 // Tells members from strangers. A known node id is not enough, because a node keeps its id in CLUSTER RESET SOFT, and
-// may join another cluster afterwards. docs/membership.md explains the rules.
+// may join another cluster afterwards. docs/internals/membership.md explains the rules.
 
 extension ClusterState {
     /// Nil while this node has neither other members nor slots.

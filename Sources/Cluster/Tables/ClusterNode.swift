@@ -110,9 +110,9 @@ public struct ClusterNode: Sendable {
     public var isFailed: Bool { flags.contains(.failed) }
     public var isSuspected: Bool { flags.contains(.suspected) }
     public var isInHandshake: Bool { flags.contains(.handshake) }
-    /// Whether the node is known to follow the rules of docs/membership.md.
+    /// Whether the node is known to follow the rules of docs/internals/membership.md.
     var hasIdentity: Bool { holdsKeys != nil }
-    /// Whether the node is known to follow the rules of docs/hand-over.md.
+    /// Whether the node is known to follow the rules of docs/internals/hand-over.md.
     var hasMajorityRules: Bool { handOverFlags?.contains(.isCapable) == true }
     /// Whether the node has offered its role in its present epoch, because it may have lost changes.
     var yields: Bool { handOverFlags?.contains(.yields) == true && yieldEpoch == configEpoch }

@@ -7,8 +7,8 @@
 // 3. The target runs these commands like those of clients, but hides the keys in the migrating slots
 //    (`Keyspace+Hiding`).
 // 4. When the target has caught up or its time is over, the source pauses all writes and sends the rest.
-// 5. The source offers the slots. The target wins them in an election (docs/hand-over.md), tells all nodes, and makes
-//    the keys visible. If a member lacks these rules, the target takes a new epoch alone, while the pause lasts.
+// 5. The source offers the slots. The target wins them in an election (docs/internals/hand-over.md), tells all nodes,
+//    and makes the keys visible. If a member lacks these rules, the target takes a new epoch alone, during the pause.
 // 6. The source sees the claim, and deletes its keys. Clients are redirected.
 //
 // If the migration fails before step 5, the source keeps the slots, and the target deletes the keys that it has got.

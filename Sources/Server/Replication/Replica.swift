@@ -29,8 +29,8 @@ final class Replica {
     var readsFieldExpiry = false
     /// Whether the replica has announced a version that runs CLUSTER SETSLOT from its primary.
     var followsOpenSlots = false
-    /// The config epoch in which the replica knows this node. Only a member with the rules of docs/hand-over.md sends
-    /// it.
+    /// The config epoch in which the replica knows this node. Only a member with the rules of
+    /// docs/internals/hand-over.md sends it.
     var knownEpoch: UInt64?
     /// The end of the change log when the replica began a partial resynchronization. Before it has reached this offset,
     /// it does not count itself as synchronized, and so does not count for the write quorum.

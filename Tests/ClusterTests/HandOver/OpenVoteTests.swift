@@ -1,4 +1,4 @@
-// Tests the voter's rules for elections with terms (docs/hand-over.md).
+// Tests the voter's rules for elections with terms (docs/internals/hand-over.md).
 
 import Testing
 

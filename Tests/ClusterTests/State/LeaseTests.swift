@@ -1,5 +1,5 @@
 // Tests the lease: a primary stops serving clients unless it has recent contacts (answers to its own messages) with a
-// majority of the primaries. docs/cluster-lease.md has the reasons.
+// majority of the primaries. docs/internals/lease.md has the reasons.
 
 import ApusProtocol
 import Testing
