@@ -38,7 +38,7 @@ AVOIDED = [
 
 
 def intended(words, ours, theirs):
-    """Whether a difference is intended. See also docs/compatibility.md."""
+    """Whether a difference is intended. See also docs/internals/differences.md."""
     name = words[0].upper()
     if b"\r\nHYLL" in ours and b"\r\nHYLL" in theirs:
         return True  # HyperLogLogs may differ after APPEND or SETBIT has damaged them.

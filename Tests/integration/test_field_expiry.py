@@ -238,7 +238,7 @@ def test_an_expired_field_is_invisible_for_every_command(both, line, all_stale, 
         ask(both, "HPTTL", key, "FIELDS", "3", "a", "b", "c")
         both("HEXISTS", key, "a")
         if "COPY" not in line:
-            both("HLEN", key)  # The copied fields differ, see compatibility.md.
+            both("HLEN", key)  # The copied fields differ, see docs/internals/differences.md.
             both("EXISTS", key)
 
 

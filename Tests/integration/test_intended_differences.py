@@ -1,4 +1,4 @@
-"""Small differences from both Redis and Valkey that docs/compatibility.md lists."""
+"""Small differences from both Redis and Valkey that docs/internals/differences.md lists."""
 
 import pytest
 

@@ -120,7 +120,7 @@ COMMANDS = [
     lambda g: [g.one_of("LPOP", "RPOP"), g.key(), *g.one_of([], [], [g.small(0, 40)])],
     lambda g: ["LLEN", g.key()],
     lambda g: ["LINDEX", g.key(), g.small(-60, 60)],
-    # Valkey cuts an index beyond 32 bits to an int, see docs/compatibility.md.
+    # Valkey cuts an index beyond 32 bits to an int, see docs/internals/differences.md.
     lambda g: ["LSET", g.key(), g.one_of(str(g.random.randint(-60, 60)), "x", "1.5", "9223372036854775808"), element(g)],
     lambda g: ["LRANGE", g.key(), g.small(-60, 60), g.small(-60, 60)],
     lambda g: ["LRANGE", g.key(), "0", "-1"],
@@ -147,7 +147,7 @@ COMMANDS = [
 
 
 def sets_beyond_32_bits(words):
-    """Whether the command is LSET with an index that Valkey cuts to 32 bits, see docs/compatibility.md."""
+    """Whether the command is LSET with an index that Valkey cuts to 32 bits, see docs/internals/differences.md."""
     try:
         return words[0].upper() == "LSET" and len(words) > 2 and abs(int(words[2])) >= 1 << 31
     except ValueError:

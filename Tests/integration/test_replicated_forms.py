@@ -76,7 +76,7 @@ def avoid(words, has_redis):
     if has_redis and "BYPOLYGON" in options:
         return True  # Only Valkey and Apus have this option.
     if name in ("XADD", "XTRIM") and "ACKED" in options and {"MAXLEN", "~"} & set(options):
-        return True  # Redis stops at the end of a block. docs/compatibility.md has this limit.
+        return True  # Redis stops at the end of a block. docs/internals/differences.md has this limit.
     if name == "BITFIELD" and "FAIL" in options:
         return True  # The peers may lengthen the string without telling their replicas.
     if name == "HSETEX" and options and options[0] in ("NX", "XX", "FNX", "FXX"):
