@@ -5,10 +5,11 @@ import os
 import re
 import resource
 import signal
+import subprocess
 
 import pytest
 
-from nodes import preloading
+from nodes import commands_of, preloading
 
 pytestmark = pytest.mark.apus_only
 DEBUG = ("--enable-debug-command", "yes")
@@ -82,6 +83,27 @@ def test_a_crash_is_reported(start, sign, reports):
 
     report = rf"(?s)crashed by signal: {sign.value}\nKilled by PID: {os.getpid()}.*STACK TRACE.*\$s11ApusProgram.*REPORT END"
     assert bool(re.search(report, node.log())) == (reports == "yes")
+
+
+@pytest.mark.parametrize("symbols", ["whole", "absent", "truncated", "empty", "of another build"])
+def test_a_stripped_program_takes_names_only_from_its_own_symbols(start, tmp_path, monkeypatch, symbols):
+    original, program, file = commands_of("apus")[0], tmp_path / "apus", tmp_path / "apus.debug"
+    build_id = re.search(r"Build ID: (\w+)", subprocess.check_output(["readelf", "-n", original], text=True))[1]
+    subprocess.run(["strip", "-o", program, original], check=True)
+    subprocess.run(["strip", "--strip-debug", "-o", file, original], check=True)
+    whole = file.read_bytes()
+    file.unlink()
+    other = whole.replace(bytes.fromhex(build_id), bytes(len(build_id) // 2))
+    if symbols != "absent":
+        file.write_bytes({"whole": whole, "truncated": whole[:-5000], "empty": b"", "of another build": other}[symbols])
+    monkeypatch.setattr("nodes.APUS", [str(program), "server"])
+    node = start("apus")
+    resource.prlimit(node.process.pid, resource.RLIMIT_CORE, (0, 0))
+
+    assert node.stop(signal.SIGSEGV) == -signal.SIGSEGV
+
+    assert re.search(rf"(?s)Build id: {build_id}\n.* apus\+0x.*REPORT END", node.log())
+    assert ("$s11ApusProgram" in node.log()) == (symbols == "whole")
 
 
 def test_the_watchdog_shows_where_a_worker_is_stuck(start, workers):
