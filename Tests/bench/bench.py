@@ -11,7 +11,8 @@ import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 
-from comparison import PEERS, SERVERS
+import charts
+from comparison import PEERS, SERVERS, Report
 from cpu import CPU
 from delays import Delays
 from durability import Durability
@@ -57,16 +58,19 @@ def main():
     parser = argparse.ArgumentParser(prog="./bench", description=__doc__.splitlines()[0])
     parser.add_argument("parts", nargs="*", choices=[*PARTS, []], metavar="PART", help=f"of {', '.join(PARTS)}; all of them if none")
     parser.add_argument("--quick", action="store_true", help="fewer loads and rounds: minutes, not an hour")
+    parser.add_argument("--charts", type=pathlib.Path, metavar="FOLDER", help="draws the charts of throughput, types and long")
     arguments = parser.parse_args()
     servers = [server for server in SERVERS if commands_of(server.kind)]
     if arguments.quick:
         servers = [server for server in servers if server.workers != 2]
     if not any(server.name in PEERS for server in servers):
-        sys.exit("bench: neither redis-server nor valkey-server is installed, so there is nothing to compare with")
+        sys.exit("bench: Redis 8.8 and Valkey 9.1 are missing, so there is nothing to compare with. Install micromamba")
 
     with tempfile.TemporaryDirectory(prefix="apus-bench-") as folder:
         for part in arguments.parts or PARTS:
             PARTS[part](pathlib.Path(folder), servers, arguments.quick)
+            if arguments.charts:
+                charts.draw(Report.tables, arguments.charts)
 
 
 if __name__ == "__main__":

@@ -52,7 +52,7 @@ def answers(node):
         return False
 
 
-SERVERS = [Server("Apus", "apus", 1), Server("Apus, 2 workers", "apus", 2), Server("Redis", "redis"), Server("Valkey", "valkey")]
+SERVERS = [Server("Apus", "apus", 1), Server("Apus, 2 workers", "apus", 2), Server("Redis", "redis8"), Server("Valkey", "valkey")]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -148,6 +148,9 @@ def cpu_nanoseconds(node):
 class Report:
     """Prints Markdown tables as soon as they are complete."""
 
+    #: The values of all comparisons of this run, by title.
+    tables = {}
+
     def table(self, title, columns, rows):
         print(f"\n### {title}\n\n| {' | '.join(columns)} |\n|{' --- |' * len(columns)}")
         for row in rows:
@@ -158,6 +161,7 @@ class Report:
 
         - measured: name of the measurement → name of the server → value
         """
+        Report.tables[title] = measured
         names = list(next(iter(measured.values())))
         ours = [name for name in names if name not in PEERS]
         rows = []

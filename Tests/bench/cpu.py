@@ -8,7 +8,7 @@ import subprocess
 import instructions
 import load
 import values
-from comparison import PEERS, Benchmark, Workload, end, measure_once, measure_workload, memory
+from comparison import PEERS, SERVERS, Benchmark, Workload, end, measure_once, measure_workload, memory
 from nodes import Node, commands_of, free_port
 from wire import wait_for
 
@@ -50,14 +50,14 @@ class CPU(Benchmark):
         difference the kernel causes. The speed of the machine drifts, so each figure is the median of the ratios of many
         short rounds.
         """
-        one, two = (next(server for server in self.servers if server.workers == count) for count in (1, 2))
-        valkey = next(server for server in self.servers if server.kind == "valkey")
-        pairs = {": one worker": (two.name, one.name), ": Valkey": (two.name, valkey.name), "floor, 2 : 1": (2, 1)}
+        one, two = (next(server for server in SERVERS if server.workers == count) for count in (1, 2))
+        peer = [server for server in self.servers if server.name in PEERS][-1]
+        pairs = {": one worker": (two.name, one.name), f": {peer.name}": (two.name, peer.name), "floor, 2 : 1": (2, 1)}
         # Rounds without a pipeline differ much more, so there are more of them.
         loads = [("GET", 32, 320_000, 21), ("SET", 32, 320_000, 21), ("MGET 10", 32, 64_000, 21)]
         loads += [("GET", 1, 12_000, 81), ("SET", 1, 12_000, 81)]
         for mode, cluster in (("stand-alone", False), ("cluster mode", True)):
-            nodes, rows = self.start_all([one, two, valkey], cluster), []
+            nodes, rows = self.start_all([one, two, peer], cluster), []
             everyone = nodes | {threads: Floor(self.new_folder(), threads) for threads in (1, 2)}
             try:
                 for command, pipeline, requests, count in loads:
@@ -165,7 +165,7 @@ class CPU(Benchmark):
         if not instructions.is_possible():
             return print("\nCounting instructions needs valgrind, which is not installed.")
         found = {}
-        for name, kind in (("Apus", "apus"), ("Redis", "redis")):
+        for name, kind in (("Apus", "apus"), ("Redis", "redis8")):
             for command, counts in instructions.measure(commands_of(kind)).items():
                 found.setdefault(f"{command}, pipeline 32", {})[name] = counts.instructions
         self.report.compared("Instructions per command", "load", found, ",.0f")

@@ -104,7 +104,7 @@ class Replication(Benchmark):
         found = {}
         for server in self.single_worker():
             # Redis gives no second vote for a shard within two node timeouts.
-            times = self.time_planned_failovers(server, pause=4.2 if server.kind == "redis" else 0.3)
+            times = self.time_planned_failovers(server, pause=4.2 if server.name == "Redis" else 0.3)
             for title, choose in (("median", statistics.median), ("worst", max)):
                 found.setdefault(title, {})[server.name] = choose(times)
         self.report.compared("Planned failover, ms until the next write", "failover", found, ",.1f")
@@ -180,7 +180,7 @@ class Replication(Benchmark):
         self.report.compared(f"Time of a full synchronization, s ({title})", "what", duration, ".1f")
 
     def moving_slots(self):
-        """Measures resharding with redis-cli, and atomic migration. Redis 7.0 uses redis-cli in both tables."""
+        """Measures resharding with redis-cli, and atomic migration. Redis uses redis-cli in both tables."""
         keys, slots = (200_000, 2000) if self.quick else (1_000_000, 4000)
         for title, move in (("redis-cli --cluster reshard", reshard), ("CLUSTER MIGRATESLOTS", migrate_atomically)):
             found = {}
@@ -191,7 +191,7 @@ class Replication(Benchmark):
                     self.fill_cluster(nodes, keys)
                     before = nodes[1].client().dbsize()
                     started = time.perf_counter()
-                    (reshard if server.kind == "redis" else move)(nodes[0], nodes[1], slots)
+                    (reshard if server.name == "Redis" else move)(nodes[0], nodes[1], slots)
                     seconds = time.perf_counter() - started
                     moved = nodes[1].client().dbsize() - before
                 finally:
