@@ -96,6 +96,12 @@ let package = Package(
                 + [.product(name: "ArgumentParser", package: "swift-argument-parser")],
             swiftSettings: rules
         ),
+        .executableTarget(
+            name: "apus-reference",
+            dependencies: modules(["Configuration", "Commands", "Server"])
+                + [.product(name: "ArgumentParser", package: "swift-argument-parser")],
+            swiftSettings: rules
+        ),
         tests(of: "Protocol"),
         tests(of: "Keyspace", with: "Protocol"),
         tests(of: "Cluster", with: "Protocol", "Simulator"),

@@ -1,4 +1,4 @@
-// Explains why some directives have no effect. docs/compatibility.md has the same list.
+// Explains why some directives have no effect. The log and docs/configuration.md show these reasons.
 
 extension Directive {
     /// Returns the warning for the log when a directive without an effect is set.
@@ -6,7 +6,7 @@ extension Directive {
         "The directive '\(name)' has no effect" + (reasonForNoEffect(name).map { ": " + $0 } ?? "")
     }
 
-    private static func reasonForNoEffect(_ name: String) -> String? {
+    package static func reasonForNoEffect(_ name: String) -> String? {
         switch name {
         case "active-defrag-max-scan-fields": "active-defrag-cycle-us limits each slice of defragmentation"
         case "aof-rewrite-incremental-fsync", "rdb-save-incremental-fsync":

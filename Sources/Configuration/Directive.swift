@@ -41,6 +41,10 @@ public struct Directive: Sendable {
     /// Whether the directive has an effect. One without an effect is accepted and shown. The log contains a
     /// warning if it is set at the start or changed later.
     public let isEffective: Bool
+    /// One sentence for the reference. Directives without an effect have a reason instead.
+    package private(set) var summary: String?
+    /// The valid values, for the reference; nil if the summary tells them.
+    package let validValues: String?
 
     /// Whether the number of arguments may differ from one. A single argument is then split at its spaces.
     let takesSeveralArguments: Bool
@@ -108,6 +112,7 @@ public struct Directive: Sendable {
         self.isEffective = isEffective
         takesSeveralArguments = kind.takesSeveralArguments
         addsUp = kind.addsUp
+        validValues = kind.validValues
         set = { (arguments, configuration) throws(Refusal) in
             guard kind.takesSeveralArguments || arguments.count == 1 else { throw Refusal.wrongNumberOfArguments }
             put(try kind.read(arguments, get(configuration)), &configuration)
@@ -115,6 +120,16 @@ public struct Directive: Sendable {
         shown = { kind.show(get($0)) }
         lines = { kind.lines(get($0), standard) }
     }
+
+    /// Adds the sentence that docs/configuration.md and the sample file show.
+    func meaning(_ summary: String) -> Directive {
+        var directive = self
+        directive.summary = summary
+        return directive
+    }
+
+    /// The arguments of each line that sets the default; none if the default is to leave the directive out.
+    package var defaultLines: [String] { lines(.standard).map { String(decoding: $0.text, as: UTF8.self) } }
 }
 
 extension Refusal {
@@ -122,10 +137,15 @@ extension Refusal {
 }
 
 extension Directive {
+    /// The directives by subject.
+    package static let groups: [(title: String, directives: [Directive])] = [
+        ("Network", network), ("Process", process), ("Limits", limits), ("Keys and values", keyspace),
+        ("Observation", observation), ("Cluster", cluster), ("Replication", replication), ("Persistence", persistence),
+        ("Access", access), ("TLS", transportSecurity), ("For tests", internals),
+    ]
+
     /// All directives, in the order in which CONFIG GET and CONFIG REWRITE list them.
-    public static let all: [Directive] =
-        network + process + limits + keyspace + observation + cluster + replication + persistence + access
-        + transportSecurity + internals
+    public static let all: [Directive] = groups.flatMap(\.directives)
 
     /// Returns the directive with this lowercase name or alias.
     public static func named(_ name: String) -> Directive? { byName[name] }

@@ -13,13 +13,15 @@ extension Directive {
             \.loadDelayMicroseconds,
             .integer(-1 - int32.upperBound...int32.upperBound),
             .hidden
-        ),
+        )
+        .meaning("The microseconds of pause after each loaded key, for tests."),
         Directive(
             "rdb-key-save-delay",
             \.saveDelayMicroseconds,
             .integer(-1 - int32.upperBound...int32.upperBound),
             .hidden
-        ),
+        )
+        .meaning("The microseconds of pause after each saved key, for tests."),
         .ignored("loading-process-events-interval-bytes", .integer(1024...int32.upperBound), 2 << 20, .hidden),
         .ignored("lua-enable-deprecated-api", .boolean, false, [.immutable, .hidden]),
         .ignored("lua-enable-insecure-api", .boolean, false, .hidden),

@@ -9,6 +9,8 @@ struct Kind<Value: Equatable & Sendable>: Sendable {
     let read: Read
     let show: @Sendable (Value) -> [UInt8]
     let lines: @Sendable (_ value: Value, _ standard: Value) -> [Directive.Line]
+    /// The valid values in words, for the reference.
+    private(set) var validValues: String?
 
     /// Creates a kind whose `read` gets all arguments, and checks their number itself.
     init(
@@ -39,6 +41,12 @@ struct Kind<Value: Equatable & Sendable>: Sendable {
             return [Directive.Line(text: text, isDefault: value == standard)]
         }
     }
+
+    func accepting(_ validValues: String?) -> Kind {
+        var kind = self
+        kind.validValues = validValues
+        return kind
+    }
 }
 
 // MARK: Flags and words
@@ -55,6 +63,7 @@ extension Kind where Value == Bool {
             },
             show: { Array(($0 ? "yes" : "no").utf8) }
         )
+        .accepting("yes, no")
     }
 }
 
@@ -70,6 +79,7 @@ extension Kind where Value: Choice {
             },
             show: { Array($0.rawValue.utf8) }
         )
+        .accepting(Value.allCases.map(\.rawValue).joined(separator: ", "))
     }
 }
 
@@ -106,6 +116,7 @@ extension Kind where Value == Int {
             },
             show: { Array(String($0).utf8) }
         )
+        .accepting(range.upperBound < Int32.max ? "\(range.lowerBound) to \(range.upperBound)" : nil)
     }
 
     /// A number of bytes. The maximum is `Int.max`, while Redis uses an unsigned 64-bit integer.
@@ -121,6 +132,7 @@ extension Kind where Value == Int {
             show: { Array(String($0).utf8) },
             write: { Array(spelledMemorySize($0).utf8) }
         )
+        .accepting("a size")
     }
 
     /// A number of bytes, or -1 for no limit.

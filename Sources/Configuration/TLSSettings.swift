@@ -59,27 +59,49 @@ private let int32 = 0...Int(Int32.max)
 
 extension Directive {
     static let transportSecurity: [Directive] = [
-        Directive("tls-port", \.tls.port, .integer(0...65535)),
-        Directive("tls-cluster", \.tls.encryptsCluster, .boolean),
-        Directive("tls-replication", \.tls.encryptsReplication, .boolean),
-        Directive("tls-auth-clients", \.tls.clientAuthentication, .choice),
-        Directive("tls-auth-clients-user", \.tls.userField, .choice),
-        Directive("tls-auto-reload-interval", \.tls.reloadSeconds, .integer(int32)),
-        Directive("tls-ca-cert-dir", \.tls.authorityFolder, .text(), .reloads),
-        Directive("tls-ca-cert-file", \.tls.authorityFile, .text(), .reloads),
-        Directive("tls-cert-file", \.tls.server.certificateFile, .text(), .reloads),
-        Directive("tls-key-file", \.tls.server.keyFile, .text(), .reloads),
-        Directive("tls-key-file-pass", \.tls.server.password, .secret, .sensitive),
-        Directive("tls-client-cert-file", \.tls.client.certificateFile, .text(), .reloads),
-        Directive("tls-client-key-file", \.tls.client.keyFile, .text(), .reloads),
-        Directive("tls-client-key-file-pass", \.tls.client.password, .secret, .sensitive),
-        Directive("tls-dh-params-file", \.tls.diffieHellmanFile, .text(), .reloads),
-        Directive("tls-protocols", \.tls.protocols, .text()),
-        Directive("tls-ciphers", \.tls.ciphers, .text()),
-        Directive("tls-ciphersuites", \.tls.cipherSuites, .text()),
-        Directive("tls-prefer-server-ciphers", \.tls.prefersServerCiphers, .boolean),
-        Directive("tls-session-caching", \.tls.cachesSessions, .boolean),
-        Directive("tls-session-cache-size", \.tls.sessionCacheCapacity, .integer(int32)),
-        Directive("tls-session-cache-timeout", \.tls.sessionSeconds, .integer(int32)),
+        Directive("tls-port", \.tls.port, .integer(0...65535))
+            .meaning("The port for clients that use TLS; 0 turns it off."),
+        Directive("tls-cluster", \.tls.encryptsCluster, .boolean)
+            .meaning("Uses TLS between the nodes of a cluster."),
+        Directive("tls-replication", \.tls.encryptsReplication, .boolean)
+            .meaning("Uses TLS for the connection to the primary."),
+        Directive("tls-auth-clients", \.tls.clientAuthentication, .choice)
+            .meaning("Whether clients must show a certificate."),
+        Directive("tls-auth-clients-user", \.tls.userField, .choice)
+            .meaning("The field of a client's certificate that logs it in as the user of that name."),
+        Directive("tls-auto-reload-interval", \.tls.reloadSeconds, .integer(int32))
+            .meaning("The seconds between checks for new certificate files; 0 means never."),
+        Directive("tls-ca-cert-dir", \.tls.authorityFolder, .text(), .reloads)
+            .meaning("A folder with the certificates of trusted authorities."),
+        Directive("tls-ca-cert-file", \.tls.authorityFile, .text(), .reloads)
+            .meaning("A file with the certificates of trusted authorities."),
+        Directive("tls-cert-file", \.tls.server.certificateFile, .text(), .reloads)
+            .meaning("The certificate of this server."),
+        Directive("tls-key-file", \.tls.server.keyFile, .text(), .reloads)
+            .meaning("The private key of `tls-cert-file`."),
+        Directive("tls-key-file-pass", \.tls.server.password, .secret, .sensitive)
+            .meaning("The password of `tls-key-file`."),
+        Directive("tls-client-cert-file", \.tls.client.certificateFile, .text(), .reloads)
+            .meaning("The certificate for outgoing connections; by default `tls-cert-file`."),
+        Directive("tls-client-key-file", \.tls.client.keyFile, .text(), .reloads)
+            .meaning("The private key of `tls-client-cert-file`."),
+        Directive("tls-client-key-file-pass", \.tls.client.password, .secret, .sensitive)
+            .meaning("The password of `tls-client-key-file`."),
+        Directive("tls-dh-params-file", \.tls.diffieHellmanFile, .text(), .reloads)
+            .meaning("A file with parameters for Diffie-Hellman ciphers."),
+        Directive("tls-protocols", \.tls.protocols, .text())
+            .meaning("The allowed versions, such as `\"TLSv1.2 TLSv1.3\"`, which is also the default."),
+        Directive("tls-ciphers", \.tls.ciphers, .text())
+            .meaning("The allowed ciphers up to TLS 1.2, in the notation of OpenSSL."),
+        Directive("tls-ciphersuites", \.tls.cipherSuites, .text())
+            .meaning("The allowed ciphers of TLS 1.3, in the notation of OpenSSL."),
+        Directive("tls-prefer-server-ciphers", \.tls.prefersServerCiphers, .boolean)
+            .meaning("Chooses the cipher by the server's order, and not by the client's."),
+        Directive("tls-session-caching", \.tls.cachesSessions, .boolean)
+            .meaning("Lets clients resume a session, which makes reconnecting cheaper."),
+        Directive("tls-session-cache-size", \.tls.sessionCacheCapacity, .integer(int32))
+            .meaning("The number of sessions that are kept; 0 means no limit."),
+        Directive("tls-session-cache-timeout", \.tls.sessionSeconds, .integer(int32))
+            .meaning("The seconds for which a session can be resumed."),
     ]
 }

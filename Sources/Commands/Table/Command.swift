@@ -278,7 +278,7 @@ public final class Command: Sendable {
     public var shownSubcommands: [Command] { subcommands.filter { !$0.isHidden } }
 
     /// The subcommand's own name and its arguments.
-    private var usage: String {
+    package var usage: String {
         ([ownName.uppercased()] + documentedArguments.map(\.helpText)).joined(separator: " ")
     }
 

@@ -1,11 +1,11 @@
 // The list of all commands of the server, by family.
 
-internal import ApusCommands
+package import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 
-enum CommandFamilies {
-    static let all: [[Command]] = [
+package enum CommandFamilies {
+    package static let all: [[Command]] = [
         StringCommands.all,
         BitmapCommands.all,
         ListCommands.all,
