@@ -6,7 +6,7 @@ import PackageDescription
 let package = Package(
     name: "consumer",
     dependencies: [
-        .package(url: Context.environment["APUS_URL"] ?? "APUS_URL-is-not-set", from: "0.1.0"),
+        .package(url: Context.environment["APUS_URL"] ?? "APUS_URL-is-not-set", from: "1.0.0"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.0.0"),
         .package(url: "https://github.com/apple/swift-configuration", from: "1.0.0"),
     ],

@@ -36,6 +36,8 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var busPort: UInt16 = 0
     /// Whether the bus uses TLS (`tls-cluster`).
     public var usesTLS = false
+    /// The version of Apus that nodes.conf names; nil leaves it out.
+    public var serverVersion: String?
 
     /// The address or name that other nodes should connect to (`cluster-announce-ip`). It must satisfy
     /// `AnnouncedText.isAddress`. If it is empty, other nodes use the peer address of the socket.

@@ -17,6 +17,7 @@ extension NodesConfiguration {
             separator: UInt8(ascii: "\n"),
             omittingEmptySubsequences: false
         )
+        try Self.checkFormat(lines)
         for (position, line) in lines.enumerated() {
             let fields = Self.fields(of: line)
             guard let first = fields.first else { continue }
@@ -42,6 +43,14 @@ extension NodesConfiguration {
         guard hasMyself else { throw NodesConfigurationError(line: lines.count, reason: .noMyself) }
     }
 
+    /// Runs before all other checks, because the lines of a newer format may look damaged.
+    private static func checkFormat(_ lines: [ArraySlice<UInt8>]) throws(NodesConfigurationError) {
+        for (position, line) in lines.enumerated() where line.starts(with: "vars apusFormat ".utf8) {
+            guard let named = fields(of: line).dropFirst(2).first.flatMap({ Int($0) }), named > format else { continue }
+            throw NodesConfigurationError(line: position + 1, reason: .newerFormat(named))
+        }
+    }
+
     private static func fields(of line: ArraySlice<UInt8>) -> [Substring] {
         let fields = line.prefix { $0 != 0 }.split { $0 == UInt8(ascii: " ") || (9...13).contains($0) }
         return fields.map { field in
@@ -57,6 +66,7 @@ extension NodesConfiguration {
             let (name, value) = (fields[position], fields[position + 1])
             if name == "currentEpoch" { currentEpoch = try number(value, "currentEpoch") }
             if name == "lastVoteEpoch" { lastVoteEpoch = try number(value, "lastVoteEpoch") }
+            if name == "apusVersion" { serverVersion = value.isEmpty ? nil : String(value) }
             guard identity.read(name, value), handOvers.read(name, value) else {
                 throw Failure(.invalidVariable(String(name), value: String(value)))
             }

@@ -9,6 +9,7 @@ extension NodesConfiguration {
             text += entry.line(address: entry.address(busUsesTLS: busUsesTLS))
             text += "\n"
         }
+        if let serverVersion { text += "vars apusFormat \(Self.format) apusVersion \(serverVersion)\n" }
         if identity != Identity() { text += "vars\(identity.text)\n" }
         return text + "vars currentEpoch \(currentEpoch) lastVoteEpoch \(lastVoteEpoch)\(handOvers.text)\n"
     }

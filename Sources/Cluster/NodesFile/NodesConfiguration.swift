@@ -36,6 +36,11 @@ public struct NodesConfiguration: Equatable, Sendable {
     public var lastVoteEpoch: UInt64
     var identity = Identity()
     var handOvers = HandOverRecord()
+    /// The version of Apus that wrote the file; nil for a file without the pairs `apusFormat` and `apusVersion`.
+    var serverVersion: String?
+
+    /// The format of the pairs that Apus adds to the lines `vars`. Files that name none have format 1.
+    static let format = 1
 }
 
 /// The reason why a nodes.conf cannot be read.
@@ -58,6 +63,7 @@ public struct NodesConfigurationError: Error, Equatable, Sendable {
         case severalEntriesForMyself
         case noMyself
         case invalidVariable(String, value: String)
+        case newerFormat(Int)
     }
 
     /// The line number, counted from 1. An error about the whole file has the number of the last line.
@@ -65,6 +71,7 @@ public struct NodesConfigurationError: Error, Equatable, Sendable {
     public let reason: Reason
 
     public var text: String { "nodes.conf, line \(line): \(reason.text)" }
+    public var isNewerFormat: Bool { if case .newerFormat = reason { true } else { false } }
 }
 
 extension NodesConfigurationError.Reason {
@@ -87,6 +94,9 @@ extension NodesConfigurationError.Reason {
         case .severalEntriesForMyself: "a second node is “myself”"
         case .noMyself: "no node is “myself”"
         case .invalidVariable(let name, let value): "“\(value)” is not a valid value of \(name)"
+        case .newerFormat(let format):
+            "its format \(format) is newer than \(NodesConfiguration.format), the newest that this version of Apus reads. "
+                + "Use the version that wrote the file, or a later one"
         }
     }
 }

@@ -8,7 +8,8 @@ extension ClusterState {
             currentEpoch: currentEpoch,
             lastVoteEpoch: lastVoteEpoch,
             identity: identity,
-            handOvers: handOverRecord
+            handOvers: handOverRecord,
+            serverVersion: configuration.serverVersion
         ).text(busUsesTLS: configuration.usesTLS)
     }
 

@@ -18,9 +18,10 @@ public struct AOFBaseEncoder {
     /// - Parameters:
     ///   - logOffset: the change log offset that is written in each checksum line (`AOFBlock`). Nil omits
     ///     the checksum lines, for commands that are sent to another node.
+    ///   - serverVersion: the version that the file names; nil leaves the line of `AOFFormat` out.
     ///   - output: gets the bytes of the file. They are valid during the call.
-    public init(logOffset: Int64?, output: @escaping (Bytes) -> Void) {
-        commands = CommandWriter(logOffset: logOffset, output: output)
+    public init(logOffset: Int64?, serverVersion: String? = nil, output: @escaping (Bytes) -> Void) {
+        commands = CommandWriter(logOffset: logOffset, serverVersion: serverVersion, output: output)
     }
 
     /// Writes the source text of a function library.

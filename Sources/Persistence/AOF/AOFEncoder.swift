@@ -22,9 +22,16 @@ public struct AOFEncoder {
     private var logOffset: Int64 = 0
     /// The replication position to write at the end of the open block; nil if it is unknown or no block is open.
     private var position: AOFPosition?
+    /// The line of `AOFFormat`, until the first block begins.
+    private var formatLine: [UInt8]?
 
     /// Begins a file, or continues one.
-    public init(hasTimestamps: Bool) { self.hasTimestamps = hasTimestamps }
+    ///
+    /// - Parameter serverVersion: the version that the first block names; nil leaves the line of `AOFFormat` out.
+    public init(hasTimestamps: Bool, serverVersion: String? = nil) {
+        self.hasTimestamps = hasTimestamps
+        formatLine = serverVersion.map(AOFFormat.line)
+    }
 
     public var isEmpty: Bool { bytes.isEmpty }
     /// The number of bytes that wait to be written, without the end of the last block.
@@ -84,11 +91,20 @@ public struct AOFEncoder {
     }
 
     private mutating func write(_ commands: Bytes) {
-        if block == nil { bytes += AOFBlock.begin }
-        var block = block ?? AOFBlock()
+        var block = block ?? beginBlock()
         block.update(with: commands)
         bytes.append(commands)
         self.block = block
+    }
+
+    private mutating func beginBlock() -> AOFBlock {
+        var block = AOFBlock()
+        bytes += AOFBlock.begin
+        if let line = formatLine.take() {
+            line.withBytes { block.update(with: $0) }
+            bytes += line
+        }
+        return block
     }
 
     private mutating func closeBlock() {

@@ -11,11 +11,15 @@ public struct AOFError: Error, Equatable {
         case damagedBlock(intactEnd: Int)
         /// A block ends here, but its first line is missing.
         case blockEndWithoutBegin
+        /// A later version has written the file (`AOFFormat`). The file is not damaged, and must not be repaired.
+        case newerFormat(Int)
     }
 
     public let reason: Reason
     /// The position in the file.
     public let offset: Int
+
+    public var isNewerFormat: Bool { if case .newerFormat = reason { true } else { false } }
 
     init(_ reason: Reason, at offset: Int) { (self.reason, self.offset) = (reason, offset) }
 }
@@ -28,6 +32,9 @@ extension AOFError: CustomStringConvertible {
         case .damagedBlock(let intactEnd):
             "the block at byte \(offset) is damaged, but intact data follow until byte \(intactEnd)"
         case .blockEndWithoutBegin: "the block that ends at byte \(offset) has no beginning"
+        case .newerFormat(let format):
+            "its format \(format) is newer than \(AOFFormat.version), the newest that this version of Apus reads. "
+                + "Use the version that wrote the file, or a later one"
         }
     }
 }

@@ -122,7 +122,7 @@ public final class AOFReader {
                     continue
                 }
                 if let item = try takeItem() { return item }
-            case .block: guard checkBlock() else { return nil }
+            case .block: guard try checkBlock() else { return nil }
             case .intactBlock(let end, let lastLineByteCount, let logOffset):
                 guard bufferPosition + readEnd < end else {
                     finishBlock(lastLineByteCount: lastLineByteCount)
@@ -195,6 +195,7 @@ public final class AOFReader {
         if comment.hasPrefix(AOFBlock.endPrefix) {
             throw AOFError(.blockEndWithoutBegin, at: bufferPosition + readEnd)
         }
+        try AOFFormat.check(comment, at: bufferPosition + readEnd - comment.count)
         noteIntact()
         return AOFPosition(comment).map { .position($0) } ?? timestamp(comment).map { .timestamp($0) }
     }
@@ -215,7 +216,7 @@ public final class AOFReader {
 
     /// Scans to the end of a block, verifies its checksum, and sets `phase` to `intactBlock` or `search`. Returns false
     /// if more bytes are needed.
-    private func checkBlock() -> Bool {
+    private func checkBlock() throws(AOFError) -> Bool {
         while true {
             let start = scanner.isInsideCommand ? nil : scanner.offset
             do {
@@ -226,6 +227,8 @@ public final class AOFReader {
             }
             guard let start, buffer.bytes[start] == UInt8(ascii: "#") else { continue }
             let comment = buffer.bytes[start..<scanner.offset]
+            // A newer format may end its blocks in another way, so this check cannot wait for the checksum.
+            try AOFFormat.check(comment, at: bufferPosition + start)
             if comment.isEqual(to: AOFBlock.begin) || comment.hasPrefix(AOFBlock.endPrefix) {
                 closeBlock(at: start, with: comment)
                 return true

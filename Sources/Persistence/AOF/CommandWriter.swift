@@ -12,15 +12,21 @@ struct CommandWriter {
     private let output: (Bytes) -> Void
     /// The change log offset that is written in the last line of every block. If it is nil, only commands are written.
     private let logOffset: Int64?
+    /// The line of `AOFFormat`, until the first block begins.
+    private var formatLine: [UInt8]?
 
     private static let pieceByteCount = 64 << 10
 
-    init(logOffset: Int64?, output: @escaping (Bytes) -> Void) { (self.logOffset, self.output) = (logOffset, output) }
+    init(logOffset: Int64?, serverVersion: String? = nil, output: @escaping (Bytes) -> Void) {
+        (self.logOffset, self.output) = (logOffset, output)
+        formatLine = serverVersion.map(AOFFormat.line)
+    }
 
     /// Begins a command. Exactly `argumentCount` arguments must follow.
     mutating func begin(_ name: String, argumentCount: Int) {
         if blockByteCount == nil {
             if logOffset != nil { AOFBlock.begin.withBytes { output($0) } }
+            if let line = formatLine.take() { bytes += line }
             blockByteCount = 0
         }
         bytes.append(arrayOf: argumentCount + 1)

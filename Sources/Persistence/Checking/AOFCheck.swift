@@ -82,6 +82,7 @@ public struct AOFCheck {
         }
         line = walk.line
         let intactByteCount = checkBlocks(file[0..<walk.intactByteCount], from: start)
+        guard !hasFailed else { return nil }
         if case .truncate(let seconds) = goal, intactByteCount == file.count {
             lines.append("Truncate nothing in AOF \(name) to timestamp \(seconds)")
         } else {
@@ -164,7 +165,7 @@ public struct AOFCheck {
             guard case .cut(let byteCount) = try reader.finish() else { return file.count }
             lines.append("The data after byte \(start + byteCount) are incomplete or damaged")
         } catch {
-            lines.append("\(error)")
+            if error.isNewerFormat { fail("Cannot check this AOF: \(error)") } else { lines.append("\(error)") }
         }
         return start + reader.intactByteCount
     }

@@ -131,6 +131,8 @@ extension Node {
             throw error
         } catch let error as SystemError {
             throw StartFailure("Cannot use the cluster config file \(path): \(error)")
+        } catch let error as NodesConfigurationError where error.isNewerFormat {
+            throw StartFailure("Cannot use the cluster config file \(path): \(error.text)")
         } catch {
             let reason = (error as? NodesConfigurationError)?.text ?? "\(error)"
             throw StartFailure("Unrecoverable error: corrupted or unreadable cluster config file \(path): \(reason)")

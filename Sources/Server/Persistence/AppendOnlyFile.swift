@@ -88,7 +88,8 @@ final class AppendOnlyFile: @unchecked Sendable {
         fileName = configuration.appendFileName
         policy = Mutex(configuration.appendSync)
         hasTimestamps = Atomic(configuration.appendsTimestamps)
-        pending = Mutex(Pending(encoder: AOFEncoder(hasTimestamps: configuration.appendsTimestamps)))
+        let encoder = AOFEncoder(hasTimestamps: configuration.appendsTimestamps, serverVersion: Product.version)
+        pending = Mutex(Pending(encoder: encoder))
     }
 
     deinit { if disk.file >= 0 { close(disk.file) } }
@@ -220,7 +221,8 @@ final class AppendOnlyFile: @unchecked Sendable {
             Self.closeEncoder(&pending)
             pending.steps.append(step)
             if renewingEncoder {
-                pending.encoder = AOFEncoder(hasTimestamps: hasTimestamps.load(ordering: .relaxed))
+                let hasTimestamps = hasTimestamps.load(ordering: .relaxed)
+                pending.encoder = AOFEncoder(hasTimestamps: hasTimestamps, serverVersion: Product.version)
             }
         }
         wakeDiskThread()

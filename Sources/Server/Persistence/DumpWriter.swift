@@ -35,7 +35,7 @@ struct DumpHeader: Sendable {
         let used = keyspaces.reduce(0) { $0 + $1.usedBytes }
         var facts = [
             ("redis-ver", Product.dumpWriterVersion), ("redis-bits", "64"), ("ctime", "\(call.now / 1000)"),
-            ("used-mem", "\(used)"),
+            ("used-mem", "\(used)"), ("apus-ver", Product.version),
         ]
         // After a restart, replicas can continue from here.
         let log = storage.changeLog
@@ -104,7 +104,7 @@ struct CommandsWriter: DataWriter {
     /// - Parameter seconds: the Unix time to note first; nil without `aof-timestamp-enabled`.
     init(_ header: DumpHeader, at seconds: Int64?, _ output: @escaping (Bytes) -> Void) {
         if let seconds { Array("#TS:\(seconds)\r\n".utf8).withBytes { output($0) } }
-        encoder = AOFBaseEncoder(logOffset: 0, output: output)
+        encoder = AOFBaseEncoder(logOffset: 0, serverVersion: Product.version, output: output)
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
     }
 

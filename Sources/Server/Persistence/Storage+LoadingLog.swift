@@ -249,6 +249,7 @@ extension Storage {
         do throws(AOFError) {
             return try reader.next()
         } catch {
+            if error.isNewerFormat { throw .text("Cannot load the append only file \(path): \(error)") }
             throw .text(
                 "Bad file format reading the append only file \(path): \(error). Make a backup of your AOF file, then use "
                     + "redis-check-aof --fix"

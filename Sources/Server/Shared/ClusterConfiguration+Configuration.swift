@@ -6,6 +6,7 @@ internal import ApusConfiguration
 extension ClusterConfiguration {
     init(_ configuration: Configuration) {
         self.init(port: UInt16(clamping: configuration.port))
+        serverVersion = Product.version
         tlsPort = UInt16(clamping: configuration.tls.port)
         usesTLS = configuration.tls.encryptsCluster
         busPort = UInt16(clamping: configuration.clusterPort)

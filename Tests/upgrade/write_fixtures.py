@@ -1,0 +1,106 @@
+"""Lets the server in APUS_SERVER write one file of each format: write_fixtures.py NAME
+
+The files go to Tests/fixtures/NAME, and are never written again. Run this with a version that changes a format.
+"""
+
+import json
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import nodes
+import stored
+import wire
+
+CONFIGURATION = """# A comment that stays.
+maxmemory 100mb
+rename-command FLUSHDB ""
+"""
+
+
+def send(node: Any, commands: list[stored.Command]) -> None:
+    with node.wire() as connection:
+        for command in commands:
+            reply = connection.call(*command)
+            assert not isinstance(reply, wire.Error), (command, reply)
+
+
+def write_contents(target: Path, scratch: Path) -> None:
+    peer = nodes.Node("valkey", scratch / "peer").start()
+    try:
+        send(peer, stored.BEFORE_REWRITE + stored.EXPIRING_FIELDS + stored.AFTER_REWRITE)
+        (target / "contents.json").write_text(json.dumps(stored.contents(peer), indent=1) + "\n")
+    finally:
+        peer.kill()
+
+
+def write_dumps(target: Path, scratch: Path) -> None:
+    for version in 10, 11, 80:
+        node = nodes.Node("apus", scratch / f"rdb{version}", "--rdb-min-version", min(version, 11)).start()
+        try:
+            fields = stored.EXPIRING_FIELDS if version == 80 else []
+            send(node, [*stored.BEFORE_REWRITE, *fields, *stored.AFTER_REWRITE, ("SAVE",)])
+            shutil.copy(node.folder / "dump.rdb", target / f"version-{version}.rdb")
+            payloads = {key.hex(): node.call("DUMP", key).hex() for key in sorted(node.call("KEYS", "*"))}
+            (target / "payloads.json").write_text(json.dumps(payloads, indent=1) + "\n")
+        finally:
+            node.kill()
+
+
+def write_append_only_files(target: Path, scratch: Path) -> None:
+    for name, preamble in ("aof-with-rdb-base", "yes"), ("aof-with-command-base", "no"):
+        options = ["--appendonly", "yes", "--aof-use-rdb-preamble", preamble, "--aof-timestamp-enabled", "yes"]
+        node = nodes.Node("apus", scratch / name, *options).start()
+        try:
+            send(node, [*stored.BEFORE_REWRITE, *stored.EXPIRING_FIELDS, ("BGREWRITEAOF",)])
+            wire.wait_for(lambda node=node: b"aof_rewrite_in_progress:0" in node.call("INFO"), what="the rewrite ends")
+            send(node, stored.AFTER_REWRITE)
+            node.stop()
+            shutil.copytree(node.folder / "appendonlydir", target / name)
+        finally:
+            node.kill()
+
+
+def write_settings(target: Path, scratch: Path) -> None:
+    node = nodes.Node("apus", scratch / "settings", "--aclfile", "users.acl")
+    node.folder.mkdir()
+    (node.folder / "users.acl").write_text("")
+    (node.folder / "apus.conf").write_text(CONFIGURATION)
+    node.options.insert(0, "apus.conf")
+    node.start()
+    try:
+        user = ("ACL", "SETUSER", "reader", "on", ">secret", "%R~cache:*", "&news", "+@read", "(+set ~own:*)")
+        settings = ("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu", "notify-keyspace-events", "Ex")
+        send(node, [user, ("ACL", "SAVE"), settings, ("CONFIG", "REWRITE")])
+    finally:
+        node.kill()
+    shutil.copy(node.folder / "users.acl", target)
+    lines = (node.folder / "apus.conf").read_text().splitlines(keepends=True)
+    (target / "apus.conf").write_text("".join(line for line in lines if not line.startswith("dir ")))
+
+
+def write_nodes_file(target: Path, scratch: Path) -> None:
+    options = ["--cluster-announce-hostname", "node.example", "--availability-zone", "north"]
+    members = [nodes.ClusterNode("apus", scratch / f"member{index}", *options).start() for index in range(3)]
+    first, second, replica = members
+    try:
+        nodes.join([first, second])
+        first.meet(replica)
+        nodes.wait_for_cluster(members)
+        send(replica, [("CLUSTER", "REPLICATE", second.id)])
+        wire.wait_for(lambda: "slave" in first.flags(replica.id), what="the replica is known")
+        send(first, [("CLUSTER", "SETSLOT", 7, "MIGRATING", second.id), ("CLUSTER", "SAVECONFIG")])
+        shutil.copy(first.folder / "nodes.conf", target)
+    finally:
+        for member in members:
+            member.kill()
+
+
+if __name__ == "__main__":
+    folder = stored.FIXTURES / sys.argv[1]
+    folder.mkdir()
+    with tempfile.TemporaryDirectory() as temporary:
+        for write in write_contents, write_dumps, write_append_only_files, write_settings, write_nodes_file:
+            write(folder, Path(temporary))
