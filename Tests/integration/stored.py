@@ -1,0 +1,84 @@
+"""Describes the fixtures of Tests/fixtures: the commands that filled them, and how their contents are read back."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+FIXTURES = Path(__file__).resolve().parents[1] / "fixtures"
+#: The year 2100, in Unix milliseconds.
+FAR = 4_102_444_800_000
+LIBRARY = "#!lua name=kept\nredis.register_function('answer', function() return 42 end)"
+
+Command = tuple[object, ...]
+
+#: These commands create each type in a small and in a large encoding.
+BEFORE_REWRITE: list[Command] = [
+    ("MSET", "text", "hello", "number", -12345, "empty", "", b"binary\x00\xff", b"\r\n#]\x00", "long", "abc" * 400),
+    ("SET", "expiring", "soon", "PXAT", FAR),
+    ("SETBIT", "bits", 1000, 1),
+    ("PFADD", "counted", *range(50)),
+    ("RPUSH", "list", "a", 1, "", -(2**40)),
+    ("RPUSH", "list:large", *(f"element {number:030}" for number in range(300))),
+    ("SADD", "set:numbers", 1, 70_000, -5),
+    ("SADD", "set", "a", "b"),
+    ("SADD", "set:large", *(f"m{number}" for number in range(130))),
+    ("HSET", "hash", "a", 1, "b", "two"),
+    ("HSET", "hash:large", "long", "x" * 100, "short", "y"),
+    ("ZADD", "sorted", 1.5, "a", "-inf", "b", 3, "c"),
+    ("ZADD", "sorted:large", *(word for number in range(130) for word in (number / 4, f"m{number}"))),
+    ("GEOADD", "places", 13.361389, 38.115556, "Palermo"),
+    *(("XADD", "stream", f"{number}-1", "field", number) for number in range(1, 6)),
+    ("XDEL", "stream", "4-1"),
+    ("XGROUP", "CREATE", "stream", "group", 0),
+    ("XREADGROUP", "GROUP", "group", "reader", "COUNT", 2, "STREAMS", "stream", ">"),
+    ("FUNCTION", "LOAD", LIBRARY),
+]
+AFTER_REWRITE: list[Command] = [
+    ("MULTI",),
+    ("INCRBY", "number", 5),
+    ("LPOP", "list"),
+    ("EXEC",),
+    ("EVAL", "redis.call('SET', KEYS[1], 'scripted')", 1, "script"),
+    ("SELECT", 3),
+    ("SET", "text", "in another database"),
+    ("SELECT", 0),
+]
+#: Only RDB version 80 and append-only files can hold this.
+EXPIRING_FIELDS: list[Command] = [("HSET", "fields", "a", 1, "b", 2), ("HPEXPIREAT", "fields", FAR, "FIELDS", 1, "a")]
+
+
+def value_of(wire: Any, key: bytes) -> object:
+    match wire.call("TYPE", key):
+        case "string":
+            return wire.call("GET", key)
+        case "list":
+            return wire.call("LRANGE", key, 0, -1)
+        case "set":
+            return sorted(wire.call("SMEMBERS", key))
+        case "zset":
+            return [(member, float(wire.call("ZSCORE", key, member))) for member in wire.call("ZRANGE", key, 0, -1)]
+        case "hash":
+            return [
+                (field, wire.call("HGET", key, field), wire.call("HPEXPIRETIME", key, "FIELDS", 1, field))
+                for field in sorted(wire.call("HKEYS", key))
+            ]
+        case _:
+            pending = [entry[:2] for entry in wire.call("XPENDING", key, "group", "-", "+", 10)]
+            return wire.call("XRANGE", key, "-", "+"), pending
+
+
+def contents(node: Any) -> dict[str, str]:
+    """Returns a text for each key with its value and its expiry, and one for the function."""
+    with node.wire() as wire:
+        found = {"function": repr(wire.call("FCALL", "answer", 0))}
+        for database in 0, 3:
+            wire.call("SELECT", database)
+            for key in sorted(wire.call("KEYS", "*")):
+                found[f"{database} {key!r}"] = repr((value_of(wire, key), wire.call("PEXPIRETIME", key)))
+    return found
+
+
+def expected_contents(folder: Path, has_expiring_fields: bool) -> dict[str, str]:
+    """Returns what Valkey held after the same commands."""
+    found: dict[str, str] = json.loads((folder / "contents.json").read_text())
+    return {key: value for key, value in found.items() if has_expiring_fields or key != "0 b'fields'"}
