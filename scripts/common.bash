@@ -26,7 +26,7 @@ need_packages() {
 }
 
 need_swift() {
-    command -v swift >/dev/null || fail "Swift 6.3 is missing. It is not a Debian package, see docs/dependencies.md"
+    command -v swift >/dev/null || fail "Swift 6.3 is missing. It is not a Debian package, see docs/install.md"
 }
 
 # Installs the C libraries that the server is built with.
@@ -62,7 +62,7 @@ need_peer() {
         say "installing $2 $3"
         micromamba create --quiet --yes --prefix "$cache/$1" --override-channels --channel conda-forge "$2=$3"
     else
-        say "$2 $3 is left out, because micromamba is missing (docs/dependencies.md)"
+        say "$2 $3 is left out, because micromamba is missing (docs/install.md)"
     fi
 }
 

@@ -69,6 +69,7 @@ public struct AOFCheck {
             return nil
         }
         guard let start = checkPreamble(file, name: name) else { return nil }
+        if case .truncate = goal, refusesFormat(of: file, from: start) { return nil }
         var walk = AOFWalk(file, name: name, from: start, line: line)
         do {
             let limit: Int64? = if case .truncate(let seconds) = goal { seconds } else { nil }
@@ -168,6 +169,14 @@ public struct AOFCheck {
             if error.isNewerFormat { fail("Cannot check this AOF: \(error)") } else { lines.append("\(error)") }
         }
         return start + reader.intactByteCount
+    }
+
+    /// Fails if the file has a newer format. Damage is not reported, because it may lie after the timestamp.
+    private mutating func refusesFormat(of file: Bytes, from start: Int) -> Bool {
+        var trial = self
+        _ = trial.checkBlocks(file, from: start)
+        if trial.hasFailed { self = trial }
+        return hasFailed
     }
 
     // MARK: Cutting
