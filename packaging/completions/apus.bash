@@ -1,0 +1,16 @@
+# Completes the arguments of apus in bash. ./package fills in the directives.
+# shellcheck shell=bash
+
+_apus() {
+    local current=${COMP_WORDS[COMP_CWORD]} words=
+    case "${COMP_WORDS[*]:1:COMP_CWORD-1} " in
+        ' ') words='server check --help --version' ;;
+        'check ') words='aof rdb' ;;
+        'check aof ') [[ $current != -* ]] || words='--fix --truncate-to-timestamp' ;;
+        'server '*) [[ $current != -* ]] || words='@DIRECTIVES@' ;;
+    esac
+    mapfile -t COMPREPLY < <(compgen -W "$words" -- "$current")
+}
+
+# Without a match, bash completes the names of files.
+complete -o default -F _apus apus
