@@ -1,0 +1,64 @@
+# A cluster of three primaries and three replicas on one machine. docs/install.md has the steps.
+# The file .env beside this one sets APUS_IMAGE, APUS_PASSWORD and APUS_CLUSTER_SECRET.
+#
+# Nodes redirect clients to each other by name, so clients must be in this file's network. No port is published.
+
+x-client: &client
+  image: ${APUS_IMAGE:?set it in .env}
+  environment:
+    REDISCLI_AUTH: ${APUS_PASSWORD:?set it in .env}
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+x-node: &node
+  <<: *client
+  # The shell fills in the host name. `$$` is a `$` that Compose leaves alone.
+  command:
+    - sh
+    - -c
+    - exec entry-point "$$@" --cluster-announce-hostname "$$(hostname)"
+    - sh
+    - --cluster-enabled
+    - "yes"
+    - --cluster-seeds
+    - apus-0:6379 apus-1:6379 apus-2:6379 apus-3:6379 apus-4:6379 apus-5:6379
+    - --cluster-secret
+    - ${APUS_CLUSTER_SECRET:?set it in .env}
+    - --cluster-preferred-endpoint-type
+    - hostname
+    - --requirepass
+    - ${APUS_PASSWORD:?set it in .env}
+    - --masterauth
+    - ${APUS_PASSWORD:?set it in .env}
+    - --appendonly
+    - "yes"
+  healthcheck:
+    test: [CMD-SHELL, redis-cli ping | grep -q PONG]
+    interval: 5s
+    start_period: 10m
+  restart: unless-stopped
+  # The final save must end within this time.
+  stop_grace_period: 10m
+
+services:
+  apus-0: {<<: *node, hostname: apus-0, volumes: ["apus-0:/data"]}
+  apus-1: {<<: *node, hostname: apus-1, volumes: ["apus-1:/data"]}
+  apus-2: {<<: *node, hostname: apus-2, volumes: ["apus-2:/data"]}
+  apus-3: {<<: *node, hostname: apus-3, volumes: ["apus-3:/data"]}
+  apus-4: {<<: *node, hostname: apus-4, volumes: ["apus-4:/data"]}
+  apus-5: {<<: *node, hostname: apus-5, volumes: ["apus-5:/data"]}
+
+  # Gives out the slots, and ends. It changes nothing in a cluster that has its slots.
+  form:
+    <<: *client
+    command: [form-cluster, apus-0, apus-1, apus-2, apus-3, apus-4, apus-5]
+    depends_on: [apus-0, apus-1, apus-2, apus-3, apus-4, apus-5]
+
+volumes:
+  apus-0:
+  apus-1:
+  apus-2:
+  apus-3:
+  apus-4:
+  apus-5:

@@ -1,0 +1,147 @@
+# A cluster of three primaries and three replicas. docs/install.md has the steps: create the Secret `apus` with the
+# keys `password` and `cluster-secret`, and replace APUS_IMAGE by the image in your registry.
+
+apiVersion: v1
+kind: Service
+metadata:
+  name: apus
+spec:
+  clusterIP: None
+  # Nodes must find each other by name before they are ready.
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: apus}
+  ports:
+    - {name: client, port: 6379}
+    - {name: bus, port: 16379}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: apus
+spec:
+  serviceName: apus
+  replicas: 6
+  # A replica is not ready without its primary, so the pods must not wait for each other. Updates still go one by one.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {app.kubernetes.io/name: apus}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: apus}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      # The final save must end within this time.
+      terminationGracePeriodSeconds: 600
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app.kubernetes.io/name: apus}
+      containers:
+        - name: apus
+          image: APUS_IMAGE
+          args:
+            - --cluster-enabled
+            - "yes"
+            - --cluster-seeds
+            - apus-0.apus:6379 apus-1.apus:6379 apus-2.apus:6379 apus-3.apus:6379 apus-4.apus:6379 apus-5.apus:6379
+            - --cluster-secret
+            - $(CLUSTER_SECRET)
+            - --cluster-announce-hostname
+            - $(POD_NAME).apus.$(NAMESPACE).svc
+            - --cluster-preferred-endpoint-type
+            - hostname
+            - --requirepass
+            - $(REDISCLI_AUTH)
+            - --masterauth
+            - $(REDISCLI_AUTH)
+            - --appendonly
+            - "yes"
+            # A primary hands its slots to its replica before it ends.
+            - --shutdown-on-sigterm
+            - failover
+            # Keep this well below the memory that the pod requests.
+            - --maxmemory
+            - 700mb
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: CLUSTER_SECRET
+              valueFrom: {secretKeyRef: {name: apus, key: cluster-secret}}
+            - name: REDISCLI_AUTH
+              valueFrom: {secretKeyRef: {name: apus, key: password}}
+          ports:
+            - {name: client, containerPort: 6379}
+            - {name: bus, containerPort: 16379}
+          resources:
+            requests: {cpu: 250m, memory: 1Gi}
+          # Ready means that the data are loaded, and that a replica follows its primary.
+          readinessProbe:
+            exec:
+              command: [sh, -c, "redis-cli info | grep -q ^loading:0 && ! redis-cli info | grep -q ^master_link_status:down"]
+            periodSeconds: 5
+            timeoutSeconds: 5
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 4Gi}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: apus
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: apus}
+---
+# Gives out the slots, and ends. It changes nothing in a cluster that has its slots.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: apus-form
+spec:
+  # The image of a Job cannot be changed, so a finished Job is deleted before it can block an update.
+  ttlSecondsAfterFinished: 300
+  template:
+    spec:
+      restartPolicy: OnFailure
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: form
+          image: APUS_IMAGE
+          args: [form-cluster, apus-0.apus, apus-1.apus, apus-2.apus, apus-3.apus, apus-4.apus, apus-5.apus]
+          env:
+            - name: REDISCLI_AUTH
+              valueFrom: {secretKeyRef: {name: apus, key: password}}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
