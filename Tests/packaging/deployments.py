@@ -1,0 +1,67 @@
+"""Reads the files of deploy/, and tells which containers Compose or Kubernetes would start, and under which names."""
+
+import json
+import re
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from products import ROOT, run
+
+PASSWORD = "a-password"
+SECRET = "a-secret-that-only-the-nodes-of-this-test-know"
+
+
+@dataclass
+class Task:
+    #: The host name, followed by the other names under which containers find this one.
+    names: list[str]
+    arguments: list[str]
+    environment: dict[str, str]
+    probe: list[str]
+
+
+@dataclass
+class Deployment:
+    nodes: list[Task]
+    forming: Task
+
+
+def read_compose(folder: Path) -> Deployment:
+    variables = folder / ".env"
+    variables.write_text(f"APUS_IMAGE=apus\nAPUS_PASSWORD={PASSWORD}\nAPUS_CLUSTER_SECRET={SECRET}\n")
+    resolved = folder / "resolved.yaml"
+    resolved.write_text(run("docker-compose", "--env-file", variables, "-f", ROOT / "deploy/compose.yaml", "config"))
+    services = json.loads(run("yq", ".services", resolved))
+
+    def task(name: str, service: Any) -> Task:
+        arguments = [word.replace("$$", "$") for word in service["command"]]
+        probe = ["sh", "-c", service["healthcheck"]["test"][1]] if "healthcheck" in service else []
+        return Task([service.get("hostname", "unnamed"), name], arguments, service["environment"], probe)
+
+    forming = task("form", services.pop("form"))
+    assert len({tuple(service["volumes"]) for service in services.values()}) == len(services), "a shared volume"
+    return Deployment([task(name, service) for name, service in services.items()], forming)
+
+
+def read_kubernetes() -> Deployment:
+    objects = {item["kind"]: item for item in json.loads(run("yq", "--slurp", ".", ROOT / "deploy/kubernetes.yaml"))}
+    service, stateful = objects["Service"], objects["StatefulSet"]
+    domain, labels = service["metadata"]["name"], stateful["spec"]["template"]["metadata"]["labels"]
+    # Pods have names in the DNS only on these conditions.
+    assert stateful["spec"]["serviceName"] == domain and service["spec"]["clusterIP"] == "None"
+    assert service["spec"]["selector"].items() <= labels.items() and service["spec"]["publishNotReadyAddresses"]
+
+    def task(name: str, owner: Any) -> Task:
+        (container,) = owner["spec"]["template"]["spec"]["containers"]
+        values = {"metadata.name": name, "metadata.namespace": "shop", "password": PASSWORD, "cluster-secret": SECRET}
+        environment = {}
+        for variable in container["env"]:
+            (source,) = variable["valueFrom"].values()
+            environment[variable["name"]] = values[source.get("fieldPath") or source["key"]]
+        arguments = [re.sub(r"\$\((\w+)\)", lambda found: environment[found[1]], word) for word in container["args"]]
+        probe = container["readinessProbe"]["exec"]["command"] if "readinessProbe" in container else []
+        return Task([name, f"{name}.{domain}", f"{name}.{domain}.shop.svc"], arguments, environment, probe)
+
+    pods = [f"{stateful['metadata']['name']}-{index}" for index in range(stateful["spec"]["replicas"])]
+    return Deployment([task(pod, stateful) for pod in pods], task("form", objects["Job"]))

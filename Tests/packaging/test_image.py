@@ -1,0 +1,109 @@
+"""The image, and the containers that the files of deploy/ describe."""
+
+import os
+import signal
+from pathlib import Path
+
+import pytest
+
+from deployments import read_compose, read_kubernetes
+from wire import wait_for
+
+
+def test_it_runs_without_privileges_and_saves_on_sigterm(image, engine, network):
+    host, client = network.add_host(), network.add_host()
+    container = engine.start(image, host)
+    wait_for(container.is_ready, what="the start")
+    assert "process_id:1\n" in client.cli("-h", host.address, "INFO")
+    assert "Uid:\t999\t" in Path(f"/proc/{container.pid}/status").read_text()
+    assert client.cli("-h", host.address, "SET", "key", "value") == "OK"
+
+    assert container.stop() == 0
+
+    assert (container.volume / "dump.rdb").stat().st_mode & 0o077 == 0
+    assert engine.start(image, host, "check", "rdb", "dump.rdb").wait() == 0
+    container = engine.start(image, host)
+    wait_for(container.is_ready, what="the restart")
+    assert container.execute("redis-cli", "GET", "key") == (True, "value")
+
+
+@pytest.mark.parametrize(
+    "arguments, is_protected",
+    [
+        (["--port", "7000"], False),
+        (["--port", "7000", "--protected-mode", "yes"], True),
+        (["apus", "server", "--port", "7000"], False),
+        (["server", "--port", "7000"], False),
+        (["redis-server", "--port", "7000"], False),
+        (["sh", "-c", "exec valkey-server --port 7000"], False),
+        (["/usr/share/apus/apus.conf", "--port", "7000"], True),
+        (["redis-server", "/usr/share/apus/apus.conf", "--port", "7000"], True),
+    ],
+)
+def test_it_takes_the_arguments_of_the_images_of_redis(image, engine, network, arguments, is_protected):
+    container = engine.start(image, network.add_host(), *arguments)
+    wait_for(container.is_ready, what="the start")
+
+    reply = network.add_host().cli("-h", container.host.address, "-p", "7000", "PING")
+
+    assert reply.startswith("DENIED" if is_protected else "PONG")
+    assert container.stop() == 0
+
+
+@pytest.mark.parametrize(
+    "argument, status, text",
+    [("--version", 0, "Apus server v="), ("--nonsense", 1, "nonsense"), ("nosuch", 1, "Usage")],
+)
+def test_it_answers_and_ends(image, engine, network, argument, status, text):
+    container = engine.start(image, network.add_host(), argument)
+
+    assert container.wait() == status and text in container.log()
+
+
+def test_forming_a_cluster_fails_at_once_with_a_wrong_password(image, engine, network):
+    node = engine.start(image, network.add_host(), "--cluster-enabled", "yes", "--requirepass", "right")
+    addresses, environment = [node.host.address] * 2, {"REDISCLI_AUTH": "wrong"}
+
+    forming = engine.start(image, network.add_host(), "form-cluster", *addresses, name="form", environment=environment)
+
+    assert forming.wait() == 1 and "WRONGPASS" in forming.log()
+
+
+@pytest.mark.parametrize("kind", ["compose", "kubernetes"])
+def test_six_nodes_form_a_cluster_and_find_each_other_at_new_addresses(image, engine, network, tmp_path, kind):
+    deployment = read_compose(tmp_path) if kind == "compose" else read_kubernetes()
+    keys = ["a", "b", "c"]  # Their slots are 15495, 3300 and 7365, so each primary has one.
+
+    def start(task, host):
+        return engine.start(image, host, *task.arguments, name=task.names[0], environment=task.environment)
+
+    def bring_up():
+        hosts = [network.add_host() for _ in deployment.nodes]
+        places = list(zip(deployment.nodes, hosts, strict=True))
+        engine.set_names({name: host.address for task, host in places for name in task.names})
+        forming = start(deployment.forming, network.add_host())
+        nodes = [start(task, host) for task, host in places]
+        assert forming.wait() == 0, forming.log()
+        # With new addresses, this takes about three node timeouts of 15 seconds.
+        wait_for(lambda: count(nodes, "CLUSTER INFO", "cluster_state:ok") == 6, seconds=150, what="a cluster")
+        wait_for(lambda: count(nodes, "INFO", "master_link_status:up") == 3, seconds=60, what="three replicas")
+        assert all(node.execute(*task.probe)[0] for node, task in zip(nodes, deployment.nodes, strict=True))
+        return nodes, forming.log()
+
+    def count(nodes, command, text):
+        return sum(text in node.execute("redis-cli", *command.split())[1] for node in nodes)
+
+    nodes, report = bring_up()
+    assert "3 primaries and 3 replicas" in report
+    assert count(nodes, "CLUSTER INFO", "cluster_secret_enabled:1") == 6
+    assert [nodes[0].execute("redis-cli", "-c", "SET", key, key)[1] for key in keys] == ["OK"] * 3
+    assert nodes[0].execute("redis-cli", "GET", "a")[1] == f"MOVED 15495 {deployment.nodes[2].names[-1]}:6379"
+    assert "NOAUTH" in nodes[0].host.cli("PING")
+
+    for node in nodes:
+        os.kill(node.pid, signal.SIGTERM)
+    assert [node.wait() for node in nodes] == [0] * 6
+    nodes, report = bring_up()
+
+    assert "has its slots already" in report
+    wait_for(lambda: [nodes[5].execute("redis-cli", "-c", "GET", key)[1] for key in keys] == keys, what="all keys")
