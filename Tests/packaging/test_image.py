@@ -84,8 +84,8 @@ def test_six_nodes_form_a_cluster_and_find_each_other_at_new_addresses(image, en
         forming = start(deployment.forming, network.add_host())
         nodes = [start(task, host) for task, host in places]
         assert forming.wait() == 0, forming.log()
-        # With new addresses, this takes about three node timeouts of 15 seconds.
-        wait_for(lambda: count(nodes, "CLUSTER INFO", "cluster_state:ok") == 6, seconds=150, what="a cluster")
+        # Nodes that declare each other dead before they find their new addresses need three node timeouts of 15 seconds.
+        wait_for(lambda: count(nodes, "CLUSTER INFO", "cluster_state:ok") == 6, seconds=35, what="a cluster")
         wait_for(lambda: count(nodes, "INFO", "master_link_status:up") == 3, seconds=60, what="three replicas")
         assert all(node.execute(*task.probe)[0] for node, task in zip(nodes, deployment.nodes, strict=True))
         return nodes, forming.log()

@@ -13,7 +13,9 @@ extension ClusterState {
         }
         guard !reachesAnyMember else { return seedRetries = SeedRetries() }
         let isNew = !hasOtherMembers
-        guard seedRetries.areDue(after: isNew ? nil : configuration.handshakeTimeout, at: now) else { return }
+        // If all addresses have changed, the members must find each other before they declare each other dead.
+        let answerTime = min(configuration.handshakeTimeout, .seconds(2))
+        guard seedRetries.areDue(after: isNew ? nil : answerTime, at: now) else { return }
         log(
             seedRetries.isFirst ? .notice : .verbose,
             isNew ? "This node knows no other node: meeting the seeds" : "No known node answers: meeting the seeds"
