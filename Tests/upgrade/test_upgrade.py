@@ -87,6 +87,15 @@ def settle(members):
     nodes.wait_for_cluster(members)
 
 
+def takes_over(replica):
+    """Makes one attempt. It ends after five seconds if too many voters have only just started."""
+    assert replica.call("CLUSTER", "FAILOVER") == "OK"
+    deadline = time.monotonic() + 6
+    while replica.replication()["role"] != "master" and time.monotonic() < deadline:
+        time.sleep(0.02)
+    return replica.replication()["role"] == "master"
+
+
 def replace_all(members, command, appender):
     """Restarts the replicas, lets each take over, and restarts the former primaries."""
     replicas = [member for member in members if member.replication()["role"] == "slave"]
@@ -101,8 +110,7 @@ def replace_all(members, command, appender):
     for replica in replicas:
         restart(replica)
     for replica in replicas:
-        assert replica.call("CLUSTER", "FAILOVER") == "OK"
-        wait_for(lambda replica=replica: replica.replication()["role"] == "master", 30, what="the replica takes over")
+        wait_for(lambda replica=replica: takes_over(replica), 30, what="the replica takes over")
         settle(members)
     for primary in primaries:
         restart(primary)
