@@ -14,7 +14,7 @@ final class CallLink {
     private var calls: [(call: PendingCall, mayBlock: Bool)] = []
     private var firstWaiting = 0
     private let output = ReplyBuffer(capacity: 1024)
-    private var reader = ReplyReader()
+    private var reader = ReplyParser()
 
     init(_ transport: Transport, token: Poller.Token) { (self.transport, self.token) = (transport, token) }
 
@@ -46,10 +46,10 @@ final class CallLink {
             if count < 0, errno == EAGAIN { return }
             guard count > 0 else { throw .connectionLost("the server has closed its connection") }
             reader.append(buffer[..<count])
-            do throws(ReplyReader.Malformed) {
-                while callCount > 0, let reply = try reader.next() { takeFirst().finish(with: reply) }
+            do throws(ReplyParser.Malformed) {
+                while callCount > 0, let reply = try reader.next() { takeFirst().finish(with: ApusReply(reply)) }
             } catch {
-                throw .connectionLost("the reply is malformed, or has more than \(ReplyReader.greatestDepth) levels")
+                throw .connectionLost("the reply is malformed, or has more than \(ReplyParser.greatestDepth) levels")
             }
         }
     }

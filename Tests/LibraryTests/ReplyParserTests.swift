@@ -1,6 +1,7 @@
 // Tests the reader of replies with whole, split and damaged input.
 
 import ApusCluster
+import ApusProtocol
 import Testing
 
 @testable import Apus
@@ -17,10 +18,10 @@ import Testing
     private static let stream = Array(samples.map(\.0).joined().utf8)
 
     private func read(_ bytes: [UInt8], inPiecesOf size: Int) throws -> [ApusReply] {
-        var (reader, replies) = (ReplyReader(), [ApusReply]())
+        var (reader, replies) = (ReplyParser(), [ApusReply]())
         for start in stride(from: 0, to: bytes.count, by: size) {
             reader.append(bytes[start...].prefix(size))
-            while let reply = try reader.next() { replies.append(reply) }
+            while let reply = try reader.next() { replies.append(ApusReply(reply)) }
         }
         return replies
     }
@@ -35,7 +36,7 @@ import Testing
         String(repeating: "*1\r\n", count: 129),
     ])
     func `refuses malformed bytes`(text: String) {
-        #expect(throws: ReplyReader.Malformed.self) { try read(Array(text.utf8), inPiecesOf: 100) }
+        #expect(throws: ReplyParser.Malformed.self) { try read(Array(text.utf8), inPiecesOf: 100) }
     }
 
     @Test func `gives one result for damaged bytes, however they are split`() {

@@ -1,33 +1,35 @@
 // Turns the bytes of RESP2 and RESP3 replies into values. The bytes may arrive in pieces of any size.
 
 /// Reads the replies of one connection. Push messages and attributes are skipped.
-struct ReplyReader {
-    struct Malformed: Error {}
+package struct ReplyParser {
+    package struct Malformed: Error {}
 
     /// An array or a map whose elements are still being read.
     private struct Container {
         let kind: Unicode.Scalar
         let count: Int
-        var elements: [ApusReply] = []
+        var elements: [Reply] = []
     }
 
     /// Values are freed, compared and printed by recursion, on stacks that may be small.
-    static let greatestDepth = 128
+    package static let greatestDepth = 128
 
     private var bytes: [UInt8] = []
     private var offset = 0
     private var open: [Container] = []
 
-    mutating func append(_ piece: ArraySlice<UInt8>) {
+    package init() {}
+
+    package mutating func append(_ piece: ArraySlice<UInt8>) {
         if offset == bytes.count { bytes = [] } else { bytes.removeFirst(offset) }
         offset = 0
         bytes += piece
     }
 
     /// Returns the next reply; nil if it is not complete yet.
-    mutating func next() throws(Malformed) -> ApusReply? {
+    package mutating func next() throws(Malformed) -> Reply? {
         while true {
-            let value: ApusReply
+            let value: Reply
             if let last = open.last, last.elements.count == last.count {
                 open.removeLast()
                 guard let whole = Self.value(of: last) else { continue }
@@ -46,7 +48,7 @@ struct ReplyReader {
     }
 
     /// Returns nil if bytes are missing, or if it has opened a container.
-    private mutating func readElement() throws(Malformed) -> ApusReply? {
+    private mutating func readElement() throws(Malformed) -> Reply? {
         guard let end = bytes[offset...].firstIndex(of: UInt8(ascii: "\n")) else { return nil }
         guard end - offset >= 2, bytes[end - 1] == UInt8(ascii: "\r") else { throw Malformed() }
         let (kind, line) = (Unicode.Scalar(bytes[offset]), bytes[(offset + 1)..<(end - 1)])
@@ -61,7 +63,7 @@ struct ReplyReader {
         case ("-", _): return .error(text)
         case ("#", "t"), ("#", "f"): return .boolean(text == "t")
         // Some counters, such as the cursors of scans, are above `Int.max`.
-        case (":", _): return Int(text).map(ApusReply.integer) ?? .string(Array(line))
+        case (":", _): return Int(text).map(Reply.integer) ?? .string(Array(line))
         case (",", _):
             guard let number = Double(text) else { throw Malformed() }
             return .double(number)
@@ -74,7 +76,7 @@ struct ReplyReader {
     }
 
     private mutating func readString(_ kind: Unicode.Scalar, byteCount: Int, at start: Int) throws(Malformed)
-        -> ApusReply?
+        -> Reply?
     {
         guard bytes.count - start >= byteCount + 2 else { return nil }
         let content = bytes[start..<start + byteCount]
@@ -90,13 +92,11 @@ struct ReplyReader {
     }
 
     /// Returns nil for a container that is skipped.
-    private static func value(of container: Container) -> ApusReply? {
+    private static func value(of container: Container) -> Reply? {
         let elements = container.elements
         switch container.kind {
         case ">", "|": return nil
-        case "%":
-            let pairs = stride(from: 0, to: elements.count, by: 2).map { (elements[$0], elements[$0 + 1]) }
-            return .map(Dictionary(pairs) { $1 })
+        case "%": return .map(elements)
         default: return .array(elements)
         }
     }
