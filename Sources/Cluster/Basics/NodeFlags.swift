@@ -49,7 +49,7 @@ public struct NodeFlags: OptionSet, Hashable, Sendable {
 
     /// The flag for a word, also for the newer words `primary` and `replica`. Empty for `noflags`, nil for unknown
     /// words.
-    init?(word: some StringProtocol) {
+    package init?(word: some StringProtocol) {
         switch word {
         case "noflags": self = []
         case "primary": self = .primary
