@@ -56,6 +56,7 @@ func tests(of floor: String, with others: String...) -> Target {
     .testTarget(name: floor + "Tests", dependencies: modules([floor] + others), swiftSettings: rules)
 }
 
+let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
 
 let package = Package(
@@ -82,9 +83,17 @@ let package = Package(
         floor("Server", on: belowEngine + ["CSystem", "COpenSSL", "Engine"]),
         floor("NodeSimulator", on: belowEngine + ["Simulator", "Engine"]),
         floor("Library", named: "Apus", on: ["Protocol", "Configuration", "Engine", "Server"]),
+        floor("Admin", on: ["Protocol", "Cluster", "Persistence", "Configuration", "Server"], settings: small),
+        .target(
+            name: module("ClusterTool"),
+            dependencies: modules(["Protocol", "Cluster", "Server", "Admin"]) + [argumentParser],
+            path: "Sources/ClusterTool",
+            swiftSettings: rules + small
+        ),
         .executableTarget(
             name: "ApusProgram",
-            dependencies: modules(["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"]),
+            dependencies: modules(["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"])
+                + modules(["ClusterTool"]),
             path: "Sources/apus",
             swiftSettings: rules,
             // With Swift's libraries in the executable, an empty server needs less memory, and no toolchain.
@@ -92,14 +101,12 @@ let package = Package(
         ),
         .executableTarget(
             name: "apus-simulate",
-            dependencies: modules(["Simulator", "NodeSimulator", "Cluster", "Engine", "Protocol"])
-                + [.product(name: "ArgumentParser", package: "swift-argument-parser")],
+            dependencies: modules(["Simulator", "NodeSimulator", "Cluster", "Engine", "Protocol"]) + [argumentParser],
             swiftSettings: rules
         ),
         .executableTarget(
             name: "apus-reference",
-            dependencies: modules(["Configuration", "Commands", "Server"])
-                + [.product(name: "ArgumentParser", package: "swift-argument-parser")],
+            dependencies: modules(["Configuration", "Commands", "Server"]) + [argumentParser],
             swiftSettings: rules
         ),
         tests(of: "Protocol"),
@@ -112,7 +119,7 @@ let package = Package(
         tests(of: "Engine", with: "NodeSimulator", "Simulator", "Commands", "Configuration", "Keyspace", "Protocol"),
         .testTarget(
             name: "LibraryTests",
-            dependencies: ["Apus"] + modules(["Cluster", "CSystem"]),
+            dependencies: ["Apus"] + modules(["Cluster", "CSystem", "Protocol"]),
             swiftSettings: rules
         ),
         tests(of: "Server", with: "Cluster", "Configuration", "Engine", "Keyspace", "Protocol"),

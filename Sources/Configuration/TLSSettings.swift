@@ -40,6 +40,8 @@ public struct TLSSettings: Equatable, Sendable {
     public var sessionCacheCapacity = 20480
     public var sessionSeconds = 300
 
+    package init() {}
+
     /// Whether TLS is on for clients, the cluster or replication.
     public var isUsed: Bool { port != 0 || encryptsCluster || encryptsReplication }
 }

@@ -1,9 +1,12 @@
 // The executable. Its name or its first argument selects the tool.
 
+internal import ApusClusterTool
+
 @main
 enum Program {
     private static let usage = """
         Usage: apus server [arguments as for redis-server]    runs a server
+               apus cluster COMMAND [arguments]               forms, watches, changes and copies a cluster
                apus check rdb|aof [arguments]                 checks or repairs a file, as redis-check-rdb and
                                                               redis-check-aof do
                apus --version                                 shows the version
@@ -23,6 +26,8 @@ enum Program {
         if name.hasSuffix("-check-aof") { CheckTool.checkLog(rest) }
         switch (rest.first, rest.dropFirst().first) {
         case ("server", _): Launch.server(Array(rest.dropFirst()))
+        case ("cluster", _): ClusterTool.run(Array(rest.dropFirst()))
+        case ("help", "cluster"): ClusterTool.run(["help"] + rest.dropFirst(2))
         case ("check", "rdb"): CheckTool.checkDump(Array(rest.dropFirst(2)))
         case ("check", "aof"): CheckTool.checkLog(Array(rest.dropFirst(2)))
         case ("--version", _), ("-v", _), ("version", _): Launch.server(["--version"])

@@ -48,6 +48,24 @@ public enum DumpPayload {
         return finish(&encoder)
     }
 
+    /// Returns the payload for a key of a file, without decoding the value. It names the oldest version that has the
+    /// type, so that as many servers as possible accept it.
+    package static func encode(_ key: RDBKey) -> [UInt8] {
+        let version: RDBVersion =
+            switch key.type.rawValue {
+            case ...RDBType.stream.rawValue: RDBVersion(9)
+            case ...RDBType.streamWithCounts.rawValue: .redis7
+            case ...RDBType.streamWithActivity.rawValue: .valkey8
+            case RDBType.volatileHash.rawValue: .valkey9
+            default: key.version
+            }
+        var bytes = [key.type.number]
+        bytes.append(key.block[key.value])
+        bytes += [UInt8(truncatingIfNeeded: version.number), UInt8(truncatingIfNeeded: version.number >> 8)]
+        let checksum = bytes.withBytes { CRC64.checksum(of: $0) }
+        return bytes + (0..<8).map { UInt8(truncatingIfNeeded: checksum >> (8 * $0)) }
+    }
+
     private static func finish(_ encoder: inout RDBEncoder) -> [UInt8] {
         encoder.write(fixed: UInt16(encoder.version.number))
         encoder.write(fixed: encoder.bytes.withBytes { CRC64.checksum(of: $0) })

@@ -1,6 +1,6 @@
 // File system operations, such as reading and replacing whole files, syncing folders, and looking up paths and sizes.
 
-internal import ApusProtocol
+package import ApusProtocol
 internal import CApusSystem
 internal import Glibc
 
@@ -60,7 +60,7 @@ package enum Files {
     }
 
     /// Writes all of `bytes`. After an error, some of them may be in the file.
-    static func write(_ bytes: Bytes, to file: Int32) throws(SystemError) {
+    package static func write(_ bytes: Bytes, to file: Int32) throws(SystemError) {
         var offset = 0
         while offset < bytes.count {
             let count = unsafe Glibc.write(file, bytes.base + offset, bytes.count - offset)
@@ -122,7 +122,7 @@ package enum Files {
     }
 
     /// Creates a folder unless it exists. Syncs the parent folder, so that the new folder survives a crash.
-    static func makeFolder(_ path: String) throws(SystemError) {
+    package static func makeFolder(_ path: String) throws(SystemError) {
         guard unsafe mkdir(path, 0o755) == 0 || errno == EEXIST else { throw SystemError("mkdir \(path)") }
         try syncFolder(of: path)
     }

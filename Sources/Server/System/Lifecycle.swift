@@ -33,7 +33,7 @@ package final class Lifecycle: Sendable {
     package var hasEnded: Bool { isOver.load(ordering: .acquiring) }
 
     /// Whether the calling thread belongs to a node that has ended. Long waits must check this.
-    static var hasEndedForThisThread: Bool {
+    package static var hasEndedForThisThread: Bool {
         guard let lifecycle = unsafe pthread_getspecific(key) else { return false }
         return unsafe Unmanaged<Lifecycle>.fromOpaque(lifecycle).takeUnretainedValue().hasEnded
     }

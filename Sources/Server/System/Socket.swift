@@ -39,7 +39,7 @@ struct ListeningOptions {
     var mark: UInt32 = 0
 }
 
-enum Socket {
+package enum Socket {
     /// Listens on `port` of `host`, which is an address, a name, `*` (all IPv4 addresses) or `::*` (all IPv6
     /// addresses).
     static func listen(host: String, port: Int, _ options: ListeningOptions) throws(SystemError) -> Int32 {
@@ -161,7 +161,7 @@ enum Socket {
 
     /// Blocks until `event`, an error or a hang-up occurs. Fails with ETIMEDOUT after `milliseconds`, and with
     /// ECANCELED if the node ends. A negative time means no limit.
-    static func wait(for event: Int32, of file: Int32, milliseconds: Int32) throws(SystemError) {
+    package static func wait(for event: Int32, of file: Int32, milliseconds: Int32) throws(SystemError) {
         var request = pollfd(fd: file, events: Int16(event), revents: 0)
         var left = milliseconds < 0 ? Int64.max : Int64(milliseconds)
         while !Lifecycle.hasEndedForThisThread {
@@ -218,7 +218,7 @@ enum Socket {
     }
 
     /// Returns the addresses of a host name, in the resolver's order. Blocks until the resolver has answered.
-    static func addresses(of name: String) -> [String] {
+    package static func addresses(of name: String) -> [String] {
         var hints = unsafe addrinfo()
         unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?

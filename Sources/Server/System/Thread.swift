@@ -1,7 +1,7 @@
 // Starts threads of the operating system.
 
 internal import CApusSystem
-internal import Glibc
+package import Glibc
 
 /// The threads of a node are started by its `Lifecycle`.
 package enum Thread {
@@ -29,7 +29,7 @@ package enum Thread {
     ///
     /// - Parameter last: a function that runs on the thread when `body` and everything it has captured are released.
     /// - Returns: nil if the system cannot start another thread.
-    static func start(
+    package static func start(
         _ name: String,
         _ body: @escaping @Sendable () -> Void,
         last: @escaping @Sendable () -> Void

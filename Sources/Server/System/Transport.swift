@@ -1,5 +1,6 @@
 // A connected socket, with or without TLS, and the `Connector` that opens outgoing connections.
 
+internal import ApusConfiguration
 package import ApusProtocol
 internal import Glibc
 
@@ -7,6 +8,11 @@ internal import Glibc
 package struct Transport: Sendable {
     package let file: Int32
     var tls: TLSConnection?
+
+    package var isEncrypted: Bool { tls != nil }
+    /// Whether encrypted bytes are buffered until the socket becomes writable.
+    package var waitsForRoom: Bool { tls?.waitsForRoom ?? false }
+    package var encryptionFailure: String? { tls?.error?.description }
 
     /// Like `recv`: returns 0 at the end, and −1 with `errno` if nothing was read.
     func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
@@ -68,7 +74,7 @@ package struct Transport: Sendable {
 }
 
 /// Opens connections to other nodes, with the configured source address and encryption.
-struct Connector: Sendable {
+package struct Connector: Sendable {
     /// The local address; empty if the kernel chooses it.
     let source: String
     let usesMultipath: Bool
@@ -85,5 +91,33 @@ struct Connector: Sendable {
         let file = try Socket.connect(host: host, port: port, from: source, multipath: usesMultipath)
         Socket.tune(file, keepAlive: 0)
         return Transport(file: file, tls: encryption)
+    }
+}
+
+extension Connector {
+    package static let plain = Connector(source: "", usesMultipath: false, tls: nil)
+
+    /// Returns a connector for a tool that uses TLS. Without a certificate file, it presents no certificate.
+    package init(authorityFile: String, certificateFile: String, keyFile: String) throws {
+        var settings = TLSSettings()
+        settings.authorityFile = authorityFile
+        (settings.client.certificateFile, settings.client.keyFile) = (certificateFile, keyFile)
+        let context = try TLSContext(settings, identity: certificateFile.isEmpty ? nil : settings.client)
+        self.init(source: "", usesMultipath: false, tls: context)
+    }
+
+    /// Connects, and waits for the result.
+    package func connect(host: String, port: Int, within milliseconds: Int32) throws(SystemError) -> Transport {
+        let transport = try connect(host: host, port: port)
+        do throws(SystemError) {
+            try Socket.wait(for: POLLOUT, of: transport.file, milliseconds: milliseconds)
+            if case let code = Socket.pendingError(transport.file), code != 0 {
+                throw SystemError("connect", code: code)
+            }
+        } catch {
+            transport.close()
+            throw error
+        }
+        return transport
     }
 }

@@ -24,7 +24,7 @@ struct TLSError: Error, CustomStringConvertible {
 final class TLSContext: @unchecked Sendable {
     let handle: OpaquePointer
 
-    init(_ settings: TLSSettings, identity: TLSSettings.Identity) throws(TLSError) {
+    init(_ settings: TLSSettings, identity: TLSSettings.Identity?) throws(TLSError) {
         // Other threads may still encrypt while the process exits, so OpenSSL must not free its tables then.
         OPENSSL_init_crypto(UInt64(OPENSSL_INIT_NO_ATEXIT), nil)
         guard let handle = unsafe SSL_CTX_new(TLS_method()) else { throw TLSError("Failed to start OpenSSL") }
@@ -34,7 +34,7 @@ final class TLSContext: @unchecked Sendable {
         set(SSL_CTRL_SET_READ_AHEAD, to: 1)
         try allow(protocols: settings.protocols)
         try chooseCiphers(settings)
-        try load(identity)
+        if let identity { try load(identity) }
         try loadAuthorities(settings)
         try loadDiffieHellman(settings.diffieHellmanFile)
         configureSessions(settings)

@@ -1,0 +1,74 @@
+// Moves slots in batches, atomically where both nodes can. The owners are looked up again before each batch.
+
+internal import ApusCluster
+
+struct SlotMover {
+    private let cluster: RemoteCluster
+    private let reporter: any Reporter
+    private let total: Int
+    private var done = 0
+    /// Set when nodes cannot log in to each other, which only atomic migration needs.
+    private var movesKeyByKey = false
+
+    /// A batch is the work that a failure repeats, and the step in which the progress is shown.
+    private static let batchLimits = (slots: 1024, keys: 100_000)
+    private static let wordsOfRefusedLogins: [Substring] = ["NOAUTH", "WRONGPASS", "NOPERM", "AUTH", "AUTHENTICATION"]
+
+    init(_ cluster: RemoteCluster, slotCount: Int, _ reporter: any Reporter) {
+        (self.cluster, self.reporter, total) = (cluster, reporter, slotCount)
+    }
+
+    mutating func move(_ slots: SlotSet, to id: NodeID) throws {
+        let doneBefore = done
+        var failureCount = 0
+        while true {
+            let survey = try cluster.survey()
+            guard let target = survey[id], target.isPrimary else {
+                throw AdminError("\(survey.name(of: id)) is no primary any more. Run the command again.")
+            }
+            let left = slots.subtracting(target.line.slots)
+            advance(to: doneBefore + slots.count - left.count)
+            if left.isEmpty { return }
+            guard let source = survey.owners.first(where: { $0.line.slots.overlaps(left) }) else {
+                throw AdminError("No node owns \(left.summary). Run `apus cluster check --fix`.")
+            }
+            let keysPerSlot = max(1, source.info.keyCount / source.line.slots.count)
+            let count = max(1, min(Self.batchLimits.slots, Self.batchLimits.keys / keysPerSlot))
+            let batch = SlotSet(source.line.slots.intersection(left).prefix(count))
+            guard let failure = try move(batch, from: source, to: target, survey) else { continue }
+            failureCount += 1
+            if failure.uppercased().split(whereSeparator: { !$0.isLetter }).contains(
+                where: Self.wordsOfRefusedLogins.contains
+            ) {
+                reporter.note(
+                    "\(source.address) cannot log in to \(target.address) (see `masterauth`), so the slots move key by key."
+                )
+                movesKeyByKey = true
+            } else if failureCount == 3 {
+                throw AdminError("The slots have stayed on \(source.address), which says: \(failure)")
+            }
+        }
+    }
+
+    /// Returns the reason if an atomic migration has failed.
+    private mutating func move(_ batch: SlotSet, from source: Survey.Node, to target: Survey.Node, _ survey: Survey)
+        throws -> String?
+    {
+        if !movesKeyByKey, let mover = try AtomicMover(cluster, source),
+            try mover.dialect == AtomicMover(cluster, target)?.dialect
+        {
+            return try mover.move(batch, to: target)
+        }
+        let mover = KeyMover(cluster, survey)
+        for slot in batch {
+            try mover.close(OpenSlot(slot: slot, owner: source.id, heir: target.id, marked: []))
+            advance(to: done + 1)
+        }
+        return nil
+    }
+
+    private mutating func advance(to count: Int) {
+        done = count
+        reporter.update(Progress(title: "Moving slots", done: done, total: total, unit: "slots"))
+    }
+}

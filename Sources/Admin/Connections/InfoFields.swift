@@ -1,0 +1,40 @@
+// The `name:value` lines of INFO and CLUSTER INFO.
+
+package import ApusProtocol
+
+package struct InfoFields: Sendable {
+    package private(set) var values: [String: String] = [:]
+
+    package init(_ reply: Reply = .null) {
+        for line in reply.text.split(whereSeparator: \.isNewline) {
+            guard let colon = line.firstIndex(of: ":") else { continue }
+            values[String(line[..<colon])] = String(line[colon...].dropFirst())
+        }
+    }
+
+    package subscript(name: String) -> String { values[name] ?? "" }
+
+    /// Returns 0 for a field that is missing. The bound keeps sums over many nodes from overflowing.
+    package func number(_ name: String) -> Int { Self.bounded(self[name][...]) }
+
+    /// The number of keys in each database that has any.
+    package var keyCounts: [Int: Int] {
+        var counts: [Int: Int] = [:]
+        for (name, value) in values where name.hasPrefix("db") && value.hasPrefix("keys=") {
+            if let database = Int(name.dropFirst(2)) {
+                counts[database] = Self.bounded(value.dropFirst(5).prefix { $0 != "," })
+            }
+        }
+        return counts
+    }
+
+    package var keyCount: Int { keyCounts.values.reduce(0, +) }
+
+    /// Such as `Apus 1.0.0`.
+    package var product: String {
+        let names = [("apus_version", "Apus"), ("valkey_version", "Valkey"), ("redis_version", "Redis")]
+        return names.lazy.compactMap { field, name in values[field].map { "\(name) \($0)" } }.first ?? ""
+    }
+
+    private static func bounded(_ text: Substring) -> Int { min(max(Int(text) ?? 0, -1 << 52), 1 << 52) }
+}

@@ -1,0 +1,21 @@
+// Replies as JSON.
+
+package import ApusProtocol
+
+extension Reply: Encodable {
+    /// A string that is not UTF-8 becomes `{"bytes": [...]}`, and an error within an array `{"error": "..."}`.
+    package func encode(to encoder: any Encoder) throws {
+        var container = encoder.singleValueContainer()
+        switch self {
+        case .null: try container.encodeNil()
+        case .string(let bytes) where String(validating: bytes, as: UTF8.self) == nil:
+            try container.encode(["bytes": bytes])
+        case .string: try container.encode(text)
+        case .integer(let number): try container.encode(number)
+        case .double(let number): try container.encode("\(number)")
+        case .boolean(let truth): try container.encode(truth)
+        case .array(let elements), .map(let elements): try container.encode(elements)
+        case .error(let text): try container.encode(["error": text])
+        }
+    }
+}

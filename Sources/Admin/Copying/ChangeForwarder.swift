@@ -1,0 +1,141 @@
+// Applies the replication stream of an import's source to a cluster.
+//
+// A command on one key is passed on. Other keys become stale, and are copied again with DUMP: those of a command with
+// several keys, which may lie in several shards, and those whose command has failed or met a key that had expired.
+//
+// A copy is newer than the stream. It is taken between two readings of the source's offset. Changes up to the first
+// reading are in the copy and are skipped, changes after the second are passed on, and a change between the two makes
+// the key stale again.
+
+internal import ApusProtocol
+internal import ApusServer
+
+struct ChangeForwarder {
+    /// The offset of the end of the last command.
+    private(set) var offset: Int
+    /// The number of commands that clients have caused. Deletions do not count, because expiry causes them, too.
+    private(set) var writeCount = 0
+
+    private let source: RemoteCluster
+    private let isWhole: Bool
+    private let writer: KeyWriter
+    private var keyFinder: KeyFinder
+    private var database = 0
+    private var stale: Set<Key> = []
+    /// The two readings of the offset for each copy that the stream has not passed yet.
+    private var copies: [Key: (before: Int, after: Int)] = [:]
+    /// Keys that only the cluster has. A command must not build on their values.
+    private var extra: Set<Key>
+    private var copiedAt: Int64 = 0
+
+    /// A key that is changed all the time is not copied more often.
+    private static let copyingIntervalMilliseconds: Int64 = 100
+
+    /// - Parameter isWhole: whether the source has all slots.
+    init(from source: RemoteCluster, isWhole: Bool, to writer: KeyWriter, offset: Int, extra: Set<Key>) {
+        (self.source, self.isWhole, self.writer, self.offset, self.extra) = (source, isWhole, writer, offset, extra)
+        keyFinder = KeyFinder(source)
+    }
+
+    var isExact: Bool { stale.isEmpty && writer.doubtfulKeys.isEmpty }
+    var extraKeyCount: Int { extra.count }
+
+    mutating func forward(_ request: Request) throws {
+        offset += request.byteCount
+        let name = String(decoding: request.words.first ?? [], as: UTF8.self).uppercased()
+        switch name {
+        case "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "SCRIPT": return
+        case "SELECT":
+            database = request.number(at: 1) ?? 0
+            return
+        case "FUNCTION": try forwardFunction(request)
+        case "FLUSHALL" where isWhole && extra.isEmpty, "FLUSHDB" where isWhole && extra.isEmpty:
+            try writer.callAllPrimaries(request, in: database)
+            stale.formUnion(copies.keys)
+        default: try forwardWrite(name, request)
+        }
+        if name != "DEL", name != "UNLINK" { writeCount += 1 }
+    }
+
+    /// Waits for the replies of the cluster, and copies stale keys.
+    mutating func flush() throws {
+        try writer.flush()
+        stale.formUnion(exchange(&writer.doubtfulKeys, with: []))
+        guard Clock.coarseMonotonicMilliseconds() >= copiedAt + Self.copyingIntervalMilliseconds else { return }
+        copies = copies.filter { $0.value.after > offset }
+        for (database, keys) in Dictionary(grouping: exchange(&stale, with: []), by: \.database) {
+            for some in keys.chunks(of: 100) { try copy(some, in: database) }
+        }
+        try writer.flush()
+        copiedAt = Clock.coarseMonotonicMilliseconds()
+    }
+
+    private mutating func forwardWrite(_ name: String, _ request: Request) throws {
+        var keys = try keyFinder.keys(of: request).map { Key(database: database, name: $0) }
+        guard let first = keys.first, let last = keys.last else {
+            throw AdminError(
+                "The source has run \(request.title), which an import cannot follow. Run it again with --flush."
+            )
+        }
+        if name == "MOVE", let other = request.number(at: 2) { keys.append(Key(database: other, name: first.name)) }
+        if name == "COPY", let index = request.words.indices.dropFirst(3).last(where: { request.number(at: $0) != nil })
+        {
+            keys.append(Key(database: request.number(at: index) ?? 0, name: last.name))
+        }
+        for key in keys {
+            if extra.remove(key) != nil { stale.insert(key) }
+            if let copy = copies[key], offset <= copy.after {
+                if offset > copy.before { stale.insert(key) }
+            } else if name == "DEL" || name == "UNLINK" {
+                try writer.write([name, key.name], to: key) { _ in true }
+            } else if keys.count > 1 || ["HPEXPIREAT", "HPERSIST", "EVAL", "EVALSHA"].contains(name) {
+                stale.insert(key)
+            } else if !stale.contains(key) {
+                try pass(name, request, to: key)
+            }
+        }
+    }
+
+    /// The cluster expires keys by its own clock, so a key may be gone when the news of a later expiry arrives. A write
+    /// may even have created it again, without an expiry.
+    private func pass(_ name: String, _ request: Request, to key: Key) throws {
+        switch name {
+        case "PEXPIREAT":
+            try writer.write(Request(words: request.words.prefix(3) + ["XX".requestBytes]), to: key) { $0.integer == 1 }
+        case "PERSIST": try writer.write(request, to: key) { $0.integer == 1 }
+        default: try writer.write(request, to: key) { _ in true }
+        }
+    }
+
+    /// Each shard of a source has its own libraries, so the cluster may get a command several times.
+    private func forwardFunction(_ request: Request) throws {
+        switch request.title {
+        case "FUNCTION LOAD": try writer.callAllPrimaries(["FUNCTION", "LOAD", "REPLACE", request.words.last ?? []])
+        case "FUNCTION RESTORE" where request.words.count == 3:
+            try writer.callAllPrimaries(Request(words: request.words + ["REPLACE".requestBytes]))
+        default: try writer.callAllPrimaries(request) { $0.hasPrefix("ERR Library") }
+        }
+    }
+
+    private mutating func copy(_ keys: ArraySlice<Key>, in database: Int) throws {
+        let connection = try source.connection(to: source.entry)
+        try connection.select(database)
+        // Servers before version 7 know only the time that is left.
+        let isAbsolute = try keyFinder.knows("PEXPIRETIME")
+        let reads = keys.flatMap { key -> [Request] in
+            [["DUMP", key.name], [isAbsolute ? "PEXPIRETIME" : "PTTL", key.name]]
+        }
+        let replies = try connection.callAll([["ROLE"]] + reads + [["ROLE"]])
+        let readings = (replies[0].replicationOffset, replies[replies.count - 1].replicationOffset)
+        for (index, key) in keys.enumerated() {
+            copies[key] = readings
+            guard let payload = replies[1 + 2 * index].bytes, let time = replies[2 + 2 * index].integer, time >= -1
+            else {
+                try writer.write(["DEL", key.name], to: key)
+                continue
+            }
+            let expiry = isAbsolute ? Int64(time) : Clock.unixMilliseconds() + Int64(min(time, 1 << 60))
+            try writer.restore(key, payload, expiry: time < 0 ? nil : expiry)
+        }
+    }
+}

@@ -1,0 +1,99 @@
+// The thread that acts as a replica of one server of an import's source.
+
+internal import ApusCluster
+internal import ApusProtocol
+internal import ApusServer
+internal import Synchronization
+
+/// Thread: any.
+final class Follower: Sendable {
+    struct State {
+        var hasSnapshot = false
+        /// The source's replication offset up to which the changes were passed on.
+        var offset = 0
+        /// Whether no key waits to be copied again.
+        var isExact = false
+        var writeCount = 0
+        /// The keys that the cluster had before, and that the source does not have.
+        var extraKeyCount = 0
+    }
+
+    private let shard: ImportSource.Shard
+    private let access: Access
+    private let target: RemoteCluster
+    private let present: Set<Key>
+    private let tally: Tally
+    private let shared = Mutex<Result<State, any Error>>(.success(State()))
+    private let isStopped = Atomic(false)
+
+    /// - Parameter present: the keys of the shard's slots that the target has before the import.
+    init(_ shard: ImportSource.Shard, _ access: Access, into target: RemoteCluster, present: Set<Key>, _ tally: Tally) {
+        (self.shard, self.access, self.target, self.present, self.tally) = (shard, access, target, present, tally)
+    }
+
+    func start() throws {
+        let body: @Sendable () -> Void = { [self] in
+            do { try run() } catch { shared.withLock { $0 = .failure(error) } }
+        }
+        guard Thread.start("import", body, last: {}) != nil else {
+            throw AdminError("Cannot follow \(shard.address): \(Thread.refusalReason).")
+        }
+    }
+
+    func stop() { isStopped.store(true, ordering: .relaxed) }
+
+    /// Throws the error that has ended the thread.
+    func state() throws -> State { try shared.withLock { $0 }.get() }
+
+    private func run() throws {
+        let (link, writer) = (
+            try Connection(to: shard.address, access), try KeyWriter(entry: target.entry, target.access)
+        )
+        var stream = try SnapshotStream(link, withChanges: true)
+        var loader = SnapshotLoader(shard.address.description, slots: shard.slots, to: writer)
+        var extra = present
+        let rest = try stream.read { piece in
+            var count = 0
+            try loader.load(piece) { key in
+                extra.remove(key)
+                count += 1
+            }
+            tally.add(count)
+        }
+        _ = try loader.finish()
+        let source = RemoteCluster(entry: shard.address, access)
+        var forwarder = ChangeForwarder(
+            from: source,
+            isWhole: shard.slots.count == slotCount,
+            to: writer,
+            offset: stream.offset,
+            extra: extra
+        )
+        try follow(link, startingWith: rest, &forwarder)
+    }
+
+    private func follow(_ link: Connection, startingWith first: [UInt8], _ forwarder: inout ChangeForwarder) throws {
+        var parser = ReplyParser()
+        parser.append(first[...])
+        while !isStopped.load(ordering: .relaxed) {
+            while let command = try parser.next() {
+                try forwarder.forward(Request(words: command.elements.map { $0.bytes ?? [] }))
+            }
+            try forwarder.flush()
+            try link.post(["REPLCONF", "ACK", forwarder.offset])
+            let state = State(
+                hasSnapshot: true,
+                offset: forwarder.offset,
+                isExact: forwarder.isExact,
+                writeCount: forwarder.writeCount,
+                extraKeyCount: forwarder.extraKeyCount
+            )
+            shared.withLock { $0 = .success(state) }
+            do { parser.append(try link.receive(within: 100) ?? []) } catch {
+                throw AdminError(
+                    "\(error) If the import was too slow, raise the source's `client-output-buffer-limit replica`."
+                )
+            }
+        }
+    }
+}

@@ -1,0 +1,72 @@
+// The figures of a survey that operators watch, by shard.
+
+internal import ApusCluster
+internal import ApusProtocol
+
+package struct ClusterStatus: Sendable, Encodable {
+    package struct Node: Sendable, Encodable {
+        package let id: String
+        package let address: String
+        package let role: String
+        /// `ok`, `loading`, `syncing`, `unlinked` or `down`.
+        package let health: String
+        package let zone: String
+        package let product: String
+        package let keys: Int
+        package let memoryBytes: Int
+        package let commandsPerSecond: Int
+        package let clients: Int
+        /// How far a replica is behind its primary; nil for a primary, and if it is not known.
+        package let lagBytes: Int?
+    }
+
+    package struct Shard: Sendable, Encodable {
+        package let slotCount: Int
+        /// The first and the last slot of each range.
+        package let slots: [[Int]]
+        /// The primary is first.
+        package let nodes: [Node]
+    }
+
+    /// `ok` if all nodes that answer serve all slots, else `fail`.
+    package let state: String
+    package let coveredSlots: Int
+    package let keys: Int
+    package let shards: [Shard]
+    package let findings: [Finding]
+
+    package init(_ survey: Survey) {
+        coveredSlots = slotCount - survey.uncoveredSlots.count
+        let isServing =
+            survey.witnesses.allSatisfy { $0.clusterInfo["cluster_state"] == "ok" } && survey.owners.allSatisfy(\.isUp)
+        state = isServing && coveredSlots == slotCount ? "ok" : "fail"
+        (keys, findings) = (survey.keyCount, survey.findings)
+        // A replica whose primary is unknown, or is a replica for the moment, is shown as a shard of its own.
+        let heads = survey.nodes.filter { $0.line.primary.flatMap { survey[$0] }?.isPrimary != true }
+        func firstSlot(_ node: Survey.Node) -> Int { node.line.slots.ranges.first?.lowerBound ?? slotCount }
+        shards = heads.sorted { (firstSlot($0), $0.address) < (firstSlot($1), $1.address) }.map { head in
+            let replicas = head.isPrimary ? survey.replicas(of: head.id) : []
+            return Shard(
+                slotCount: head.line.slots.count,
+                slots: head.line.slots.ranges.map { [$0.lowerBound, $0.upperBound - 1] },
+                nodes: [Node(head, primary: nil)] + replicas.map { Node($0, primary: head) }
+            )
+        }
+    }
+}
+
+extension ClusterStatus.Node {
+    fileprivate init(_ node: Survey.Node, primary: Survey.Node?) {
+        (id, address, role) = (node.id.description, node.address.description, node.isPrimary ? "primary" : "replica")
+        (zone, product, keys) = (node.zone, node.info.product, node.info.keyCount)
+        (memoryBytes, clients) = (node.info.number("used_memory"), node.info.number("connected_clients"))
+        commandsPerSecond = node.info.number("instantaneous_ops_per_sec")
+        lagBytes = primary.flatMap { $0.isUp && node.isLinked ? max(0, $0.offset - node.offset) : nil }
+        health =
+            if !node.isUp { "down" } else if node.info["loading"] == "1" {
+                "loading"
+            } else if node.isPrimary || node.isLinked { "ok" } else if node.info["master_sync_in_progress"] == "1" {
+                "syncing"
+            } else { "unlinked" }
+    }
+}

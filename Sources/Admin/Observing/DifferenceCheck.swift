@@ -1,0 +1,108 @@
+// Finds settings and users that differ between nodes. After a failover, such a difference changes what clients get.
+
+internal import ApusConfiguration
+internal import ApusProtocol
+
+struct DifferenceCheck {
+    private typealias Values = [(node: Survey.Node, byName: [String: String])]
+
+    private let cluster: RemoteCluster
+    private let nodes: [Survey.Node]
+
+    /// The beginnings of the settings that belong to one node.
+    private static let ownSettings = [
+        "port", "bind", "dir", "pidfile", "logfile", "unixsocket", "dbfilename", "appendfilename", "appenddirname",
+        "aclfile", "availability-zone", "cluster-announce-", "cluster-port", "cluster-config-file", "cluster-seeds",
+        "cluster-secret-file", "replicaof", "slaveof", "replica-announce-", "slave-announce-", "replica-priority",
+        "slave-priority", "cluster-replica-no-failover", "cluster-slave-no-failover", "tls-port", "tls-cert-",
+        "tls-key-",
+        "tls-client-", "tls-ca-", "tls-dh-", "http-", "io-threads", "shards", "syslog-ident", "daemonize", "supervised",
+    ]
+
+    init(_ cluster: RemoteCluster, _ survey: Survey) { (self.cluster, nodes) = (cluster, survey.witnesses) }
+
+    var findings: [Finding] {
+        compare("settings", ["CONFIG", "GET", "*"], { $0.fields.mapValues(\.text) }, settingFindings)
+            + compare("users", ["ACL", "LIST"], Self.users, userFindings)
+    }
+
+    private func compare(
+        _ subject: String,
+        _ request: Request,
+        _ parse: (Reply) -> [String: String],
+        _ findings: (Values) -> [Finding]
+    ) -> [Finding] {
+        do {
+            let replies = try concurrently(nodes) { [cluster] in try cluster.connection(to: $0).call(request) }.map {
+                try $0.get()
+            }
+            return findings(zip(nodes, replies).map { ($0, parse($1)) })
+        } catch {
+            return [
+                Finding(
+                    .unchecked,
+                    .warning,
+                    "The \(subject) were not compared. \(error)",
+                    remedy: "Use a user who may run \(request.title)."
+                )
+            ]
+        }
+    }
+
+    /// Only nodes of one product and version are compared, because others have other defaults.
+    private func settingFindings(_ values: Values) -> [Finding] {
+        Dictionary(grouping: values, by: \.node.info.product).sorted { $0.key < $1.key }.flatMap { _, values in
+            Self.differences(values).compactMap { name, groups in
+                let directive = Directive.named(name)
+                guard !Self.ownSettings.contains(where: name.hasPrefix), !name.hasSuffix("cpulist"),
+                    directive.map({ $0.name == name || values[0].byName[$0.name] == nil }) ?? true
+                else { return nil }
+                let isSecret = directive?.traits.contains(.sensitive) ?? true
+                let parts = groups.map { "\(isSecret ? "one value" : "\"\($0.value ?? "")\"") on \($0.nodes.names)" }
+                return Finding(
+                    .differentSetting,
+                    .warning,
+                    "The setting \(name) differs: \(parts.joined(separator: "; ")).",
+                    remedy:
+                        "Run `apus cluster call CONFIG SET \(name) VALUE` and then CONFIG REWRITE, or change the files."
+                )
+            }
+        }
+    }
+
+    private func userFindings(_ values: Values) -> [Finding] {
+        Self.differences(values).map { name, groups in
+            let parts = groups.map { "\($0.value == nil ? "missing" : "one set of rules") on \($0.nodes.names)" }
+            return Finding(
+                .differentUser,
+                .warning,
+                "The user \(name) differs: \(parts.joined(separator: "; ")).",
+                remedy: "Run `apus cluster call ACL SETUSER \(name) reset RULES…`, and then ACL SAVE or CONFIG REWRITE."
+            )
+        }
+    }
+
+    /// Returns the rules of each user, without the words that only some servers print.
+    private static func users(_ reply: Reply) -> [String: String] {
+        let skipped: Set<Substring> = ["sanitize-payload", "skip-sanitize-payload", "alldbs", "resetchannels"]
+        let lines = reply.elements.map { $0.text.split(separator: " ").filter { !skipped.contains($0) } }.filter {
+            $0.count > 1
+        }
+        return Dictionary(lines.map { (String($0[1]), $0.dropFirst(2).sorted().joined(separator: " ")) }) { $1 }
+    }
+
+    /// Returns each name whose value differs, with the nodes that have each value. The most common value is first.
+    private static func differences(_ values: Values) -> [(
+        name: String, groups: [(value: String?, nodes: [Survey.Node])]
+    )] {
+        Set(values.flatMap(\.byName.keys)).sorted().compactMap { name in
+            let groups = Dictionary(grouping: values) { $0.byName[name] }.map {
+                (value: $0.key, nodes: $0.value.map(\.node))
+            }
+            guard groups.count > 1 else { return nil }
+            return (
+                name, groups.sorted { ($1.nodes.count, $0.nodes[0].address) < ($0.nodes.count, $1.nodes[0].address) }
+            )
+        }
+    }
+}

@@ -1,0 +1,39 @@
+// The receiver of what a long task has to say while it runs.
+
+internal import Synchronization
+
+package struct Progress: Sendable {
+    /// What is being done, such as `Moving slots`.
+    package let title: String
+    package let done: Int
+    /// Nil if it is not known.
+    package let total: Int?
+    /// What is counted, in the plural.
+    package let unit: String
+}
+
+/// Thread: any.
+package protocol Reporter: Sendable {
+    /// Shows a sentence that stays.
+    func note(_ text: String)
+    /// Called often. The reporter decides how often it shows the progress.
+    func update(_ progress: Progress)
+}
+
+/// Adds up the progress of several threads.
+final class Tally: Sendable {
+    private let start: Progress
+    private let reporter: any Reporter
+    private let done = Atomic(0)
+
+    init(title: String, total: Int?, unit: String, _ reporter: any Reporter) {
+        (start, self.reporter) = (Progress(title: title, done: 0, total: total, unit: unit), reporter)
+    }
+
+    func add(_ count: Int) {
+        let done = done.add(count, ordering: .relaxed).newValue
+        reporter.update(
+            Progress(title: start.title, done: done, total: start.total.map { max($0, done) }, unit: start.unit)
+        )
+    }
+}

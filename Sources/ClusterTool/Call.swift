@@ -1,0 +1,84 @@
+// The subcommand that runs a command on many nodes.
+
+internal import ApusAdmin
+internal import ApusProtocol
+internal import ArgumentParser
+
+struct Call: ClusterCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Runs a command on all nodes, primaries or replicas.",
+        discussion:
+            "A command that deletes data or ends nodes asks first. Put -- before a command with words that look like options."
+    )
+
+    enum Audience: EnumerableFlag { case all, primaries, replicas }
+
+    private struct Answer: Encodable {
+        let node: String
+        let reply: Reply?
+        let error: String?
+    }
+
+    @Argument(parsing: .allUnrecognized, help: "The command and its arguments.") var command: [String]
+    @Flag(help: "The nodes that run it.") var audience = Audience.all
+    @OptionGroup var consent: Consent
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    private static let destructive = [
+        "FLUSHALL", "FLUSHDB", "SHUTDOWN", "CLUSTER RESET", "CLUSTER FLUSHSLOTS", "FUNCTION FLUSH",
+    ]
+
+    func run(_ terminal: Terminal) throws {
+        let words = command.first == "--" ? Array(command.dropFirst()) : command
+        if ["-h", "--help"].contains(words.first) { return print(Self.helpMessage()) }
+        guard words.first?.hasPrefix("-") == false else {
+            throw ValidationError(words.first.map { "Unknown option '\($0)'" } ?? "Name a command.")
+        }
+        let (cluster, request) = (try options.cluster(), Request(words))
+        let nodes = try cluster.survey().nodes.filter { audience == .all || $0.isPrimary == (audience == .primaries) }
+        if consent.dryRun || Self.destructive.contains(request.title) {
+            guard try consent.ask(plan: ["Run \(request.title) on \(nodes.count) nodes."], terminal) else { return }
+        }
+        let answers = zip(nodes, concurrently(nodes) { try cluster.connection(to: $0).pipeline([request])[0] }).map {
+            node,
+            result in
+            switch result {
+            case .success(let reply):
+                Answer(node: "\(node.address)", reply: reply.error == nil ? reply : nil, error: reply.error)
+            case .failure where request.title == "SHUTDOWN" && node.isUp:
+                Answer(node: "\(node.address)", reply: .null, error: nil)
+            case .failure(let error): Answer(node: "\(node.address)", reply: nil, error: "\(error)")
+            }
+        }
+        for answer in answers {
+            let lines = answer.reply?.lines ?? ["(error) \(answer.error ?? "")"]
+            terminal.show(
+                lines: lines.count == 1
+                    ? ["\(answer.node): \(lines[0])"] : ["\(answer.node):"] + lines.map { "    " + $0 }
+            )
+        }
+        try terminal.show(json: answers)
+        if answers.contains(where: { $0.error != nil }) { throw ExitCode.failure }
+    }
+}
+
+extension Reply {
+    fileprivate var lines: [String] {
+        switch self {
+        case .null: ["(nil)"]
+        case .string: text.isEmpty ? [""] : text.split(whereSeparator: \.isNewline).map(String.init)
+        case .integer(let number): ["\(number)"]
+        case .double(let number): ["\(number)"]
+        case .boolean(let truth): ["\(truth)"]
+        case .error(let text): ["(error) \(text)"]
+        case .array([]), .map([]): ["(empty)"]
+        case .array(let elements), .map(let elements):
+            elements.enumerated().flatMap { index, element in
+                let label = "\(index + 1)) "
+                return element.lines.enumerated().map {
+                    ($0 == 0 ? label : String(repeating: " ", count: label.count)) + $1
+                }
+            }
+        }
+    }
+}

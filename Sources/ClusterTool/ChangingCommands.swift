@@ -1,0 +1,137 @@
+// The subcommands that change members, roles and slots.
+
+internal import ApusAdmin
+internal import ApusCluster
+internal import ArgumentParser
+
+struct Create: ClusterCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Forms a cluster of empty nodes.",
+        discussion:
+            "A primary and its replicas get different hosts and zones (`availability-zone`) where that is possible."
+    )
+
+    @Argument(help: .init("The nodes, each as host:port.", valueName: "address")) var addresses: [NodeAddress]
+    @Option(help: .init("The number of replicas for each primary.", valueName: "n")) var replicas = 0
+    @OptionGroup var consent: Consent
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    func run(_ terminal: Terminal) throws {
+        try consent.carryOut(options.cluster(at: addresses[0]).creating(addresses, replicas: replicas), terminal)
+    }
+}
+
+struct Add: ClusterCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Adds empty nodes, as primaries without slots or as replicas."
+    )
+
+    @Argument(help: .init("The new nodes.", valueName: "address")) var addresses: [NodeAddress]
+    @Flag(help: "Make them replicas of the shards that need one most.") var replica = false
+    @Option(help: .init("Make them replicas of this primary.", valueName: "node")) var replicaOf: String?
+    @OptionGroup var consent: Consent
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    func run(_ terminal: Terminal) throws {
+        try consent.carryOut(
+            options.cluster().adding(addresses, asReplicas: replica || replicaOf != nil, of: replicaOf),
+            terminal
+        )
+    }
+}
+
+struct Remove: ClusterCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Takes nodes out of the cluster, and resets them.",
+        discussion:
+            "A replica that stays takes over from a primary. If there is none, the slots move to the other shards."
+    )
+
+    @Argument(help: .init("The address of each node, or at least six digits of its id.", valueName: "node")) var names:
+        [String]
+    @Flag(help: "Also remove the replicas of a primary, so that its slots move to other shards.") var shard = false
+    @OptionGroup var consent: Consent
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    func run(_ terminal: Terminal) throws {
+        try consent.carryOut(
+            options.cluster(or: NodeAddress(naming: names[0])).removing(names, wholeShards: shard),
+            terminal
+        )
+    }
+}
+
+struct Rebalance: ClusterCommand {
+    static let configuration = CommandConfiguration(abstract: "Moves slots until all primaries have equal shares.")
+
+    @Argument(help: "Any node of the cluster, as with --node.") var address: NodeAddress?
+    @Option(name: .customLong("by"), help: .init("What is shared.", valueName: "measure")) var measure = SlotMeasure
+        .slots
+    @Option(help: "How long the load is measured.") var seconds = 5
+    @Option(
+        help: .init(
+            "How far a shard may differ from the mean. (default: 0 for slots, 2 for memory, 5 for load)",
+            valueName: "percent"
+        )
+    )
+    var tolerance: Double?
+    @OptionGroup var consent: Consent
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    func validate() throws {
+        guard (1...3600).contains(seconds) else { throw ValidationError("--seconds must be from 1 to 3600.") }
+        guard (0...100).contains(tolerance ?? 0) else { throw ValidationError("--tolerance must be from 0 to 100.") }
+    }
+
+    func run(_ terminal: Terminal) throws {
+        let cluster = try options.cluster(at: address)
+        if measure == .load { terminal.note("Measuring the load for \(seconds) seconds.") }
+        try consent.carryOut(
+            cluster.rebalancing(by: measure, seconds: seconds, tolerance: tolerance.map { $0 / 100 }),
+            terminal
+        )
+    }
+}
+
+struct Move: ClusterCommand {
+    static let configuration = CommandConfiguration(abstract: "Moves slots to a primary.")
+
+    @Argument(help: "Slots and ranges, such as 0-99,5461.") var slots: [String]
+    @Option(name: .customLong("to"), help: .init("The primary that gets them.", valueName: "node")) var target: String
+    @OptionGroup var consent: Consent
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    func run(_ terminal: Terminal) throws {
+        var wanted = SlotSet()
+        for text in slots.flatMap({ $0.split(separator: ",", omittingEmptySubsequences: false) }) {
+            guard let range = SlotSet(range: text) else {
+                throw ValidationError("'\(text)' is no slot or range within 0-16383.")
+            }
+            wanted.formUnion(range)
+        }
+        try consent.carryOut(options.cluster(or: NodeAddress(naming: target)).moving(wanted, to: target), terminal)
+    }
+}
+
+struct Failover: ClusterCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Makes a replica the primary of its shard.",
+        discussion: "If the primary answers, it hands over and no write is lost."
+    )
+
+    @Argument(help: "The address of the replica, or at least six digits of its id.") var replica: String
+    @OptionGroup var consent: Consent
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    func run(_ terminal: Terminal) throws {
+        try consent.carryOut(options.cluster(or: NodeAddress(naming: replica)).promoting(replica), terminal)
+    }
+}
+
+extension NodeAddress {
+    /// Returns nil if the name of a node is an id.
+    fileprivate init?(naming name: String) {
+        guard name.count < 6 || !name.allSatisfy(\.isHexDigit) else { return nil }
+        self.init(name)
+    }
+}

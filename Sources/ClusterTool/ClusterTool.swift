@@ -1,0 +1,49 @@
+// `apus cluster`: the command line of the tools in `Admin`.
+
+internal import ApusAdmin
+internal import ArgumentParser
+internal import Glibc
+
+package enum ClusterTool {
+    /// Runs the tool and exits. `arguments` are the words after `cluster`.
+    package static func run(_ arguments: [String]) -> Never { Root.main(arguments); exit(0) }
+
+    private struct Root: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "cluster",
+            _superCommandName: "apus",
+            abstract: "Forms, watches, changes and copies a cluster of Apus, Redis or Valkey.",
+            discussion: """
+                A command that changes the cluster shows its plan and asks first. If it is interrupted, run it again.
+
+                Exit codes: 0 done; 1 failed or declined; 2 and 3 the check has found errors, or only warnings; 64 wrong usage.
+                """,
+            groupedSubcommands: [
+                CommandGroup(name: "Watching", subcommands: [Status.self, Top.self, Check.self]),
+                CommandGroup(
+                    name: "Changing",
+                    subcommands: [
+                        Create.self, Add.self, Remove.self, Rebalance.self, Move.self, Failover.self, Call.self,
+                    ]
+                ),
+                CommandGroup(name: "Copying", subcommands: [Backup.self, Restore.self, Import.self]),
+            ]
+        )
+    }
+}
+
+/// A subcommand. A failure becomes one sentence on the standard error, and the exit code 1.
+protocol ClusterCommand: ParsableCommand {
+    var options: CommonOptions { get }
+    func run(_ terminal: Terminal) throws
+}
+
+extension ClusterCommand {
+    func run() throws {
+        let terminal = Terminal(isJSON: options.json)
+        do { try run(terminal) } catch let error where !(error is ExitCode || error is ValidationError) {
+            terminal.show(failure: "\(error)")
+            throw ExitCode.failure
+        }
+    }
+}

@@ -1,0 +1,84 @@
+// The subcommands that copy keys out of a cluster and into it.
+
+internal import ApusAdmin
+internal import ArgumentParser
+
+struct Backup: ClusterCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Writes one RDB file for each shard, and a manifest with checksums."
+    )
+
+    @Argument(help: "A new folder.", completion: .directory) var folder: String
+    /// A backup changes nothing, but scripts pass the flag to all subcommands.
+    @Flag(name: .shortAndLong, help: .hidden) var yes = false
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    func run(_ terminal: Terminal) throws {
+        let manifest = try options.cluster().backUp(into: folder, terminal)
+        terminal.note(
+            "\(folder) has \(manifest.shards.count) shards with about \(manifest.keyCount) keys (\(Figures.bytes(manifest.byteCount)))."
+        )
+        try terminal.show(json: manifest)
+    }
+}
+
+struct Restore: ClusterCommand {
+    static let configuration = CommandConfiguration(abstract: "Loads a backup into a cluster of any size.")
+
+    @Argument(help: "The folder of the backup.", completion: .directory) var folder: String
+    @Flag(help: "Delete all keys of the cluster first.") var flush = false
+    @OptionGroup var consent: Consent
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    func run(_ terminal: Terminal) throws {
+        try consent.carryOut(options.cluster().restoring(from: folder, flushing: flush, terminal), terminal)
+    }
+}
+
+struct Import: ClusterCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Copies a running Redis or Valkey, follows its changes, and says when clients can switch.",
+        discussion: "The source may stand alone or be a cluster. The command runs until you end it."
+    )
+
+    struct SourceOptions: ParsableArguments {
+        @Option(
+            help: .init("The ACL user. The password is read from $APUS_SOURCE_PASSWORD or a file.", valueName: "user")
+        )
+        var sourceUser: String?
+        @Option(help: .init("A file whose first line is the password.", valueName: "file")) var sourcePasswordFile:
+            String?
+        @Option(help: .init("Connect with TLS, and trust this authority.", valueName: "file")) var sourceCacert: String?
+        @Option(help: .init("The certificate of this client.", valueName: "file")) var sourceCert: String?
+        @Option(help: .init("The private key of this client.", valueName: "file")) var sourceKey: String?
+
+        func access(timeout: Int) throws -> Access {
+            let password =
+                try Login.password(in: sourcePasswordFile) ?? environment("APUS_SOURCE_PASSWORD").map { Array($0.utf8) }
+            return try Login(
+                user: sourceUser,
+                password: password,
+                tls: false,
+                cacert: sourceCacert,
+                cert: sourceCert,
+                key: sourceKey
+            )
+            .access(timeout: timeout)
+        }
+    }
+
+    @Argument(help: "The server to copy, or any node of its cluster.") var address: NodeAddress
+    @Flag(help: "Delete all keys of the cluster first.") var flush = false
+    @Flag(help: "End when all data are copied and the source has had no write for two seconds.") var untilIdle = false
+    @OptionGroup var consent: Consent
+    @OptionGroup(title: "Source options") var source: SourceOptions
+    @OptionGroup(title: "Connection options") var options: CommonOptions
+
+    func run(_ terminal: Terminal) throws {
+        let access = try source.access(timeout: options.timeout)
+        try consent.carryOut(
+            options.cluster().importing(from: address, access, flushing: flush, untilIdle: untilIdle),
+            terminal
+        )
+    }
+}
