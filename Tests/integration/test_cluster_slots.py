@@ -517,6 +517,26 @@ class TestSlotStatistics:
         assert slot == 3000
         assert pairs_of(values)[b"cpu-usec"] > 100
 
+    @pytest.mark.parametrize("in_transaction", [False, True], ids=["alone", "in MULTI"])
+    @pytest.mark.parametrize("keys", [("1", "kk22619"), ("0",)], ids=["declared", "undeclared"])
+    @pytest.mark.parametrize("name", ["EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "FCALL", "FCALL_RO"])
+    def test_the_time_of_a_script_is_counted_once_for_the_slot_that_it_uses(self, measured, name, keys, in_transaction):
+        node = measured[0].first
+        body = "for i = 1, 200 do redis.call('GET', 'kk22619') end return 1"
+        function = f"{{function_name = 'work', callback = function() {body} end, flags = {{'no-writes'}}}}"
+        assert node.call("FUNCTION", "LOAD", "REPLACE", f"#!lua name=load\nredis.register_function{function}") == b"load"
+        script = {"EVAL": body, "EVALSHA": node.call("SCRIPT", "LOAD", body), "FCALL": "work"}[name.removesuffix("_RO")]
+
+        with node.wire() as wire:
+            if in_transaction:
+                assert [wire.call("MULTI"), wire.call(name, script, *keys), wire.call("EXEC")] == ["OK", "QUEUED", [1]]
+            else:
+                assert wire.call(name, script, *keys) == 1
+
+        ((_, values),) = node.call("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 3000, 3000)
+        spent = node.client().info("commandstats")["cmdstat_" + ("exec" if in_transaction else name.lower())]["usec"]
+        assert pairs_of(values)[b"cpu-usec"] == spent > 0
+
     @pytest.mark.parametrize("waiting, serving", [
         ("BLPOP kk22619 0", "RPUSH kk22619 a"), ("XREAD BLOCK 0 STREAMS kk22619 $", "XADD kk22619 1-1 a b"),
         ("BLMOVE kk22619 {kk22619}2 LEFT LEFT 0", "RPUSH kk22619 a"),

@@ -23,6 +23,8 @@ struct RunFrame {
     private(set) var replyStart = 0
     private(set) var hasRecorded = false
     private(set) var hasUsedData = false
+    /// In a cluster, the slot of the last script that has used keys. `SlotStatistics` charges the script to it.
+    var scriptedSlot: Int?
     // These belong to tracking and to eviction. They are here because they apply to the run's locked partitions.
     var changedKeys = ChangedKeys()
     var allowance = MemoryAllowance()

@@ -115,6 +115,7 @@ final class ScriptRunner {
             environment.run(code, name: script.name, arguments.from(3), keyCount: keyCount, to: clientReply)
         }
         if let slow { end(slow) }
+        if let slot = run?.slot { executor.frame.scriptedSlot = slot }
         (run, self.script, slow) = (nil, nil, nil)
         if isCounted {
             executor.meter.countFailure(of: command.index)

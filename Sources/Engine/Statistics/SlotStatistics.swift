@@ -42,22 +42,26 @@ public final class SlotStatistics {
 }
 
 extension Executor {
-    /// Runs `body`, which performs or queues `command`, and adds its costs to the slot of the command's keys.
+    /// Runs `body`, which performs or queues `command`, and adds its costs to the slot of the command's keys. If it
+    /// names no key, the costs go to the slot that its script has used.
     func countingForSlot(
         _ command: Command,
         _ arguments: Arguments,
         _ session: Session,
         _ body: () -> Interruption?
     ) -> Interruption? {
-        guard let statistics = meter.slots, let slot = slot(of: command, arguments, session) else { return body() }
+        guard let statistics = meter.slots else { return body() }
+        let declaredSlot = slot(of: command, arguments, session)
         let (mark, ticks) = (reply.mark, meter.statistics[command.index].ticks)
         // MULTI has no key, so its size is added to that of EXEC.
         let received = Self.requestByteCount(arguments) + (command.runsTransaction ? Self.multiByteCount : 0)
 
+        frame.scriptedSlot = nil
         let interruption = body()
         if case .postponed = interruption { return interruption }  // It has not run yet.
+        guard let slot = declaredSlot ?? frame.scriptedSlot else { return interruption }
         let isQueued = session.transaction != nil
-        statistics[slot].ticks &+= meter.statistics[command.index].ticks &- ticks
+        statistics[slot].ticks &+= meter.statistics[command.index].ticks.since(ticks)
         statistics[slot].receivedBytes += Int64(received)
         if !isQueued { statistics[slot].sentBytes += Int64(reply.mark - mark) }
         return interruption
