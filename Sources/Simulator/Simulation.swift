@@ -305,6 +305,7 @@ public struct Simulation {
                 watch.checkDeparture(bytes, of: number, claimingSlots: claimsSlots, at: now)
             }
             send(bytes, on: link, of: number)
+        case .record: return
         case .resolve: return  // Seeds have literal addresses here.
         default:
             guard keepsHistory else { return }

@@ -57,10 +57,12 @@ extension ClusterState {
         case .migrating(let target):
             guard slots.owner(of: slot) == .myself else { throw .notSlotOwner(slot) }
             slots.migrating[slot] = try openSlotPeer(named: target)
+            record(.moving, .myself, slots.migrating[slot], slots: SlotSet([slot]))
         case .importing(let source):
             guard slots.owner(of: slot) != .myself else { throw .alreadySlotOwner(slot) }
             slots.importing[slot] = try openSlotPeer(named: source)
         case .stable:
+            if let target = slots.migrating[slot] { record(.stayed, .myself, target, slots: SlotSet([slot])) }
             slots.close(slot)
         case .node(let text, let holdsKeys):
             let owner = try node(named: text)
@@ -87,7 +89,8 @@ extension ClusterState {
         let isGivenAway = slots.owner(of: slot) == .myself && owner != .myself
         guard !(isGivenAway && holdsKeys) else { return }
         if !holdsKeys { slots.migrating[slot] = nil }
-        if owner == .myself, slots.importing[slot] != nil {
+        if owner == .myself, let source = slots.importing[slot] {
+            record(.moved, source, .myself, slots: SlotSet([slot]))
             // Other nodes accept this node as the new owner only if its epoch is greater than that of the old owner.
             // The broadcast tells them of the change at once.
             if bumpEpochWithoutConsensus() {

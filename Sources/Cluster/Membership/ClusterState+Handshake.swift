@@ -57,6 +57,7 @@ extension ClusterState {
         nodes[index].handshake?.isProbing = isProbing
         nodes[index].handshake?.askedAt = now
         guard !isProbing else { return sendAnonymous(.ping, on: id) }
+        record(nodes[index].flags.contains(.meet) ? .meet : .ping, .myself, at: index)
         switch purpose {
         case .meeting(let isForced): sendHeartbeat(.meet, on: id, mark: isForced ? .isForced : [])
         case .joining: sendHeartbeat(.meet, on: id, mark: .isAutomatic)
@@ -80,6 +81,7 @@ extension ClusterState {
             report(refusal, of: header.sender, at: "\(nodes[index].ip):\(header.port)")
         } else if handshake.isProbing {
             nodes[index].handshake = Handshake(purpose: handshake.purpose, askedAt: now)
+            record(.meet, .myself, at: index)
             sendHeartbeat(.meet, on: id)
             return false
         } else if handshake.expectedNode ?? header.sender == header.sender {
@@ -116,6 +118,8 @@ extension ClusterState {
         }
         log(.notice, "The handshake with \(nodes[index].ip):\(header.port) has added node \(header.sender)")
         nodes.rename(index, to: header.sender)
+        record(.pong, index, .myself, at: index)
+        record(.joined, index, at: index)
         nodes[index].flags.subtract([.handshake, .meet])
         nodes[index].flags.formUnion(header.flags.intersection([.primary, .replica]))
         nodes[index].handshake = nil

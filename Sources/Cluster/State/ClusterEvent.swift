@@ -83,4 +83,6 @@ public enum ClusterEffect: Equatable, Sendable {
     /// passed to `handle`. Nil means no limit.
     case renewLease(until: Instant?)
     case log(LogLevel, String)
+    /// Add the incident to the node's `Timeline`.
+    case record(Incident)
 }

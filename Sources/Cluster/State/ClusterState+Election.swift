@@ -137,6 +137,7 @@ extension ClusterState {
             .notice,
             "This node asks for votes in epoch \(currentEpoch) and needs \(nodes.quorum) of \(nodes.voterCount)"
         )
+        record(.election, .myself, primary)
         let traits: MessageTraits = election.isForced || reason == .lostData ? .forceAck : []
         guard decidesByMajority else { return broadcast(.authRequest, traits) }
         election.noteTerms(terms, replacing: claim(of: primary))

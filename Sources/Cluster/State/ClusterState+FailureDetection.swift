@@ -15,6 +15,7 @@ extension ClusterState {
         nodes[index].pingSent = nil
         if nodes[index].isSuspected {
             nodes[index].flags.remove(.suspected)
+            record(.recovered, index)
             deferred.save = true
             deferred.healthCheck = true
         } else if nodes[index].isFailed {
@@ -30,6 +31,7 @@ extension ClusterState {
         guard !node.isVotingPrimary || isSettled else { return }
         nodes[index].flags.remove(.failed)
         log(.notice, "Node \(node.id) answers again and is alive")
+        record(.recovered, index)
         deferred.save = true
         deferred.healthCheck = true
     }
@@ -51,6 +53,7 @@ extension ClusterState {
     mutating func suspect(_ index: NodeIndex) {
         nodes[index].flags.insert(.suspected)
         log(.verbose, "Node \(nodes[index].id) has not answered in time and is suspected (PFAIL)")
+        record(.suspected, index)
         auditorReports.add(index)
         deferred.healthCheck = true
         deferred.view = true
@@ -129,6 +132,7 @@ extension ClusterState {
         nodes[index].flags.remove(.suspected)
         nodes[index].flags.insert(.failed)
         nodes[index].failedAt = now
+        record(.failed, index)
         deferred.save = true
         deferred.healthCheck = true
         if index == myself.replicaOf { deferred.election = true }

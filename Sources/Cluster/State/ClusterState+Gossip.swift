@@ -134,6 +134,7 @@ extension ClusterState {
         node.setPorts(first: entry.port, second: entry.otherPort, onTLSBus: configuration.usesTLS)
         guard let index = nodes.insert(node) else { return }
         readmitFormerMember(entry.id)
+        record(.joined, index, at: index)
         announceNewNode(index)
         if !slots.unresolved.isEmpty { deferred.slotMap = true }
         log(.verbose, "Gossip has added node \(entry.id) at \(entry.ip):\(entry.port)@\(entry.busPort)")

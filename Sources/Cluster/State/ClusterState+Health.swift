@@ -26,6 +26,7 @@ extension ClusterState {
         )
         guard healthCheck.update(findings, nodeTimeout: configuration.nodeTimeout, at: now) else { return }
         log(.warning, "Cluster state changed: \(health == .ok ? "ok" : "fail")")
+        record(health == .ok ? .up : .down, .myself)
         deferred.slotMap = true
     }
 

@@ -5,6 +5,7 @@ extension ClusterState {
     /// Removes a node with its links and failure reports, and unassigns its slots.
     mutating func removeNode(_ index: NodeIndex) {
         let node = nodes[index]
+        if !node.isInHandshake { record(.removed, index, at: index) }
         for slot in node.slots { setOwner(of: slot, to: nil) }
         slots.migrating = slots.migrating.filter { $0.value != index }
         slots.importing = slots.importing.filter { $0.value != index }

@@ -112,6 +112,7 @@ extension ClusterState {
         nodes[primary].flags.insert(.attractsReplicas)
         if let former { replicaLeft(former, except: .myself) }
         log(.notice, "This node is a replica of node \(nodes[primary].id) now")
+        record(.following, .myself, primary)
         deferred.durableSave = true
         deferred.healthCheck = true
         deferred.pongBroadcast = true
@@ -159,6 +160,7 @@ extension ClusterState {
         let inherited = inheritance(of: primary)
         replication.noteLoss(of: nodes[primary].slots.subtracting(inherited))
         becomePrimary(.myself)
+        record(.promoted, .myself, primary)
         for slot in nodes[primary].slots { setOwner(of: slot, to: inherited.contains(slot) ? .myself : nil) }
         take(transfers)
         inheritOpenSlots()

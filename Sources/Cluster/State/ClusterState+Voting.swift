@@ -41,6 +41,7 @@ extension ClusterState {
         lastVoteEpoch = currentEpoch
         if let primary = nodes[candidate].replicaOf {
             nodes[primary].vote = Vote(candidate: nodes[candidate].id, time: now)
+            record(.vote, .myself, candidate)
         }
         deferred.durableSave = true
         send(.authAck, on: link)

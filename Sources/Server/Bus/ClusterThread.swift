@@ -14,6 +14,7 @@ internal import Synchronization
 final class ClusterThread: ClusterContext, @unchecked Sendable {
     @safe unowned(unsafe) let node: Node
     var state: ClusterState
+    var timeline = Timeline()
     /// Receives the requests of workers.
     let port: ClusterPort
     private let poller: Poller
@@ -112,13 +113,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         }
     }
 
-    /// The time that a worker may be busy with one task before this node stops sending heartbeats. It is at least five
-    /// seconds: a short node timeout is meant for dead nodes, not for long commands.
-    private var watchdogMilliseconds: Int64 { max(Int64(configuration.clusterNodeTimeoutMilliseconds), 5000) }
-
     private func tick(_ monotonic: Int64) {
         nextTick = max(nextTick + 100, monotonic)
-        let limit = watchdogMilliseconds
+        let limit = configuration.watchdogMilliseconds
         if let change = watchdog.check(at: monotonic, limit: limit) {
             if !change.isAlive {
                 let stuck = change.stuckWorkers.map(String.init).joined(separator: ", ")
@@ -235,6 +232,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .importDidEnd(let transfer, let isTaken): node.slotMigrations.importDidEnd(transfer, isTaken: isTaken)
         case .renewLease(let end): node.core.conditions.leaseEnd = end.map { $0.milliseconds - clockOffset } ?? .max
         case .log(let level, let text): node.log.write(Log.Level(level)) { text }
+        case .record(let incident): timeline.add(incident, at: now)
         }
     }
 

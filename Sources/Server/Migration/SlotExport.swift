@@ -51,6 +51,7 @@ final class SlotExport: Sendable {
 
     private func run(_ poller: Poller) {
         migrations.log.notice("\(migration.description): begins. The target is node \(request.target)")
+        migrations.record(.moving, migration)
         do throws(SlotMigrationFailure) {
             let conversation = SlotExportConversation(self, try connect(), migrations)
             defer { conversation.end() }
@@ -60,6 +61,7 @@ final class SlotExport: Sendable {
         }
         let progress = migration.progress
         migrations.log.notice("\(migration.description): \(progress.state.rawValue). \(progress.message)")
+        migrations.record(progress.state == .succeeded ? .moved : .stayed, migration)
         migrations.didEnd(self)
     }
 

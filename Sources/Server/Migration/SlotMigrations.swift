@@ -87,6 +87,13 @@ final class SlotMigrations: Sendable {
         startExports()
     }
 
+    /// Adds a step of an export to the node's timeline.
+    func record(_ kind: Incident.Kind, _ migration: SlotMigration) {
+        guard let source = migration.source else { return }
+        let text = kind == .stayed ? migration.progress.message : ""
+        cluster?.record(Incident(kind, node: source, other: migration.target, slots: migration.slots, text: text))
+    }
+
     func didEnd(_ export: SlotExport) {
         state.withLock { $0.exports.removeAll { $0 === export } }
         startExports()

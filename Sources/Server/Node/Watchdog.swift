@@ -1,5 +1,6 @@
 // Checks that the workers respond: a node with a stuck worker must not send heartbeats.
 
+internal import ApusConfiguration
 internal import Synchronization
 
 /// When a worker last passed through its event loop, in monotonic milliseconds. Thread: any.
@@ -35,4 +36,10 @@ struct Watchdog {
         isAlive = stuck.isEmpty
         return Change(isAlive: isAlive, stuckWorkers: stuck)
     }
+}
+
+extension Configuration {
+    /// The time that a worker may be busy with one task before this node stops sending heartbeats. It is at least five
+    /// seconds: a short node timeout is meant for dead nodes, not for long commands.
+    var watchdogMilliseconds: Int64 { max(Int64(clusterNodeTimeoutMilliseconds), 5000) }
 }

@@ -9,6 +9,7 @@ internal import Synchronization
 /// The operations that requests can use on the cluster's thread.
 protocol ClusterContext: AnyObject {
     var state: ClusterState { get set }
+    var timeline: Timeline { get set }
     var now: Instant { get }
     /// Carries out the effects of the changes to `state` so far.
     func settle()
@@ -76,6 +77,8 @@ final class ClusterPort: Sendable {
     func configurationDidChange(_ configuration: Configuration) {
         tell { $0.configure(configuration) }
     }
+
+    func record(_ incident: Incident) { tell { $0.timeline.add(incident, at: $0.now) } }
 
     /// Runs `body` on the cluster's thread, without a reply.
     ///

@@ -1,0 +1,67 @@
+// Something that has happened in the cluster, as one node has seen it. CLUSTER EVENTS and the console show incidents.
+
+/// Heartbeats between members are no incidents.
+public struct Incident: Equatable, Sendable {
+    public enum Kind: String, Sendable {
+        /// `node` has sent this packet of a handshake to `address`.
+        case meet, ping
+        /// `node`, at `address`, has answered the handshake of `other`.
+        case pong
+        /// `node` has become a member, or is none any more.
+        case joined, removed
+        /// `node` is silent (PFAIL), is declared dead (FAIL), or answers again.
+        case suspected, failed, recovered
+        /// `node` asks for votes to replace `other`.
+        case election
+        /// `node` votes for `other`.
+        case vote
+        /// `node` has replaced the primary `other`.
+        case promoted
+        /// `node` has become a replica of `other`.
+        case following
+        /// `slots` are on their way from `node` to `other`, have arrived, or stay because the move has failed.
+        case moving, moved, stayed
+        /// `node` serves clients again, or has stopped to because the cluster is down.
+        case up, down
+        /// `text` is a sentence for the operator.
+        case note
+    }
+
+    public let kind: Kind
+    public let node: NodeID
+    public let other: NodeID?
+    public let address: String
+    public internal(set) var slots: SlotSet
+    public let text: String
+
+    public init(
+        _ kind: Kind,
+        node: NodeID,
+        other: NodeID? = nil,
+        address: String = "",
+        slots: SlotSet = SlotSet(),
+        text: String = ""
+    ) {
+        (self.kind, self.node, self.other, self.address, self.slots, self.text) = (
+            kind, node, other, address, slots, text
+        )
+    }
+}
+
+extension ClusterState {
+    mutating func record(
+        _ kind: Incident.Kind,
+        _ node: NodeIndex,
+        _ other: NodeIndex? = nil,
+        slots: SlotSet = SlotSet()
+    ) {
+        add(.record(Incident(kind, node: nodes[node].id, other: other.map { nodes[$0].id }, slots: slots)))
+    }
+
+    /// Records an incident with the address of `peer`, whose id is not known yet or not any more.
+    mutating func record(_ kind: Incident.Kind, _ node: NodeIndex, _ other: NodeIndex? = nil, at peer: NodeIndex) {
+        let (ip, port) = (nodes[peer].ip, nodes[peer].ports(onTLSBus: configuration.usesTLS).first)
+        let address = IPAddress.isIPv6(ip) ? "[\(ip)]:\(port)" : "\(ip):\(port)"
+        add(.record(Incident(kind, node: nodes[node].id, other: other.map { nodes[$0].id }, address: address)))
+    }
+}
