@@ -6,9 +6,17 @@ internal import Glibc
 
 /// How to log in to the nodes.
 package struct Access: Sendable {
+    /// Returns a connection of its own to an address, or nil if the connector should open one. Throws to forbid it.
+    package typealias Route = @Sendable (NodeAddress) throws -> Transport?
+
     package var user: String?
     package var password: [UInt8]?
+    /// Whether any refusal of AUTH is an error. Otherwise the connection may stay that of the default user.
+    package var requiresLogin = false
     package var connector = Connector.plain
+    package var route: Route = { _ in nil }
+    /// The most bytes that the replies to one pipeline may have.
+    package var replyByteLimit = Int.max
     /// How long a node may be silent while it owes a reply.
     package var timeoutMilliseconds = 30_000
 
@@ -27,6 +35,7 @@ package final class Connection: @unchecked Sendable {
     var timeoutMilliseconds: Int
 
     private let transport: Transport
+    private let replyByteLimit: Int
     private var parser = ReplyParser()
     private var buffer = [UInt8](repeating: 0, count: 64 << 10)
     private var database = 0
@@ -37,7 +46,12 @@ package final class Connection: @unchecked Sendable {
     package init(to address: NodeAddress, _ access: Access) throws {
         self.address = address
         timeoutMilliseconds = min(access.timeoutMilliseconds, Self.connectingMilliseconds)
-        (transport, ip) = try Self.open(address, access.connector, milliseconds: timeoutMilliseconds)
+        replyByteLimit = access.replyByteLimit
+        if let routed = try access.route(address) {
+            (transport, ip) = (routed, address.host)
+        } else {
+            (transport, ip) = try Self.open(address, access.connector, milliseconds: timeoutMilliseconds)
+        }
         try logIn(access)
         timeoutMilliseconds = access.timeoutMilliseconds
     }
@@ -64,7 +78,7 @@ package final class Connection: @unchecked Sendable {
     package func pipeline(_ requests: [Request]) throws -> [Reply] {
         var (bytes, replies) = ([UInt8](), [Reply]())
         for request in requests { request.encode(into: &bytes) }
-        var sentCount = 0
+        var (sentCount, receivedCount) = (0, 0)
         isBroken = true
         while replies.count < requests.count {
             // A server may stop reading until its replies are read, so sending and receiving take turns.
@@ -72,6 +86,10 @@ package final class Connection: @unchecked Sendable {
             guard let piece = try receiveNow() else {
                 try wait(for: sentCount < bytes.count || transport.waitsForRoom ? POLLIN | POLLOUT : POLLIN)
                 continue
+            }
+            receivedCount += piece.count
+            guard receivedCount <= replyByteLimit else {
+                throw AdminError("The reply of \(address) is larger than \(replyByteLimit >> 20) MiB.")
             }
             parser.append(piece)
             while replies.count < requests.count, let reply = try nextReply() { replies.append(reply) }
@@ -189,7 +207,7 @@ package final class Connection: @unchecked Sendable {
             throw AdminError("\(address) refuses the password of the user \(access.user ?? "default").", cause: .access)
         }
         // A password that the node does not need is harmless, and a user may lack the right to PING.
-        guard error.hasPrefix("DENIED") || error.hasPrefix("ERR max number") else { return }
+        guard access.requiresLogin || error.hasPrefix("DENIED") || error.hasPrefix("ERR max number") else { return }
         throw AdminError("\(address) refuses the connection: \(error.prefix { $0 != "." }).", cause: .connection)
     }
 }

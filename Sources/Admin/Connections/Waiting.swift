@@ -5,7 +5,7 @@ internal import Glibc
 internal import Synchronization
 
 /// Calls `isReached` until it returns true. Returns false if that has not happened within `seconds`.
-func poll(forSeconds seconds: Int, _ isReached: () throws -> Bool) rethrows -> Bool {
+package func poll(forSeconds seconds: Int, _ isReached: () throws -> Bool) rethrows -> Bool {
     let deadline = Clock.coarseMonotonicMilliseconds() + Int64(seconds) * 1000
     var pauseMicroseconds: UInt32 = 2000
     while try !isReached() {
