@@ -29,7 +29,8 @@ let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .rele
 /// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
 /// so they have a prefix.
 func module(_ folder: String) -> String {
-    ["CSystem", "CProcess", "CLua", "COpenSSL"].contains(folder) ? "CApus" + folder.dropFirst() : "Apus" + folder
+    ["CSystem", "CProcess", "CLua", "COpenSSL", "CHTTP", "CPages"].contains(folder)
+        ? "CApus" + folder.dropFirst() : "Apus" + folder
 }
 
 func modules(_ folders: [String]) -> [Target.Dependency] { folders.map { .target(name: module($0)) } }
@@ -71,6 +72,8 @@ let package = Package(
         // The static library of LuaJIT is faster than the shared one.
         cFloor("CLua", linking: ":libluajit-5.1.a"),
         .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
+        cFloor("CHTTP"),
+        .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web"]),
         floor("Protocol", on: ["CSystem"]),
         floor("Keyspace", on: ["Protocol", "CSystem"]),
         floor("Cluster", on: ["Protocol"], settings: fastInTests),
@@ -84,6 +87,11 @@ let package = Package(
         floor("NodeSimulator", on: belowEngine + ["Simulator", "Engine"]),
         floor("Library", named: "Apus", on: ["Protocol", "Configuration", "Engine", "Server"]),
         floor("Admin", on: ["Protocol", "Cluster", "Persistence", "Configuration", "Server"], settings: small),
+        floor(
+            "Console",
+            on: ["CHTTP", "CPages", "Protocol", "Cluster", "Configuration", "Server", "Admin"],
+            settings: small
+        ),
         .target(
             name: module("ClusterTool"),
             dependencies: modules(["Protocol", "Cluster", "Server", "Admin"]) + [argumentParser],
@@ -93,7 +101,7 @@ let package = Package(
         .executableTarget(
             name: "ApusProgram",
             dependencies: modules(["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"])
-                + modules(["ClusterTool"]),
+                + modules(["ClusterTool", "Console"]),
             path: "Sources/apus",
             swiftSettings: rules,
             // With Swift's libraries in the executable, an empty server needs less memory, and no toolchain.

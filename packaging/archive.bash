@@ -3,7 +3,7 @@
 
 build_archive() {
     local tree=$work/$release libraries library owner carried=()
-    libraries=$(libraries_of "$program")
+    libraries=$(needed_libraries)
     for library in $libraries; do
         owner=$(owner_of "$library")
         [ "$owner" = libc6 ] || carried+=("$library")

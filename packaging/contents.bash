@@ -19,6 +19,21 @@ libraries_of() {
     sed -n 's|^\t\(.* => \)\?\(/.*\) (0x.*|\2|p' <<<"$listing" | sort -u
 }
 
+# Prints the paths of the libraries that the program loads with dlopen, which ldd does not show.
+loaded_libraries() {
+    local name
+    name=$(sed -n 's/^#define LOADED_LIBRARY "\(.*\)"/\1/p' Sources/CHTTP/CHTTP.c)
+    echo "/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)/$name"
+}
+
+# Prints the paths of all shared libraries that the program and the given tools need.
+needed_libraries() {
+    local loaded linked
+    mapfile -t loaded < <(loaded_libraries)
+    linked=$(libraries_of "$program" "${loaded[@]}" "$@") || return
+    printf '%s\n' "${loaded[@]}" "$linked"
+}
+
 # Prints the Debian package that has installed a file. dpkg may know a file of /usr/lib by its name in /lib.
 owner_of() {
     local path found

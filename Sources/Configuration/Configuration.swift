@@ -25,6 +25,7 @@ public struct Configuration: Sendable {
     public var connectionsPerTurn = 10
     public var tlsConnectionsPerTurn = 1
     public var tls = TLSSettings()
+    public var http = HTTPSettings()
 
     // Process
     public var daemonizes = false

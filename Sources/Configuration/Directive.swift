@@ -141,7 +141,7 @@ extension Directive {
     package static let groups: [(title: String, directives: [Directive])] = [
         ("Network", network), ("Process", process), ("Limits", limits), ("Keys and values", keyspace),
         ("Observation", observation), ("Cluster", cluster), ("Replication", replication), ("Persistence", persistence),
-        ("Access", access), ("TLS", transportSecurity), ("For tests", internals),
+        ("Access", access), ("TLS", transportSecurity), ("HTTP", http), ("For tests", internals),
     ]
 
     /// All directives, in the order in which CONFIG GET and CONFIG REWRITE list them.

@@ -21,6 +21,7 @@ public struct TLSSettings: Equatable, Sendable {
     public var port = 0
     public var encryptsCluster = false
     public var encryptsReplication = false
+    public var httpEncryption = HTTPSettings.Encryption.auto
     public var clientAuthentication = Authentication.yes
     public var userField = UserField.off
     public var reloadSeconds = 0
@@ -42,8 +43,8 @@ public struct TLSSettings: Equatable, Sendable {
 
     package init() {}
 
-    /// Whether TLS is on for clients, the cluster or replication.
-    public var isUsed: Bool { port != 0 || encryptsCluster || encryptsReplication }
+    /// Whether TLS is on for clients, the cluster, replication or the HTTP port.
+    public var isUsed: Bool { port != 0 || encryptsCluster || encryptsReplication || encryptsHTTP }
 }
 
 extension Configuration {

@@ -16,7 +16,7 @@ final class EmbeddedHost: NodeHost {
     private static let ignored: Set = [
         "daemonize", "pidfile", "supervised", "set-proc-title", "proc-title-template", "oom-score-adj",
         "oom-score-adj-values", "watchdog-period", "jemalloc-bg-thread", "crash-log-enabled", "syslog-enabled",
-        "server_cpulist", "server-cpulist", "shutdown-on-sigint", "shutdown-on-sigterm",
+        "server_cpulist", "server-cpulist", "shutdown-on-sigint", "shutdown-on-sigterm", "http-port",
     ]
 
     init(log receiver: @escaping @Sendable (ApusLogLine) -> Void) {

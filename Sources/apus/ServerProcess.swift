@@ -1,6 +1,7 @@
 // The process around the node of `apus server`: its signals, PID file, title, limits, working directory and exit code.
 
 internal import ApusConfiguration
+internal import ApusConsole
 internal import ApusServer
 internal import CApusProcess
 internal import CApusSystem
@@ -43,7 +44,9 @@ final class ServerProcess: Sendable {
             supervisor.reportStart(log)
             oomScore.adopt(configuration)
             stallReporter.adopt(configuration, node.lifecycle, log)
+            let console = try Console(node)
             try node.start()
+            try console?.start()
             handleSignals(&signals, for: node)
         } catch {
             if !error.isForTerminal || !configuration.logFile.isEmpty { log.warning(error.message) }

@@ -45,7 +45,15 @@ def test_it_needs_no_glibc_after_2_36(unpacked):
 def test_it_has_the_licences_of_its_libraries(unpacked):
     names = {path.name for path in (unpacked / "licences").iterdir()}
 
-    assert {"libjemalloc2.txt", "libssl3.txt", "libstdc++6.txt", "swift-runtime.txt", "Apache-2.0", "GPL-3"} <= names
+    assert {
+        "libjemalloc2.txt",
+        "libmicrohttpd12.txt",
+        "libssl3.txt",
+        "libstdc++6.txt",
+        "swift-runtime.txt",
+        "Apache-2.0",
+        "GPL-3",
+    } <= names
 
 
 def test_it_keeps_keys_through_a_restart(system, unpacked, engine, network):

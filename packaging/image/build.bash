@@ -31,7 +31,7 @@ build_image() {
 fill_image_root() {
     local tree=$1 tools libraries file name
     tools=(/bin/busybox /usr/bin/redis-cli)
-    mapfile -t libraries < <(libraries_of "$program" "${tools[@]}")
+    mapfile -t libraries < <(needed_libraries "${tools[@]}")
     mkdir -p "$tree"/{dev,etc,proc,sys,usr/bin,usr/local/bin,var/lib/dpkg/status.d}
     mkdir -m 1777 "$tree/tmp"
     ln -s usr/bin "$tree/bin"

@@ -62,6 +62,7 @@ final class Client: Session {
         peer: SocketAddress,
         local: SocketAddress,
         isUnixSocket: Bool,
+        view: ClientView? = nil,
         now: Int64,
         isAuthenticated: Bool
     ) {
@@ -74,7 +75,7 @@ final class Client: Session {
         super.init(
             id: id,
             worker: worker,
-            view: ClientView(usesTLS: transport.tls != nil, isIPv6: local.host.contains(":")),
+            view: view ?? ClientView(usesTLS: transport.tls != nil, isIPv6: local.host.contains(":")),
             now: now,
             isAuthenticated: isAuthenticated
         )

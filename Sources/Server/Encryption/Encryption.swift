@@ -70,8 +70,11 @@ final class Encryption: Sendable {
 
     /// The connector for bus links and MIGRATE.
     func clusterConnector(_ configuration: Configuration) -> Connector {
-        let tls = configuration.tls.encryptsCluster ? outgoingContext : nil
-        return Connector(source: configuration.sourceAddress, usesMultipath: false, tls: tls)
+        connector(usingTLS: configuration.tls.encryptsCluster, configuration)
+    }
+
+    func connector(usingTLS: Bool, _ configuration: Configuration) -> Connector {
+        Connector(source: configuration.sourceAddress, usesMultipath: false, tls: usingTLS ? outgoingContext : nil)
     }
 
     /// The connector for the link to the primary, and for atomic slot migrations.

@@ -1,7 +1,7 @@
 // The node: its workers, and their shared state besides the keys.
 
 internal import ApusCommands
-internal import ApusConfiguration
+package import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
@@ -142,7 +142,7 @@ package final class Node: @unchecked Sendable {
 
     /// Returns the error for a new connection that is refused. Returns nil if it is accepted, and counts it.
     func refusal(of peer: SocketAddress, isUnixSocket: Bool, _ configuration: Configuration) -> String? {
-        if configuration.isProtectedModeOn, !isUnixSocket, !peer.isLoopback, defaultUser.acceptsAnyPassword {
+        if !isUnixSocket, isProtected(from: peer, configuration) {
             return """
                 -DENIED Apus runs in protected mode: no password is set for the default user, and so only connections \
                 from this machine itself are taken. To accept others, set a password (requirepass), or switch the mode \
@@ -156,6 +156,11 @@ package final class Node: @unchecked Sendable {
                 : "-ERR max number of clients reached\r\n"
         }
         return nil
+    }
+
+    /// Whether `protected-mode` keeps a peer out.
+    package func isProtected(from peer: SocketAddress, _ configuration: Configuration) -> Bool {
+        configuration.isProtectedModeOn && !peer.isLoopback && defaultUser.acceptsAnyPassword
     }
 
     var connectedClientCount: Int { clientCount.load(ordering: .relaxed) }

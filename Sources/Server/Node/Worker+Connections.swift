@@ -1,5 +1,6 @@
 // Accepts a worker's clients, reads and runs their requests, and closes them.
 
+internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
@@ -89,8 +90,21 @@ extension Worker {
         client?.version = 3
     }
 
+    /// Takes over a connection that the HTTP port has opened for `peer`. That port has its own limit of connections, so
+    /// a node that has reached `maxclients` can still be watched.
+    func adoptVisitor(_ transport: Transport, peer: SocketAddress, local: SocketAddress, _ view: ClientView) {
+        node.clientDidOpen()
+        _ = add(transport, peer: peer, local: local, isUnixSocket: false, view: view)
+    }
+
     /// Returns the new client, which the node has counted already; nil if the poller refuses it.
-    private func add(_ transport: Transport, peer: SocketAddress, local: SocketAddress, isUnixSocket: Bool) -> Client? {
+    private func add(
+        _ transport: Transport,
+        peer: SocketAddress,
+        local: SocketAddress,
+        isUnixSocket: Bool,
+        view: ClientView? = nil
+    ) -> Client? {
         let client = Client(
             id: node.nextClientID(),
             worker: index,
@@ -98,6 +112,7 @@ extension Worker {
             peer: peer,
             local: local,
             isUnixSocket: isUnixSocket,
+            view: view,
             now: executor.now,
             isAuthenticated: false
         )

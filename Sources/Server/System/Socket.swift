@@ -18,9 +18,9 @@ package struct SystemError: Error, CustomStringConvertible {
 }
 
 /// The host and the port of one end of a connection.
-struct SocketAddress: Equatable, Sendable {
-    var host: String
-    var port: Int
+package struct SocketAddress: Equatable, Sendable {
+    package var host: String
+    package var port: Int
 
     /// The address of both ends of a connection within the process.
     static let inProcess = SocketAddress(host: "in-process", port: 0)

@@ -8,7 +8,7 @@ package struct StartFailure: Error {
     /// Whether the executable writes the message to standard error.
     package let isForTerminal: Bool
 
-    init(_ message: String, cause: String? = nil, isForTerminal: Bool = false) {
+    package init(_ message: String, cause: String? = nil, isForTerminal: Bool = false) {
         (self.message, self.cause, self.isForTerminal) = (message, cause, isForTerminal)
     }
 

@@ -57,6 +57,12 @@ package struct Transport: Sendable {
         }
     }
 
+    /// Returns two plain transports that are connected to each other.
+    package static func pair() throws(SystemError) -> (near: Transport, far: Transport) {
+        let (near, far) = try Socket.pair()
+        return (Transport(file: near), Transport(file: far))
+    }
+
     /// Returns the same connection with a descriptor of its own, which is negative if none is free.
     func duplicate() -> Transport { Transport(file: fcntl(file, F_DUPFD_CLOEXEC, 0), tls: tls) }
 
