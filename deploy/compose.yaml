@@ -33,8 +33,14 @@ x-node: &node
     - ${APUS_PASSWORD:?set it in .env}
     - --appendonly
     - "yes"
+    # The console, /metrics and the probes.
+    - --http-port
+    - "8080"
+    - --http-bind
+    - "* -::*"
+  # A node is healthy only when the cluster is up, so `form` must not wait for that.
   healthcheck:
-    test: [CMD-SHELL, redis-cli ping | grep -q PONG]
+    test: [CMD-SHELL, "wget -q -O /dev/null http://127.0.0.1:8080/readyz"]
     interval: 5s
     start_period: 10m
   restart: unless-stopped

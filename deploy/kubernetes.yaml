@@ -13,6 +13,7 @@ spec:
   ports:
     - {name: client, port: 6379}
     - {name: bus, port: 16379}
+    - {name: http, port: 8080}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -21,7 +22,7 @@ metadata:
 spec:
   serviceName: apus
   replicas: 6
-  # A replica is not ready without its primary, so the pods must not wait for each other. Updates still go one by one.
+  # No pod is ready before the cluster is up, so the pods must not wait for each other. Updates still go one by one.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -68,6 +69,11 @@ spec:
             - $(REDISCLI_AUTH)
             - --appendonly
             - "yes"
+            # The console, /metrics and the probes.
+            - --http-port
+            - "8080"
+            - --http-bind
+            - "* -::*"
             # A primary hands its slots to its replica before it ends.
             - --shutdown-on-sigterm
             - failover
@@ -86,14 +92,20 @@ spec:
           ports:
             - {name: client, containerPort: 6379}
             - {name: bus, containerPort: 16379}
+            - {name: http, containerPort: 8080}
           resources:
             requests: {cpu: 250m, memory: 1Gi}
-          # Ready means that the data are loaded, and that a replica follows its primary.
+          # Ready means that the data are loaded, a replica follows its primary, and the cluster is up.
           readinessProbe:
-            exec:
-              command: [sh, -c, "redis-cli info | grep -q ^loading:0 && ! redis-cli info | grep -q ^master_link_status:down"]
+            httpGet: {path: /readyz, port: http}
             periodSeconds: 5
             timeoutSeconds: 5
+          # A node is alive while it loads. It is restarted when a worker has been stuck for two minutes.
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 12
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

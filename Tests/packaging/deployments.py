@@ -18,7 +18,8 @@ class Task:
     names: list[str]
     arguments: list[str]
     environment: dict[str, str]
-    probe: list[str]
+    #: Commands that succeed in a container that is ready.
+    probes: list[list[str]]
 
 
 @dataclass
@@ -36,8 +37,8 @@ def read_compose(folder: Path) -> Deployment:
 
     def task(name: str, service: Any) -> Task:
         arguments = [word.replace("$$", "$") for word in service["command"]]
-        probe = ["sh", "-c", service["healthcheck"]["test"][1]] if "healthcheck" in service else []
-        return Task([service.get("hostname", "unnamed"), name], arguments, service["environment"], probe)
+        probes = [["sh", "-c", service["healthcheck"]["test"][1]]] if "healthcheck" in service else []
+        return Task([service.get("hostname", "unnamed"), name], arguments, service["environment"], probes)
 
     forming = task("form", services.pop("form"))
     assert len({tuple(service["volumes"]) for service in services.values()}) == len(services), "a shared volume"
@@ -60,8 +61,11 @@ def read_kubernetes() -> Deployment:
             (source,) = variable["valueFrom"].values()
             environment[variable["name"]] = values[source.get("fieldPath") or source["key"]]
         arguments = [re.sub(r"\$\((\w+)\)", lambda found: environment[found[1]], word) for word in container["args"]]
-        probe = container["readinessProbe"]["exec"]["command"] if "readinessProbe" in container else []
-        return Task([name, f"{name}.{domain}", f"{name}.{domain}.shop.svc"], arguments, environment, probe)
+        ports = {port["name"]: port["containerPort"] for port in container.get("ports", [])}
+        requests = [container[kind]["httpGet"] for kind in ("readinessProbe", "livenessProbe") if kind in container]
+        # The kubelet asks the address of the pod, and not its loopback address.
+        probes = [["wget", "-q", "-O", "-", f"http://{name}:{ports[get['port']]}{get['path']}"] for get in requests]
+        return Task([name, f"{name}.{domain}", f"{name}.{domain}.shop.svc"], arguments, environment, probes)
 
     pods = [f"{stateful['metadata']['name']}-{index}" for index in range(stateful["spec"]["replicas"])]
     return Deployment([task(pod, stateful) for pod in pods], task("form", objects["Job"]))

@@ -84,10 +84,11 @@ def test_six_nodes_form_a_cluster_and_find_each_other_at_new_addresses(image, en
         forming = start(deployment.forming, network.add_host())
         nodes = [start(task, host) for task, host in places]
         assert forming.wait() == 0, forming.log()
-        # Nodes that declare each other dead before they find their new addresses need three node timeouts of 15 seconds.
+        # Nodes that declare each other dead before they find their new addresses need three node timeouts of 15 s.
         wait_for(lambda: count(nodes, "CLUSTER INFO", "cluster_state:ok") == 6, seconds=35, what="a cluster")
         wait_for(lambda: count(nodes, "INFO", "master_link_status:up") == 3, seconds=60, what="three replicas")
-        assert all(node.execute(*task.probe)[0] for node, task in zip(nodes, deployment.nodes, strict=True))
+        for node, task in zip(nodes, deployment.nodes, strict=True):
+            assert task.probes and all(node.execute(*probe)[0] for probe in task.probes)
         return nodes, forming.log()
 
     def count(nodes, command, text):
