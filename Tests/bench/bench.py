@@ -22,6 +22,7 @@ from idle_cluster import secret
 from maintenance import Maintenance
 from messages import Messages
 from nodes import commands_of
+from rebalancing import Rebalancing
 from replication import Replication
 from scripts import Scripts
 from space import Space
@@ -47,6 +48,7 @@ PARTS = {
     "tls": lambda *setting: Encryption(*setting).tls(),
     "secret": secret,
     "replication": lambda *setting: Replication(*setting).replication(),
+    "rebalance": lambda *setting: Rebalancing(*setting).rebalance(),
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),
     "start": lambda *setting: CPU(*setting).start_up(),
