@@ -78,6 +78,7 @@ def complete(shell, tree, line):
     "line, expected",
     [
         ("apus ser", {"server"}),
+        ("apus cluster re", {"remove", "rebalance", "restore"}),
         ("apus check ", {"aof", "rdb"}),
         ("apus check aof --fi", {"--fix"}),
         ("apus server --port 7000 --cluster-enab", {"--cluster-enabled"}),

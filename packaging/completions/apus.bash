@@ -4,7 +4,8 @@
 _apus() {
     local current=${COMP_WORDS[COMP_CWORD]} words=
     case "${COMP_WORDS[*]:1:COMP_CWORD-1} " in
-        ' ') words='server check --help --version' ;;
+        ' ') words='server cluster check --help --version' ;;
+        'cluster ') words='status top check create add remove rebalance move failover call backup restore import' ;;
         'check ') words='aof rdb' ;;
         'check aof ') [[ $current != -* ]] || words='--fix --truncate-to-timestamp' ;;
         'server '*) [[ $current != -* ]] || words='@DIRECTIVES@' ;;

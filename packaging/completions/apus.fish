@@ -1,10 +1,13 @@
 # Completes the arguments of apus in fish. ./package fills in the directives.
 
 complete -c apus -n __fish_use_subcommand -f -a server -d 'Run a server'
+complete -c apus -n __fish_use_subcommand -f -a cluster -d 'Form, watch, change or copy a cluster'
+complete -c apus -n 'string match -q -- "* cluster" (string join " " -- (commandline -opc))' -f \
+    -a 'status top check create add remove rebalance move failover call backup restore import'
 complete -c apus -n __fish_use_subcommand -f -a check -d 'Check or repair a data file'
 complete -c apus -n __fish_use_subcommand -l help -d 'Show the usage'
 complete -c apus -n __fish_use_subcommand -l version -d 'Show the version'
-complete -c apus -n '__fish_seen_subcommand_from check; and not __fish_seen_subcommand_from aof rdb' -f -a 'aof rdb'
+complete -c apus -n '__fish_seen_subcommand_from check; and not __fish_seen_subcommand_from aof rdb cluster' -f -a 'aof rdb'
 complete -c apus -n '__fish_seen_subcommand_from aof' -l fix -d 'Cut off a damaged end'
 complete -c apus -n '__fish_seen_subcommand_from aof' -l truncate-to-timestamp -x -d 'Cut off later changes'
 for directive in (string sub --start 3 -- @DIRECTIVES@)
