@@ -64,7 +64,7 @@ class Rebalancing(Replication):
         self.skewed_load(apus)
 
     def form(self, server: Server, count: int) -> list[Any]:
-        nodes: list[Any] = self.start_cluster_nodes(server, count)
+        nodes: list[Any] = Replication.start_cluster_nodes(self, server, count)
         for node in nodes:
             node.call("CONFIG", "SET", "cluster-node-timeout", 15000)
         return nodes
@@ -73,7 +73,7 @@ class Rebalancing(Replication):
         nodes = self.form(server, 4)
         try:
             tool.run("create", *nodes[:3], "--yes")
-            self.fill_cluster(nodes[:3], 1_000_000)
+            Replication.fill_cluster(self, nodes[:3], 1_000_000)
             tool.run("add", nodes[3], "--node", nodes[0], "--yes")
             with client_load(
                 nodes[0].port, lambda client, chance: client.incr(f"n{chance.randrange(10_000)}")
