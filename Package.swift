@@ -73,7 +73,7 @@ let package = Package(
         cFloor("CLua", linking: ":libluajit-5.1.a"),
         .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
         cFloor("CHTTP"),
-        .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web"]),
+        .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web", "tsconfig.json"]),
         floor("Protocol", on: ["CSystem"]),
         floor("Keyspace", on: ["Protocol", "CSystem"]),
         floor("Cluster", on: ["Protocol"], settings: fastInTests),

@@ -6,8 +6,110 @@
 
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
+static const unsigned char actions_js[] = {
+#embed "web/actions.js"
+};
+static const unsigned char base_api_js[] = {
+#embed "web/base/api.js"
+};
+static const unsigned char base_dom_js[] = {
+#embed "web/base/dom.js"
+};
+static const unsigned char base_format_js[] = {
+#embed "web/base/format.js"
+};
+static const unsigned char base_journal_js[] = {
+#embed "web/base/journal.js"
+};
+static const unsigned char base_model_js[] = {
+#embed "web/base/model.js"
+};
+static const unsigned char base_repeat_js[] = {
+#embed "web/base/repeat.js"
+};
+static const unsigned char base_standalone_js[] = {
+#embed "web/base/standalone.js"
+};
+static const unsigned char base_watch_js[] = {
+#embed "web/base/watch.js"
+};
+static const unsigned char base_widgets_js[] = {
+#embed "web/base/widgets.js"
+};
+static const unsigned char commands_help_js[] = {
+#embed "web/commands/help.js"
+};
+static const unsigned char commands_page_js[] = {
+#embed "web/commands/page.js"
+};
+static const unsigned char commands_syntax_js[] = {
+#embed "web/commands/syntax.js"
+};
+static const unsigned char console_css[] = {
+#embed "web/console.css"
+};
+static const unsigned char console_js[] = {
+#embed "web/console.js"
+};
 static const unsigned char icon_svg[] = {
 #embed "web/icon.svg"
+};
+static const unsigned char index_html[] = {
+#embed "web/index.html"
+};
+static const unsigned char keys_page_js[] = {
+#embed "web/keys/page.js"
+};
+static const unsigned char keys_readers_js[] = {
+#embed "web/keys/readers.js"
+};
+static const unsigned char keys_scan_js[] = {
+#embed "web/keys/scan.js"
+};
+static const unsigned char keys_value_js[] = {
+#embed "web/keys/value.js"
+};
+static const unsigned char login_js[] = {
+#embed "web/login.js"
+};
+static const unsigned char map_activity_js[] = {
+#embed "web/map/activity.js"
+};
+static const unsigned char map_figures_js[] = {
+#embed "web/map/figures.js"
+};
+static const unsigned char map_layout_js[] = {
+#embed "web/map/layout.js"
+};
+static const unsigned char map_lists_js[] = {
+#embed "web/map/lists.js"
+};
+static const unsigned char map_map_css[] = {
+#embed "web/map/map.css"
+};
+static const unsigned char map_page_js[] = {
+#embed "web/map/page.js"
+};
+static const unsigned char map_picture_js[] = {
+#embed "web/map/picture.js"
+};
+static const unsigned char map_ring_js[] = {
+#embed "web/map/ring.js"
+};
+static const unsigned char map_traffic_js[] = {
+#embed "web/map/traffic.js"
+};
+static const unsigned char node_chart_js[] = {
+#embed "web/node/chart.js"
+};
+static const unsigned char node_latency_js[] = {
+#embed "web/node/latency.js"
+};
+static const unsigned char node_page_js[] = {
+#embed "web/node/page.js"
+};
+static const unsigned char node_reports_js[] = {
+#embed "web/node/reports.js"
 };
 
 #define PAGE(path, bytes) {path, bytes, sizeof bytes}
@@ -17,7 +119,41 @@ static const struct {
     const unsigned char *bytes;
     size_t count;
 } pages[] = {
+    PAGE("/actions.js", actions_js),
+    PAGE("/base/api.js", base_api_js),
+    PAGE("/base/dom.js", base_dom_js),
+    PAGE("/base/format.js", base_format_js),
+    PAGE("/base/journal.js", base_journal_js),
+    PAGE("/base/model.js", base_model_js),
+    PAGE("/base/repeat.js", base_repeat_js),
+    PAGE("/base/standalone.js", base_standalone_js),
+    PAGE("/base/watch.js", base_watch_js),
+    PAGE("/base/widgets.js", base_widgets_js),
+    PAGE("/commands/help.js", commands_help_js),
+    PAGE("/commands/page.js", commands_page_js),
+    PAGE("/commands/syntax.js", commands_syntax_js),
+    PAGE("/console.css", console_css),
+    PAGE("/console.js", console_js),
     PAGE("/icon.svg", icon_svg),
+    PAGE("/index.html", index_html),
+    PAGE("/keys/page.js", keys_page_js),
+    PAGE("/keys/readers.js", keys_readers_js),
+    PAGE("/keys/scan.js", keys_scan_js),
+    PAGE("/keys/value.js", keys_value_js),
+    PAGE("/login.js", login_js),
+    PAGE("/map/activity.js", map_activity_js),
+    PAGE("/map/figures.js", map_figures_js),
+    PAGE("/map/layout.js", map_layout_js),
+    PAGE("/map/lists.js", map_lists_js),
+    PAGE("/map/map.css", map_map_css),
+    PAGE("/map/page.js", map_page_js),
+    PAGE("/map/picture.js", map_picture_js),
+    PAGE("/map/ring.js", map_ring_js),
+    PAGE("/map/traffic.js", map_traffic_js),
+    PAGE("/node/chart.js", node_chart_js),
+    PAGE("/node/latency.js", node_latency_js),
+    PAGE("/node/page.js", node_page_js),
+    PAGE("/node/reports.js", node_reports_js),
 };
 
 const void *apus_page(const char *path, size_t *count) {

@@ -67,6 +67,7 @@ final class Tunnel {
     func step(_ buffer: inout [UInt8]) -> Bool {
         let (hasReceived, hasSent) = (inbound.step(&buffer), outbound.step(&buffer))
         if hasReceived, inbound.hasEnded { shutdown(inbound.target.file, Int32(SHUT_WR)) }
+        if hasSent, outbound.hasEnded { shutdown(inbound.target.file, Int32(SHUT_RDWR)) }
         return hasReceived || hasSent
     }
 }

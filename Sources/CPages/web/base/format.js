@@ -1,0 +1,72 @@
+// Numbers, times and strings as people read them.
+
+const wellFormed = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g;
+const compactFormat = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+
+/** @param {number} number */
+export const count = (number) => Math.round(number).toLocaleString("en");
+
+/** @param {number} number */
+export const compact = (number) => compactFormat.format(number);
+
+/**
+ * @param {number} number
+ * @param {string} noun
+ */
+export const counted = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
+
+/** @param {number} number */
+export const bytes = (number) => scaled(number, 1024, ["B", "KiB", "MiB", "GiB", "TiB"]);
+
+/** @param {number} number */
+export const microseconds = (number) => scaled(number, 1000, ["µs", "ms", "s"]);
+
+/** @param {number} milliseconds since 1970 */
+export const time = (milliseconds) => new Date(milliseconds).toLocaleTimeString("en-GB");
+
+/** @param {number} seconds */
+export function duration(seconds) {
+  const units = Object.entries({ d: 86400, h: 3600, min: 60 });
+  const [unit, length] = units.find(([, length]) => seconds >= 2 * length) ?? ["s", 1];
+  return `${Math.floor(seconds / length)} ${unit}`;
+}
+
+/**
+ * @param {string} text
+ * @param {number} length
+ */
+export const shortened = (text, length) => (text.length > length ? `${text.slice(0, length - 1)}…` : text);
+
+/**
+ * Shows control characters, and bytes that are not UTF-8, as `\xff`.
+ * @param {import("./api.js").Word} word
+ */
+export function text(word) {
+  const decoded = typeof word === "string" ? word : decode(word.bytes);
+  return decoded.replace(/[^\t\n\r -~\xa0-\uffff]/g, escape);
+}
+
+/** @param {number[]} bytes */
+function decode(bytes) {
+  const characters = bytes.map((byte) => String.fromCharCode(byte)).join("");
+  return characters.replace(wellFormed, (sequence) => {
+    const character = new TextDecoder().decode(Uint8Array.from(sequence, (unit) => unit.charCodeAt(0)));
+    return character.includes("\ufffd") ? [...sequence].map(escape).join("") : character;
+  });
+}
+
+/** @param {string} character */
+function escape(character) {
+  return `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
+}
+
+/**
+ * @param {number} number
+ * @param {number} step
+ * @param {string[]} units
+ */
+function scaled(number, step, units) {
+  const power = Math.min(units.length - 1, Math.floor(Math.log(Math.max(1, number)) / Math.log(step)));
+  const value = number / step ** power;
+  return `${Number(value.toFixed(value < 100 ? 1 : 0))} ${units[power]}`;
+}

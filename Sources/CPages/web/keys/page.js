@@ -1,0 +1,84 @@
+// Browses the keys of all primaries.
+
+import { html, update } from "../base/dom.js";
+import { counted, shortened, text } from "../base/format.js";
+import { button, card, empty, form, labelled, problem, select } from "../base/widgets.js";
+import { readers } from "./readers.js";
+import { KeyScan } from "./scan.js";
+import { valueView } from "./value.js";
+
+/** @param {import("../base/watch.js").Watch} watch */
+export function keysPage(watch) {
+  const pattern = html("input", {
+    name: "pattern",
+    placeholder: "user:*",
+    autofocus: true,
+    spellcheck: "false",
+    autocomplete: "off",
+  });
+  const type = select("type", [
+    ["", "any"],
+    ...Object.keys(readers).map((name) => /** @type {[string, string]} */ ([name, name])),
+  ]);
+  const database = html("input", { name: "database", type: "number", min: 0, value: 0 });
+  const [list, status] = [html("ul", { class: "keys" }), html("div", { class: "tools", "aria-live": "polite" })];
+  const value = html("section", { class: "card value" }, empty("Choose a key to see its value."));
+  /** @type {KeyScan} */
+  let scan;
+
+  function search() {
+    const options = ["MATCH", pattern.value || "*", ...(type.value ? ["TYPE", type.value] : [])];
+    scan = new KeyScan(watch.session.isCluster, Number(database.value), options);
+    list.replaceChildren();
+    more(scan);
+  }
+
+  /** @param {KeyScan} asked */
+  async function more(asked) {
+    update(status, html("p", { class: "remark" }, "Scanning…"));
+    try {
+      const keys = await asked.next();
+      if (asked !== scan) return;
+      const entries = keys.map((key) => entry(key, asked.database));
+      list.append(
+        ...entries.sort((one, other) =>
+          String(one.textContent).localeCompare(String(other.textContent), "en", { numeric: true }),
+        ),
+      );
+      const found = counted(list.childElementCount, "key") + (asked.isComplete ? "" : " so far");
+      update(status, html("p", { class: "remark" }, found), !asked.isComplete && button("More", () => more(asked)));
+    } catch (error) {
+      if (asked === scan) update(status, problem(error));
+    }
+  }
+
+  /**
+   * @param {import("../base/api.js").Word} key
+   * @param {number} number of its database
+   */
+  function entry(key, number) {
+    const choice = button(shortened(text(key), 200) || "(empty name)", () => {
+      list.querySelector("[aria-current]")?.removeAttribute("aria-current");
+      choice.setAttribute("aria-current", "true");
+      value.replaceChildren(...valueView(key, number));
+    });
+    return html("li", {}, choice);
+  }
+
+  search();
+  const query = form(
+    search,
+    labelled("Pattern", pattern),
+    labelled("Type", type),
+    labelled("Database", database),
+    html("button", { class: "primary" }, "Search"),
+  );
+  return [
+    html(
+      "div",
+      { class: "stack" },
+      html("section", { class: "card query" }, query),
+      html("div", { class: "browser" }, card("Keys", status, list), value),
+    ),
+  ];
+}

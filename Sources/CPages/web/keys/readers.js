@@ -1,0 +1,94 @@
+// Reads a value of each type, one page at a time.
+
+import { pairs } from "../base/api.js";
+import { text } from "../base/format.js";
+
+/** @typedef {import("../base/api.js").Word} Word */
+/**
+ * @typedef {object} Reader
+ * @property {string} length the command that returns the size of the value
+ * @property {string} unit
+ * @property {string[]} headings none if the page is one text
+ * @property {string} start the cursor of the first page
+ * @property {(key: Word, cursor: string) => Word[]} command
+ * @property {(reply: any, cursor: string, length: number) => {rows: string[][], next?: string}} page
+ */
+
+const rowCount = 100;
+const byteCount = 16384;
+
+/**
+ * Reads a value by positions.
+ * @param {string} name
+ * @param {number} step
+ * @param {(reply: any, start: number) => string[][]} rows
+ * @param {string[]} options
+ * @returns {Pick<Reader, "start" | "command" | "page">}
+ */
+const byRange = (name, step, rows, ...options) => ({
+  start: "0",
+  command: (key, cursor) => [name, key, cursor, String(Number(cursor) + step - 1), ...options],
+  page(reply, cursor, length) {
+    const end = Number(cursor) + step;
+    return { rows: rows(reply, Number(cursor)), next: end < length ? String(end) : undefined };
+  },
+});
+
+/**
+ * @param {string} name
+ * @param {(found: Word[]) => Word[][]} rows
+ * @returns {Pick<Reader, "start" | "command" | "page">}
+ */
+const byScan = (name, rows) => ({
+  start: "0",
+  command: (key, cursor) => [name, key, cursor, "COUNT", String(rowCount)],
+  page: ([next, found]) => ({ rows: rows(found).map((row) => row.map(text)), next: next === "0" ? undefined : next }),
+});
+
+/** @type {Record<string, Reader>} */
+export const readers = {
+  string: {
+    length: "STRLEN",
+    unit: "byte",
+    headings: [],
+    ...byRange("GETRANGE", byteCount, (reply) => [[text(reply)]]),
+  },
+  list: {
+    length: "LLEN",
+    unit: "element",
+    headings: ["#Index", "Element"],
+    ...byRange("LRANGE", rowCount, (/** @type {Word[]} */ reply, start) =>
+      reply.map((word, index) => [String(start + index), text(word)]),
+    ),
+  },
+  hash: { length: "HLEN", unit: "field", headings: ["Field", "Value"], ...byScan("HSCAN", pairs) },
+  set: {
+    length: "SCARD",
+    unit: "member",
+    headings: ["Member"],
+    ...byScan("SSCAN", (found) => found.map((member) => [member])),
+  },
+  zset: {
+    length: "ZCARD",
+    unit: "member",
+    headings: ["Member", "#Score"],
+    ...byRange("ZRANGE", rowCount, (reply) => pairs(reply).map((row) => row.map(text)), "WITHSCORES"),
+  },
+  stream: {
+    length: "XLEN",
+    unit: "message",
+    headings: ["Id", "Fields"],
+    start: "-",
+    // One more entry is read, whose id begins the next page.
+    command: (key, cursor) => ["XRANGE", key, cursor, "+", "COUNT", String(rowCount + 1)],
+    page: (/** @type {[string, Word[]][]} */ entries) => ({
+      rows: entries.slice(0, rowCount).map(([id, words]) => [
+        id,
+        pairs(words)
+          .map((pair) => pair.map(text).join(": "))
+          .join("\n"),
+      ]),
+      next: entries[rowCount]?.[0],
+    }),
+  },
+};

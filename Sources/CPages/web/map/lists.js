@@ -1,0 +1,111 @@
+// The text beside and below the picture: figures, findings, the timeline and the table of nodes.
+
+import { nodeActions } from "../actions.js";
+import { html } from "../base/dom.js";
+import { bytes, compact, count, counted, shortened, time } from "../base/format.js";
+import { tones } from "../base/journal.js";
+import { badge, empty, prose, table, tile } from "../base/widgets.js";
+
+/** @typedef {import("../base/model.js").Cluster} Cluster */
+
+const greatestFindingCount = 20;
+
+/** @param {Cluster} cluster */
+export function tiles({ state, nodes, shards, keys, findings }) {
+  const sum = (/** @type {"memoryBytes" | "commandsPerSecond" | "clients"} */ name) =>
+    nodes.reduce((total, node) => total + node[name], 0);
+  const healthyCount = nodes.filter((node) => node.tone === "good").length;
+  const [verdict, tone] =
+    state !== "ok" ? ["Down", "bad"] : healthyCount < nodes.length ? ["Degraded", "warn"] : ["Up", "good"];
+  const primaryCount = shards.filter((shard) => shard.nodes[0].role === "primary").length;
+  return [
+    tile("Cluster", verdict, findings.length > 0 ? counted(findings.length, "finding") : "no findings", tone),
+    tile(
+      "Healthy nodes",
+      `${healthyCount} of ${nodes.length}`,
+      `${primaryCount} ${primaryCount === 1 ? "primary" : "primaries"}`,
+    ),
+    tile("Keys", keys < 1e6 ? count(keys) : compact(keys), "on primaries"),
+    tile("Memory", bytes(sum("memoryBytes")), "on all nodes"),
+    tile("Commands", `${compact(sum("commandsPerSecond"))}/s`, counted(sum("clients"), "client")),
+  ];
+}
+
+/** @param {Cluster} cluster */
+export function findings(cluster) {
+  const all = [...cluster.findings].sort((one, other) => one.severity.localeCompare(other.severity));
+  return [
+    ...all
+      .slice(0, greatestFindingCount)
+      .map(({ severity, text, remedy }) =>
+        html(
+          "li",
+          { class: severity === "error" ? "bad" : "warn" },
+          html("p", {}, prose(text), html("small", {}, prose(remedy))),
+        ),
+      ),
+    all.length > greatestFindingCount && html("li", {}, html("p", {}, `and ${all.length - greatestFindingCount} more`)),
+  ];
+}
+
+/**
+ * Newest first.
+ * @param {import("../base/journal.js").Journal} journal
+ */
+export function timeline(journal) {
+  if (journal.entries.length === 0) return [html("li", {}, html("p", {}, "Nothing has happened yet."))];
+  return [...journal.entries].reverse().map((entry) => {
+    const witnesses = entry.witnesses.size > 1 ? ` · seen by ${entry.witnesses.size} nodes` : "";
+    return html(
+      "li",
+      { class: tones[entry.kind], "data-key": `${entry.key} ${entry.time}` },
+      html("p", {}, journal.sentence(entry), html("small", {}, time(entry.time) + witnesses)),
+    );
+  });
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {string} filter
+ */
+export function nodeTable(cluster, filter) {
+  const rows = cluster.shards.flatMap((shard) =>
+    shard.nodes
+      .filter((node) =>
+        [node.address, node.hostname, node.id, node.zone, node.role, node.condition]
+          .join(" ")
+          .toLowerCase()
+          .includes(filter),
+      )
+      .map((node) => {
+        const ranges =
+          node === shard.nodes[0]
+            ? shard.slots.map(([first, last]) => (first === last ? first : `${first}–${last}`))
+            : [];
+        const figures = [
+          count(node.keys),
+          bytes(node.memoryBytes),
+          count(node.commandsPerSecond),
+          node.lagBytes !== undefined && bytes(node.lagBytes),
+        ];
+        return [
+          html(
+            "a",
+            { class: `member ${node.role}`, href: `#/node/${node.id}`, style: `--shard: ${shard.color}` },
+            node.address,
+          ),
+          node.role,
+          badge(node.condition, node.tone),
+          node.zone,
+          shortened(ranges.join(", "), 40),
+          ...figures.map((figure) => node.health !== "down" && figure),
+          nodeActions(node, "quiet"),
+        ];
+      }),
+  );
+  if (rows.length === 0) return empty("No node matches.");
+  return table(
+    ["Node", "Role", "Health", "Zone", "Slots", "#Keys", "#Memory", "#Commands/s", "#Lag", "#Actions"],
+    rows,
+  );
+}

@@ -1,0 +1,312 @@
+"""The console in a real browser. APUS_SCREENSHOTS=FOLDER stores a picture of each page at the end of its test."""
+
+import itertools
+import math
+import os
+import pathlib
+
+import pytest
+
+from browser import ENTER, ESCAPE, TAB, UP, Browser
+from nodes import join, wait_for_cluster
+from web import start_with_web
+from wire import wait_for, wait_for_value
+
+pytestmark = pytest.mark.apus_only
+
+MARKUP = "<img/src=x/onerror=document.title='owned'><i>x</i>"
+#: Records the text of each packet that appears on the map.
+PACKET_RECORDER = """
+    window.packets = [];
+    new MutationObserver((changes) => {
+        const added = changes.flatMap((change) => [...change.addedNodes]);
+        packets.push(...added.filter((node) => node.classList?.contains("packet")).map((node) => node.textContent));
+    }).observe(document.body, { childList: true, subtree: true });
+"""
+
+
+@pytest.fixture(scope="module")
+def chromium():
+    browser = Browser()
+    yield browser
+    browser.close()
+
+
+@pytest.fixture
+def browser(chromium, request):
+    yield chromium
+    if folder := os.environ.get("APUS_SCREENSHOTS"):
+        chromium.photograph(pathlib.Path(folder) / f"{request.node.name}.png")
+    chromium.open("about:blank")
+    assert chromium.errors() == []
+
+
+@pytest.fixture(scope="module")
+def pair(lasting):
+    """Two primaries. The key `a` is on the second, and `b` on the first."""
+    return cluster(lasting, 2)
+
+
+def cluster(start, primary_count, replica_count=0):
+    """Returns the primaries, and then the replicas of the last one."""
+    nodes = [start_with_web(start, cluster=True) for _ in range(primary_count + replica_count)]
+    primaries, replicas = nodes[:primary_count], nodes[primary_count:]
+    join(primaries)
+    for replica in replicas:
+        primaries[0].meet(replica)
+    wait_for_cluster(nodes)
+    for replica in replicas:
+        assert replica.call("CLUSTER", "REPLICATE", primaries[-1].id) == "OK"
+        replica.wait_for_link()
+    return nodes
+
+
+def name(node):
+    return f"127.0.0.1:{node.port}"
+
+
+def open_map(browser, nodes):
+    browser.open(nodes[0].web.url)
+    wait_for_value(len(nodes), lambda: len(browser.texts(".map a.node.good")), 40)
+    browser.evaluate(PACKET_RECORDER)
+
+
+def apply(browser, step):
+    browser.wait_for("dialog .steps li", step)
+    browser.click("dialog button", "Apply")
+    browser.wait_for("dialog .success")
+
+
+def slot_count(node):
+    ranges = (word.split("-") for word in node.nodes()[node.id][8:])
+    return sum(int(bounds[-1]) - int(bounds[0]) + 1 for bounds in ranges)
+
+
+def test_the_map_shows_a_handshake(start, browser):
+    first, second = (start_with_web(start, cluster=True) for _ in range(2))
+    open_map(browser, [first])
+    second.call("CONFIG", "SET", "cluster-node-timeout", 60000)
+    first.call("CONFIG", "SET", "cluster-node-timeout", 60000)
+    second.pause()
+    first.meet(second)
+    browser.wait_for(".map .newcomer", name(second))
+    second.resume()
+
+    browser.wait_for(".map a.node.good", name(second))
+    for sentence in ("sent MEET to", "sent PING to", f"{name(second)} answered {name(first)} with PONG"):
+        browser.wait_for(".timeline li", sentence)
+    assert set(browser.evaluate("return packets")) == {"MEET", "PONG", "PING"}
+    assert browser.texts(".map .newcomer") == []
+
+
+def test_the_map_shows_a_failover(start, browser):
+    *_, primary, replica = nodes = cluster(start, 3, 1)
+    primary.call("SET", "a", 1)
+    open_map(browser, nodes)
+    browser.wait_for(".map .node.replica", name(replica))
+    primary.kill()
+
+    browser.wait_for(".map .node.bad", name(primary))
+    browser.wait_for(".map .node.primary.good", name(replica))
+    for sentence in ("is suspected", "was declared dead", "asked for votes", f"took over from {name(primary)}"):
+        browser.wait_for(".timeline li", sentence)
+    wait_for(lambda: "VOTE" in browser.evaluate("return packets"))
+    browser.wait_for(".findings li", name(primary))
+
+
+def test_the_map_shows_a_migration(start, browser):
+    source, target = nodes = cluster(start, 2)
+    open_map(browser, nodes)
+    source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 1999, "NODE", target.id)
+
+    browser.wait_for(".map .flow", "2,000 slots")
+    browser.wait_for(".timeline li", f"2,000 slots moved from {name(source)} to {name(target)}")
+    browser.wait_for(".map .owners path", f"Slots 0\N{EN DASH}1999: {name(target)}")
+    wait_for_value([], lambda: browser.texts(".map .flow"), 20)
+
+
+def test_a_node_is_met_given_slots_and_removed(start, browser):
+    nodes, newcomer = cluster(start, 2), start("apus", cluster=True)
+    open_map(browser, nodes)
+    browser.click("button", "Meet a node")
+    browser.type("dialog input", name(newcomer) + ENTER)
+    browser.wait_for("dialog .steps")
+    assert len(newcomer.nodes()) == 1
+    apply(browser, f"Let {name(newcomer)} meet")
+    assert len(newcomer.nodes()) == 3
+
+    browser.click("button", "Rebalance")
+    browser.click("dialog button", "Show the plan")
+    apply(browser, f"to {name(newcomer)}")
+    assert slot_count(newcomer) in (5461, 5462)
+
+    browser.click("dialog button", "Close")
+    browser.click(f"[aria-label='Remove {name(newcomer)}']")
+    apply(browser, "forget")
+    assert [slot_count(node) for node in (*nodes, newcomer)] == [8192, 8192, 0]
+    wait_for_value(2, lambda: len(browser.texts(".map .node")))
+
+
+def test_a_replica_is_added_and_promoted_only_with_consent(start, browser):
+    nodes, replica = cluster(start, 1), start("apus", cluster=True)
+    open_map(browser, nodes)
+    browser.click("button", "Meet a node")
+    browser.click("dialog option", "a replica")
+    browser.type("dialog input", name(replica) + ENTER)
+    apply(browser, "a replica")
+    browser.click("dialog button", "Close")
+
+    browser.click(f"[aria-label='Fail over to {name(replica)}']")
+    browser.wait_for("dialog .steps li")
+    browser.press(ESCAPE)
+    wait_for_value([], lambda: browser.texts("dialog"))
+    assert replica.call("ROLE")[0] == b"slave"
+
+    browser.press(ENTER)  # The focus has returned to the button.
+    browser.wait_for("dialog .steps li", f"Make {name(replica)} the primary")
+    browser.press(TAB, ENTER)
+    browser.wait_for("dialog .success")
+    assert replica.call("ROLE")[0] == b"master"
+
+
+def test_the_ring_shows_heat(pair, browser):
+    pair[0].call("SETRANGE", "b", 4 << 20, "x")
+    open_map(browser, pair)
+    browser.click("button", "Memory")
+    browser.wait_for(".map .summary", "most in slot 3300")
+    pair[0].call("DEL", "b")
+    browser.click("button", "Load")
+    browser.wait_for(".map .summary", "% CPU")
+    assert pair[0].call("CONFIG", "GET", "cluster-slot-stats-enabled")[1] == b"no"
+
+
+def test_a_user_without_rights_sees_and_changes_nothing(start, browser):
+    node = start_with_web(start, "--requirepass", "secret", "--user", "guest", "on", ">word", "+ping", cluster=True)
+    browser.open(node.web.url)
+    browser.type("[name=user]", "guest")
+    browser.type("[name=password]", "guess" + ENTER)
+    browser.wait_for(".problem", "password is wrong")
+    browser.type("[name=password]", "word" + ENTER)
+    browser.wait_for(".problem", "NOPERM")
+    assert browser.texts(".map .node") == []
+
+    browser.click("nav a", "Commands")
+    browser.type("[name=command]", "FLUSHALL" + ENTER)
+    browser.wait_for(".transcript pre", "NOPERM")
+    admin = node.client(password="secret")
+    assert {("auth", "AUTH"), ("command", "flushall")} <= {(line["reason"], line["object"]) for line in admin.acl_log()}
+    admin.acl_deluser("guest")
+    browser.wait_for(".login")
+
+
+def test_markup_is_shown_as_text(start, browser):
+    options = ["--slowlog-log-slower-than", 0, "--slowlog-max-len", 10000, "--availability-zone", "<i>x</i>"]
+    node = start_with_web(start, *options)
+
+    def shows(selector):
+        browser.wait_for(selector, MARKUP)
+        assert browser.texts("main img, main i") == [] and browser.evaluate("return document.title") != "owned"
+
+    with node.wire() as wire:
+        wire.pipeline([("CLIENT", "SETNAME", MARKUP), ("HSET", MARKUP, MARKUP, MARKUP)])
+        browser.open(node.web.url)
+        browser.wait_for(".remark", "<i>x</i>")
+        shows(".report td code")
+        browser.click("button", "Clients")
+        browser.wait_for(".report th", "Idle")
+        shows(".report td")
+    browser.click("nav a", "Keys")
+    browser.click(".keys button", MARKUP)
+    shows(".value td")
+    browser.click("nav a", "Commands")
+    browser.type("[name=command]", "RANDOMKEY" + ENTER)
+    shows(".transcript pre")
+
+
+def test_keys_of_all_nodes_and_types_are_shown_page_by_page(pair, browser):
+    first, second = pair
+    words = [f"item{number:03}" + "." * 64 for number in range(150)]
+    doubled = [word for word in words for _ in range(2)]
+    first.call("SET", b"shown{b}string\xff", b"\xff" + b"." * 16384 + "é end".encode())
+    first.call("RPUSH", "shown{b}list", *words)
+    first.call("ZADD", "shown{b}zset", *itertools.chain(*enumerate(words)))
+    second.call("SADD", "shown{a}set", *words)
+    second.call("HSET", "shown{a}hash", *doubled)
+    with second.wire() as wire:
+        wire.pipeline([("XADD", "shown{a}stream", "*", "word", word) for word in words] + [("SET", "a", 1)])
+    browser.open(first.web.url + "/#/keys")
+    browser.wait_for(".keys button", "shown{a}set")
+    browser.type("[name=pattern]", "shown*" + ENTER)
+    wait_for_value(6, lambda: len(browser.texts(".keys button")))
+
+    for kind in ("list", "zset", "set", "hash", "stream"):
+        browser.click(".keys button", "}" + kind)
+        rows = []
+        for page in itertools.count(1):
+            browser.wait_for(".value .remark", f"page {page}")
+            rows += browser.texts(".value tbody tr")
+            if "Next" in browser.texts(".value button:disabled"):
+                break
+            browser.click(".value button", "Next")
+        assert page > 1 and sorted(row[row.index("item") :][:71] for row in rows) == words
+    browser.click(".keys button", "string\\xff")
+    browser.wait_for(".value pre", "\\xff...")
+    browser.click(".value button", "Next")
+    browser.wait_for(".value pre", ".é end")
+
+
+def test_commands_run_on_the_owner_of_their_key(pair, browser):
+    browser.open(pair[0].web.url + "/#/commands")
+    browser.type("[name=command]", "getr")
+    browser.click(".help button", "GETRANGE")
+    browser.wait_for(".help .entry", "since 2.4.0")
+
+    browser.type("[name=command]", 'SET {a}quoted "two words\\x00"' + ENTER)
+    browser.wait_for(".transcript small", name(pair[1]))
+    assert pair[1].call("GET", "{a}quoted") == b"two words\0"
+    browser.type("[name=command]", "INCRBY {a}large 4503599627370497" + ENTER)
+    browser.press(UP, ENTER, UP, ENTER)
+    browser.wait_for(".transcript pre", "(integer) 13510798882111491")
+    browser.click("[name=node] option", name(pair[0]))
+    browser.type("[name=command]", "GET a" + ENTER)
+    browser.wait_for(".transcript pre", "MOVED 15495")
+    browser.type("[name=command]", "MULTI" + ENTER)
+    browser.wait_for(".transcript .problem", "lasting connection")
+
+
+def test_the_page_of_another_node_has_its_charts_and_settings(pair, browser):
+    other = pair[1]
+    other.call("CONFIG", "SET", "masterauth", "hidden", "hotkeys-top-k", 4, "hotkeys-sampling-percentage", 100)
+    open_map(browser, pair)
+    browser.click(".map a.node", name(other))
+    browser.wait_for("h1", name(other))
+    browser.click("button", "Settings")
+    browser.wait_for(".report tr", f"port{other.port}")
+    assert "masterauth••••••••" in browser.texts(".report tr")
+
+    def has_figures():
+        other.call("GET", "{a}hot")
+        browser.click("button", "Hot keys")
+        charts = browser.texts(".chart:has(.line) figcaption span")
+        return len(charts) == 5 and "{a}hot" in browser.texts(".report code")
+
+    wait_for(has_figures, 40, 0.2)
+    other.call("CONFIG", "SET", "masterauth", "")
+
+
+def test_the_map_of_200_nodes_is_readable(pair, browser):
+    source = pathlib.Path(__file__).with_name("large_cluster.js").read_text()
+    script = browser.send("/goog/cdp/execute", cmd="Page.addScriptToEvaluateOnNewDocument", params={"source": source})
+    browser.open(pair[0].web.url)
+    browser.send("/goog/cdp/execute", cmd="Page.removeScriptToEvaluateOnNewDocument", params=script)
+    browser.wait_for(".map .label.bad", "10.0.1.44:6379")
+
+    boxes = browser.evaluate(
+        "return [...document.querySelectorAll('.map .node')].map((e) => e.getBoundingClientRect())"
+    )
+    gaps = (math.dist((a["x"], a["y"]), (b["x"], b["y"])) - a["width"] for a, b in itertools.combinations(boxes, 2))
+    assert len(boxes) == 200 and min(gaps) > 0 and min(box["width"] for box in boxes) > 6
+    (entry,) = browser.texts(".timeline li")
+    assert "seen by 199 nodes" in entry
+    browser.type("[type=search]", "failed")
+    wait_for_value(["10.0.1.44:6379"], lambda: browser.texts(".nodes .member"))
