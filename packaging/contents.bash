@@ -69,7 +69,7 @@ add_common_licences() {
 }
 
 # add_manual FOLDER adds the pages and the deployment files. It leaves out deploy/.env, which has passwords.
-add_manual() { cp -r --parents --no-preserve=mode ./*.md docs deploy/*.yaml "$1/"; }
+add_manual() { cp -r --parents --no-preserve=mode ./*.md docs deploy/*.yaml deploy/alerts.yml "$1/"; }
 
 # add_shell_files SHARE ZSH_FOLDER adds the manual page and the completions to a folder such as /usr/share.
 add_shell_files() {

@@ -39,6 +39,7 @@ public final class Core: @unchecked Sendable {
     public let partitions: Partitions
     /// One for each partition, guarded by its lock.
     let observers: [KeyObservers]
+    public let figures: FigureBoard
     public let conditions: ConditionBoard
     public let memory = MemoryBudget()
     public let occupancy = Occupancy()
@@ -86,6 +87,7 @@ public final class Core: @unchecked Sendable {
             hugePages: hugePages
         )
         observers = (0..<partitions.count).map { KeyObservers(partition: $0) }
+        figures = FigureBoard(partitionCount: partitions.count)
         let hold = partitions.take(partitions.all, at: 0)
         for keyspace in hold.all { keyspace.readClock = readClock }
         for (observers, keyspace) in zip(observers, hold.all) { observers.listen(to: keyspace, of: self) }

@@ -1,4 +1,5 @@
-// Writes the files that are generated from the declarations of directives and commands. Run it in the repository's root.
+// Writes the files that are generated from the declarations of directives, commands and metrics. Run it in the
+// repository's root.
 
 internal import ArgumentParser
 internal import Foundation
@@ -18,6 +19,7 @@ struct Reference: ParsableCommand {
             "apus.conf": try DirectiveReference().sample,
             "docs/configuration.md": try DirectiveReference().page,
             "docs/commands.md": CommandReference().page,
+            "docs/metrics.md": MetricReference().page,
         ]
         let outdated = files.filter { (try? String(contentsOfFile: $0.key, encoding: .utf8)) != $0.value }
         if check, !outdated.isEmpty {

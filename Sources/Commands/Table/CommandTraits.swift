@@ -20,38 +20,40 @@ public struct CommandTraits: OptionSet, Sendable {
     /// DEBUG SET-DISABLE-DENY-SCRIPTS allows it in scripts. Other `noscript` commands could replace the data or the
     /// script while it runs.
     public static let forDebuggingScripts = CommandTraits(rawValue: 1 << 5)
+    /// It runs during a slow script like a command with the flag `allowBusy`, which Redis does not give it.
+    public static let runsBesideScripts = CommandTraits(rawValue: 1 << 6)
 
     // MARK: The connection
 
     /// The next command counts as preceded by ASKING.
-    public static let beginsAsking = CommandTraits(rawValue: 1 << 6)
+    public static let beginsAsking = CommandTraits(rawValue: 1 << 7)
     /// It does not use up the effect of CLIENT CACHING.
-    public static let keepsCaching = CommandTraits(rawValue: 1 << 7)
+    public static let keepsCaching = CommandTraits(rawValue: 1 << 8)
     /// Later commands use the database that its first argument names.
-    public static let selectsDatabase = CommandTraits(rawValue: 1 << 8)
+    public static let selectsDatabase = CommandTraits(rawValue: 1 << 9)
 
     // MARK: Keys
 
     /// It sends its keys to another node, and completes on another thread after its partitions were unlocked.
-    public static let migratesKeys = CommandTraits(rawValue: 1 << 9)
+    public static let migratesKeys = CommandTraits(rawValue: 1 << 10)
     /// Its key is a cursor, which names a slot and is never missing.
-    public static let hasCursorAsKey = CommandTraits(rawValue: 1 << 10)
+    public static let hasCursorAsKey = CommandTraits(rawValue: 1 << 11)
     /// It looks at its keys without using them, so HOTKEYS does not count them.
-    public static let inspectsKeys = CommandTraits(rawValue: 1 << 11)
+    public static let inspectsKeys = CommandTraits(rawValue: 1 << 12)
 
     // MARK: Rights to databases and channels
 
     /// All arguments are databases, and it uses no other.
-    public static let namesOnlyDatabases = CommandTraits(rawValue: 1 << 12)
-    public static let usesAllDatabases = CommandTraits(rawValue: 1 << 13)
+    public static let namesOnlyDatabases = CommandTraits(rawValue: 1 << 13)
+    public static let usesAllDatabases = CommandTraits(rawValue: 1 << 14)
     /// The argument after its key is a database.
-    public static let hasDatabaseAfterKey = CommandTraits(rawValue: 1 << 14)
+    public static let hasDatabaseAfterKey = CommandTraits(rawValue: 1 << 15)
     /// The option DB after its two keys names a database.
-    public static let hasDatabaseOption = CommandTraits(rawValue: 1 << 15)
+    public static let hasDatabaseOption = CommandTraits(rawValue: 1 << 16)
     /// The first argument is a channel.
-    public static let publishes = CommandTraits(rawValue: 1 << 16)
+    public static let publishes = CommandTraits(rawValue: 1 << 17)
     /// All arguments are channels.
-    public static let subscribes = CommandTraits(rawValue: 1 << 17)
+    public static let subscribes = CommandTraits(rawValue: 1 << 18)
     /// Its channels are patterns.
-    public static let takesPatterns = CommandTraits(rawValue: 1 << 18)
+    public static let takesPatterns = CommandTraits(rawValue: 1 << 19)
 }

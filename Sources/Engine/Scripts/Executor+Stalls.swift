@@ -14,6 +14,7 @@ extension Executor {
     /// - Parameter sleeps: whether to sleep for a moment if there is nothing to do.
     func serveOthers(sleeps: Bool) {
         precondition(!isStalled, "a stalled worker must not wait")
+        publishFigures(of: call.hold.set)
         let stalled = exchange(&frame, with: RunFrame())
         let stalledCall = call.setAside()
 
@@ -74,7 +75,7 @@ extension Executor {
     func hindrance(for command: Command, _ arguments: Arguments, _ session: Session) -> Hindrance? {
         // This worker is stalled, but no script is slow at present.
         guard let first = adopted.slowScripts.first else { return .postponed }
-        if command.flags.contains(.allowBusy), command.keys.isEmpty {
+        if command.flags.contains(.allowBusy) || command.traits.contains(.runsBesideScripts), command.keys.isEmpty {
             let isQueued = session.transaction != nil && !command.flags.contains(.transactional)
             return isQueued ? .refused(first.busyText) : .runsUnlocked
         }

@@ -89,6 +89,18 @@ public final class LatencyHistogram: @unchecked Sendable {
         return 0
     }
 
+    /// The result of `count(upTo:)` for each of the ascending `bounds`, in one pass.
+    public func cumulativeCounts(upTo bounds: [Double]) -> [UInt64] {
+        var (index, seen) = (0, UInt64(0))
+        return bounds.map { bound in
+            while index < Self.stepCount, Self.upperBound(index) <= bound {
+                unsafe seen &+= counts[index]
+                index += 1
+            }
+            return seen
+        }
+    }
+
     /// The number of calls in the steps that end at or below `ticks`.
     public func count(upTo ticks: Double) -> UInt64 {
         var seen: UInt64 = 0

@@ -68,24 +68,3 @@ final class KeyObservers: @unchecked Sendable {
         if waits.note(key, database: database) { executor?.call.mustHandleWaits = true }
     }
 }
-
-/// The number of keys that clients watch or wait for.
-public struct ObserverCounts: Sendable {
-    public fileprivate(set) var watchedKeys = 0
-    public fileprivate(set) var awaitedKeys = 0
-    /// The number of awaited keys whose deletion also ends a wait.
-    public fileprivate(set) var keysAwaitedForDeletion = 0
-}
-
-extension Executor {
-    /// The counts of the locked partitions.
-    public var observerCounts: ObserverCounts {
-        var counts = ObserverCounts()
-        call.hold.set.forEach { partition in
-            counts.watchedKeys += core.observers[partition].watches.keyCount
-            counts.awaitedKeys += core.observers[partition].waits.keyCount
-            counts.keysAwaitedForDeletion += core.observers[partition].waits.deletionKeyCount
-        }
-        return counts
-    }
-}

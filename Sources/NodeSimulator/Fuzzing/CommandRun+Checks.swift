@@ -47,9 +47,10 @@ extension CommandRun {
         clients = []
         node.runThreads()
         for executor in node.executors { executor.removeEndedRegistrations() }
-        var counts: ObserverCounts?
+        var counts: PartitionFigures?
         withKeyspaces { keyspaces in
-            counts = node.executors[0].observerCounts
+            node.executors[0].publishFigures(of: node.core.partitions.all)
+            counts = node.core.figures.total
             for keyspace in keyspaces {
                 _ = keyspace.flushAll(lazily: false)
                 while keyspace.collectGarbage(budget: 1000) {}
@@ -58,7 +59,7 @@ extension CommandRun {
             node.core.forEachIdleWorkspace { while $0.collectReturnedBlocks(atMost: 1000) {} }
             for keyspace in keyspaces { while keyspace.collectReturnedBlocks(atMost: 1000) {} }
         }
-        guard let counts, counts.watchedKeys == 0, counts.awaitedKeys == 0 else {
+        guard let counts, counts.watchedKeyCount == 0, counts.awaitedKeyCount == 0 else {
             throw Failure(description: "keys are watched or awaited without clients")
         }
         let lostByteCount = usedBytes - emptyByteCount

@@ -127,6 +127,10 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         tickCount += 1
         if tickCount % 20 == 0, source != nil { noteContact() }
         state.handle(.tick, at: now)
+        if tickCount % 5 == 1 {
+            let figures = ClusterFigures(state)
+            port.figures.withLock { $0 = figures }
+        }
     }
 
     /// Records on the disk how current the data of this replica are, for an election after a restart.

@@ -31,12 +31,11 @@ struct ClientCensus {
     }
 
     private(set) var counts = Counts()
+    /// The largest buffers that were counted since `renewPeaks`, in bytes.
+    private(set) var (largestInput, largestOutput) = (0, 0)
     private var outdated: [Client] = []
     private var withBuffers: [Int64: Client] = [:]
     private var byUser: [[UInt8]: Set<Int64>] = [:]
-
-    var largestInput: Int { withBuffers.values.lazy.map(\.input.allocatedByteCount).max() ?? 0 }
-    var largestOutput: Int { withBuffers.values.lazy.map(\.outputMemoryByteCount).max() ?? 0 }
 
     var clientsWithBuffers: [Client] { Array(withBuffers.values) }
 
@@ -57,6 +56,17 @@ struct ClientCensus {
         outdated.removeAll(keepingCapacity: outdated.count <= 1024)
     }
 
+    /// Forgets the sizes of buffers that have shrunk or are gone.
+    mutating func renewPeaks() {
+        (largestInput, largestOutput) = (0, 0)
+        for client in withBuffers.values { notePeaks(of: client) }
+    }
+
+    private mutating func notePeaks(of client: Client) {
+        largestInput = max(largestInput, client.input.allocatedByteCount)
+        largestOutput = max(largestOutput, client.outputMemoryByteCount)
+    }
+
     private mutating func recount(_ client: Client) {
         let former = client.censusEntry
         var entry = Entry()
@@ -65,6 +75,7 @@ struct ClientCensus {
             (entry.isSubscriber, entry.isWatching) = (client.isSubscriber, !client.watches.isEmpty)
             entry.hasBuffers = client.input.allocatedByteCount + client.outputMemoryByteCount > 0
             entry.user = client.user?.name
+            notePeaks(of: client)
         }
         client.censusEntry = entry
         counts.add(former, times: -1)

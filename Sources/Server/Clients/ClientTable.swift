@@ -45,6 +45,8 @@ struct ClientTable {
         census.update()
     }
 
+    mutating func renewBufferPeaks() { census.renewPeaks() }
+
     // MARK: Topology
 
     /// The clients that get a notice when slots move, the oldest first.

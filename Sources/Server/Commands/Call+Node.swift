@@ -29,9 +29,12 @@ extension Call {
     /// Runs `part` on every worker, and then calls `write` to write the reply. With several workers, the reply is sent
     /// later, when all of them have answered.
     ///
-    /// - Parameter pausesTransaction: whether the next command of a transaction may depend on what `part` changes.
+    /// - Parameters:
+    ///   - pausesTransaction: whether the next command of a transaction may depend on what `part` changes.
+    ///   - isUrgent: whether stalled workers run `part`, too. It must not wait for a partition then.
     func askWorkers<Part: Sendable>(
         pausesTransaction: Bool = false,
+        isUrgent: Bool = false,
         _ part: @escaping @Sendable (Worker) -> Part,
         _ write: @escaping ([Part], ReplyBuffer) -> Void
     ) {
@@ -44,7 +47,7 @@ extension Call {
         // A script keeps its partitions locked while it waits for the reply. Other workers may be waiting for these
         // partitions, so a script sends `performWithoutKeys`, which a waiting worker still handles.
         let message: @Sendable (@escaping @Sendable (Executor) -> Void) -> Message = {
-            [isUrgent = executor.isInScript] in
+            [isUrgent = isUrgent || executor.isInScript] in
             isUrgent ? .performWithoutKeys($0) : .perform($0)
         }
         for other in 0..<node.workers.count where other != home {

@@ -52,10 +52,3 @@ enum HotKeysCommands {
         call.reply.ok()
     }
 }
-
-extension HotKeys.Report {
-    /// The fields for INFO.
-    var fields: [(name: String, value: String)] {
-        [("hotkeys_last_window_samples", "\(sampleCount)"), ("hotkeys_last_window_duration_ms", "\(milliseconds)")]
-    }
-}

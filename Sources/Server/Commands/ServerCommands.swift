@@ -146,7 +146,7 @@ enum ServerCommands {
         tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
         scope: .everything
     ) { call throws(CommandError) in
-        let memory = MemoryReport(call)
+        let memory = MemoryReport(call.executor)
         var findings: [String] = []
         if memory.used < 5 << 20 {
             return call.reply.verbatim("There is too little data here to judge by: less than 5 MB.\n")
@@ -180,6 +180,7 @@ enum ServerCommands {
     ) { call throws(CommandError) in
         apus_purge_allocator()
         for keyspace in call.keyspaces { _ = keyspace.releaseMemory(budget: .max, keepsSome: false) }
+        ProcessMemory.measure()  // INFO shows the effect at once.
         call.reply.ok()
     }
 
@@ -210,7 +211,7 @@ enum ServerCommands {
         tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
         scope: .everything
     ) { call throws(CommandError) in
-        let (memory, scripts) = (MemoryReport(call), call.node.core.scripts.totals)
+        let (memory, scripts) = (MemoryReport(call.executor), call.node.core.scripts.totals)
         let keys = call.keyspaces.reduce(0) { $0 + $1.totalCount }
         let numbers: [(String, Int)] = [
             ("peak.allocated", memory.peak), ("total.allocated", memory.used),

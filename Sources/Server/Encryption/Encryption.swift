@@ -91,21 +91,4 @@ final class Encryption: Sendable {
         guard let current = credentials.current else { preconditionFailure("TLS is used before it is configured") }
         return current.client ?? current.server
     }
-
-    // MARK: INFO
-
-    /// The section TLS of INFO, with the fields of Valkey 9.1.
-    func certificateFields(_ settings: TLSSettings) -> [(name: String, value: String)] {
-        let current = settings.isUsed ? credentials.current : nil
-        let now = Int(Clock.unixMilliseconds() / 1000)
-        func fields(_ role: String, _ certificate: Certificate?) -> [(name: String, value: String)] {
-            let seconds = max(0, (certificate?.expiry ?? 0) - now)
-            return [
-                ("tls_\(role)_cert_serial", certificate?.serial ?? "none"),
-                ("tls_\(role)_cert_expires_in_seconds", "\(seconds)"),
-            ]
-        }
-        return fields("server", current?.server.certificate) + fields("client", current?.client?.certificate)
-            + fields("ca", current?.authority)
-    }
 }

@@ -77,6 +77,7 @@ extension Worker {
         if executor.now / 1000 != housekeeping.lastSecond {
             housekeeping.lastSecond = executor.now / 1000
             closeIdleClients()
+            clients.renewBufferPeaks()
             if !replicaFeeds.isEmpty { checkReplicas() }
             confirmToPrimary()
             checkImports()

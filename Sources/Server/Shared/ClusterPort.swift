@@ -47,6 +47,8 @@ final class ClusterPort: Sendable {
     let mailbox: Mailbox<ClusterRequest>
     /// The cluster's thread sleeps in this poller, and a request wakes it.
     let poller: Poller
+    /// Renewed twice per second; nil before the first tick.
+    let figures = Mutex<ClusterFigures?>(nil)
     private let links = Atomic<Int>(0)
     private let unsent = Atomic<Int>(0)
     private let lagging = Atomic<Bool>(false)

@@ -1,4 +1,4 @@
-// The statistics that each worker contributes to INFO.
+// The statistics that each worker contributes to the metrics.
 
 internal import ApusCommands
 internal import ApusEngine
@@ -14,7 +14,7 @@ struct WorkerReport: Sendable {
     let largestOutput: Int
     let hits: Int64
     let misses: Int64
-    let changes: Int
+    let slowLogCount: Int
     let luaBytes: (scripts: Int, functions: Int)
     let statistics: CommandStatistics.Snapshot
     /// The latency histograms by `Command.index`; empty if the client has not asked for them.
@@ -35,7 +35,8 @@ struct WorkerReport: Sendable {
         (trackerCount, deadlineCount) = (executor.trackerCount, executor.deadlineCount)
         (localKeyCount, unfinishedExpiryCount) = (executor.localKeyCount, executor.unfinishedExpiryCount)
         processorTime = ProcessorTime(of: .thread)
-        (hits, misses, changes) = (executor.call.hitCount, executor.call.missCount, executor.call.changeCount)
+        (hits, misses) = (executor.call.hitCount, executor.call.missCount)
+        slowLogCount = executor.commandLog(.slow).count
         luaBytes = executor.luaBytes
         statistics = executor.statistics.snapshot
         histograms =

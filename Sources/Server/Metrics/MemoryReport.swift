@@ -1,11 +1,7 @@
 // Reports the memory usage of the process, with statistics of jemalloc, the kernel and the partitions.
 
-internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
-internal import ApusProtocol
-internal import CApusSystem
-internal import Glibc
 internal import Synchronization
 
 /// A snapshot of the memory usage in bytes.
@@ -37,33 +33,31 @@ struct MemoryReport {
     var notCountedForEviction: Int { backlog + slowReplicas + unwrittenChanges }
     var dataset: Int { max(0, used - overhead) }
 
-    /// - Parameter call: a call that has locked all partitions.
-    init(_ call: Call) {
-        let (keyspaces, budget) = (call.keyspaces, call.executor.core.memory)
-        apus_refresh_allocator_statistics()
+    /// Measures now.
+    ///
+    /// - Parameter executor: an executor that has locked all partitions.
+    init(_ executor: Executor) {
+        executor.publishFigures(of: executor.core.partitions.all)
+        self.init(executor.worker.node, keyspaces: executor.core.figures.total.memory, process: .measure())
+    }
+
+    init(_ node: Node, keyspaces: KeyspaceMemory, process: ProcessMemory) {
         // Partitions also map memory directly from the kernel, which is added to jemalloc's statistics here. The unused
         // part of this memory counts as resident. Gaps between used blocks also count as active.
-        var (mapped, unused, free) = (0, 0, 0)
-        func add(_ keyspace: Keyspace) {
-            mapped += keyspace.mappedBytes
-            unused += keyspace.unusedChunkBytes
-            free += keyspace.freeChunkBytes
-        }
-        keyspaces.forEach(add)
-        call.executor.core.forEachIdleWorkspace(add)
-        allocated = unsafe Int(apus_allocator_statistic("stats.allocated")) + mapped
-        active = unsafe Int(apus_allocator_statistic("stats.active")) + mapped + unused - free
-        allocatorResident = unsafe Int(apus_allocator_statistic("stats.resident")) + mapped + unused
-        keyspace = keyspaces.reduce(0) { $0 + $1.usedBytes }
-        tables = keyspaces.reduce(0) { $0 + $1.tableBytes }
-        clients = budget.clientBytes
-        startup = budget.baseBytes
-        (backlog, slowReplicas) = call.node.storage.changeLog.memory
-        unwrittenChanges = call.node.storage.appendOnlyFile.bufferedByteCount
-        busLinks = call.node.cluster?.unsentByteCount ?? 0
+        var all = keyspaces
+        node.core.forEachIdleWorkspace { all.add(KeyspaceMemory($0)) }
+        allocated = process.allocated + all.mappedBytes
+        active = process.active + all.mappedBytes + all.unusedChunkBytes - all.freeChunkBytes
+        allocatorResident = process.allocatorResident + all.mappedBytes + all.unusedChunkBytes
+        (keyspace, tables) = (keyspaces.usedBytes, keyspaces.tableBytes)
+        clients = node.core.memory.clientBytes
+        startup = node.core.memory.baseBytes
+        (backlog, slowReplicas) = node.storage.changeLog.memory
+        unwrittenChanges = node.storage.appendOnlyFile.bufferedByteCount
+        busLinks = node.cluster?.unsentByteCount ?? 0
         used = startup + keyspace + clients + backlog + slowReplicas + unwrittenChanges
-        resident = SystemMemory.residentByteCount
-        peak = call.node.peakMemory.max(used, ordering: .relaxed).newValue
+        resident = process.resident
+        peak = node.peakMemory.max(used, ordering: .relaxed).newValue
         system = SystemMemory.physicalByteCount
     }
 }

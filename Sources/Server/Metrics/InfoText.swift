@@ -1,0 +1,45 @@
+// Writes metrics in the format of INFO: a heading for each section, and a line `name:value` for each field.
+
+internal import ApusProtocol
+
+struct InfoText {
+    private let text = ReplyBuffer()
+
+    init(_ sections: [MetricSection], of reading: NodeReading) {
+        for section in sections {
+            text.append(text.isEmpty ? "# " as StaticString : "\r\n# ")
+            text.append(section.title)
+            text.append("\r\n")
+            for metric in section.metrics { write(metric, of: reading) }
+        }
+    }
+
+    func write(to reply: ReplyBuffer) {
+        reply.verbatim(text.unsent, format: Array("txt".utf8))
+        extendLifetime(text)
+    }
+
+    private func write(_ metric: Metric, of reading: NodeReading) {
+        guard let field = metric.field else { return }
+        switch metric.source {
+        case .single(let read): write(field, read(reading))
+        case .samples(let read):
+            for sample in read(reading) { write(field, suffix: metric.isPrefix ? sample.labels[0] : nil, sample.value) }
+        }
+    }
+
+    private func write(_ field: StaticString, suffix: String? = nil, _ value: MetricValue?) {
+        guard let value else { return }
+        text.append(field)
+        if let suffix { text.append(suffix) }
+        text.append(byte: UInt8(ascii: ":"))
+        switch value {
+        case .integer(let number): withIntegerText(number) { text.append($0) }
+        case .decimal(let number, let places): text.append(decimal(number, places))
+        case .state(let word, _): text.append(word)
+        case .text(let words): text.append(words.inOneLine)
+        case .distribution: assertionFailure("INFO has no form for \(field)")
+        }
+        text.append("\r\n")
+    }
+}

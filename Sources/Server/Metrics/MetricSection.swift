@@ -1,0 +1,46 @@
+// The sections of INFO, which together contain all metrics.
+
+package struct MetricSection: Sendable {
+    /// The parts of a `NodeReading` that must be gathered before it is read.
+    struct Needs: OptionSet, Sendable {
+        let rawValue: UInt8
+
+        static let partitions = Needs(rawValue: 1 << 0)
+        static let workers = Needs(rawValue: 1 << 1)
+        static let histograms: Needs = [Needs(rawValue: 1 << 2), .workers]
+    }
+
+    @resultBuilder
+    enum Builder {
+        static func buildBlock(_ metrics: Metric...) -> [Metric] { metrics }
+    }
+
+    package let title: String
+    /// Whether INFO without arguments shows the section.
+    package let isDefault: Bool
+    package let metrics: [Metric]
+    let needs: Needs
+    private let name: String
+
+    /// In the order of INFO.
+    package static let all: [MetricSection] = [
+        Metric.server, Metric.tls, Metric.clients, Metric.memory, Metric.persistence, Metric.stats, Metric.replication,
+        Metric.cpu, Metric.modules, Metric.commands, Metric.errors, Metric.latencies, Metric.cluster, Metric.hotKeys,
+        Metric.keyspace,
+    ]
+    private static let defaults = all.filter(\.isDefault)
+
+    init(_ title: String, isDefault: Bool = true, needs: Needs = [], @Builder metrics: () -> [Metric]) {
+        (self.title, self.isDefault, self.needs, self.metrics) = (title, isDefault, needs, metrics())
+        name = title.lowercased()
+    }
+
+    /// Returns the sections that these lowercase names select. `all`, `everything` and `default` select several, and no
+    /// name means `default`.
+    static func selected(by names: [String]) -> [MetricSection] {
+        if names.isEmpty { return defaults }
+        if names.contains("all") || names.contains("everything") { return all }
+        let wantsDefault = names.contains("default")
+        return all.filter { wantsDefault && $0.isDefault || names.contains($0.name) }
+    }
+}

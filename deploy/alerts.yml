@@ -1,0 +1,138 @@
+# Rules for Prometheus. They expect a scrape job with the name "apus". docs/operations.md explains how to load them.
+groups:
+  - name: apus-availability
+    rules:
+      - alert: ApusDown
+        expr: up{job="apus"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer scrapes. Check its process and its log."
+      - alert: ApusRestarting
+        expr: resets(redis_uptime_in_seconds{job="apus"}[30m]) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} restarts again and again. Read its log."
+      - alert: ApusSlowScript
+        expr: apus_slow_script_running{job="apus"} == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "A script blocks keys of {{ $labels.instance }}. Send SCRIPT KILL or FUNCTION KILL."
+      - alert: ApusSlowCommands
+        # More than 1 % of the calls take over 16 ms.
+        expr: >-
+          sum without (cmd, le) (rate(redis_commands_latencies_usec_bucket{job="apus", le=~"16384(.0)?"}[5m]))
+          / sum without (cmd) (rate(redis_commands_latencies_usec_count{job="apus"}[5m])) < 0.99
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Many commands of {{ $labels.instance }} are slow. Read SLOWLOG GET."
+      - alert: ApusNearClientLimit
+        expr: redis_connected_clients{job="apus"} / redis_max_clients > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} will soon refuse clients. Raise maxclients and the limit of open files."
+      - alert: ApusRejectsConnections
+        expr: increase(redis_rejected_connections_total{job="apus"}[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections. Check maxclients and the limit of open files."
+      - alert: ApusCertificateExpires
+        expr: apus_tls_certificate_expiry_seconds{job="apus"} - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} certificate of {{ $labels.instance }} expires within 14 days. Renew it."
+
+  - name: apus-data
+    rules:
+      - alert: ApusNearMemoryLimit
+        # A cache that evicts keys is full by design.
+        expr: >-
+          (redis_memory_used_bytes{job="apus"} - redis_mem_not_counted_for_eviction_bytes) / (redis_memory_max_bytes > 0) > 0.9
+          and on (job, instance) redis_instance_info{maxmemory_policy="noeviction"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} will soon refuse writes. Raise maxmemory, or add a shard."
+      - alert: ApusCannotSave
+        expr: >-
+          redis_rdb_last_bgsave_status{job="apus"} == 0 or redis_aof_last_write_status{job="apus"} == 0
+          or redis_aof_last_bgrewrite_status{job="apus"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its files. Check its disk and its log."
+
+  - name: apus-replication
+    rules:
+      - alert: ApusReplicaDisconnected
+        expr: redis_master_link_up{job="apus"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} gets no changes from {{ $labels.master_host }}. Read the logs of both."
+      - alert: ApusReplicaDiverged
+        expr: apus_replica_diverged{job="apus"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} could not apply a change of its primary. Read its log."
+      - alert: ApusReplicaLags
+        expr: >-
+          apus_replica_lag_bytes{job="apus", slave_state="online"} > 64 * 1024 * 1024
+          or redis_connected_slave_lag_seconds{job="apus", slave_state="online"} > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replica {{ $labels.slave_ip }} is far behind {{ $labels.instance }}. Check its load and network."
+      - alert: ApusRepeatedFullSynchronizations
+        expr: increase(redis_replica_resyncs_full{job="apus"}[1h]) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sends all its data again and again. Raise repl-backlog-size."
+      - alert: ApusQuorumMissing
+        expr: >-
+          redis_connected_slaves{job="apus"} < apus_replica_write_quorum
+          unless on (job, instance) (redis_slave_info or apus_cluster_slots_owned == 0)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has too few replicas to confirm writes. Start or add a replica."
+
+  - name: apus-cluster
+    rules:
+      - alert: ApusClusterDown
+        expr: redis_cluster_state{job="apus"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} sees its cluster as down. Run apus cluster check."
+      - alert: ApusClusterNodeFailed
+        expr: max without (instance) (redis_cluster_nodes_fail{job="apus"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of the cluster has failed. Run apus cluster check."
+      - alert: ApusShardWithoutReplica
+        expr: redis_connected_slaves{job="apus"} == 0 and apus_cluster_slots_owned > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "No replica can replace {{ $labels.instance }}. Add one with apus cluster add."
+      - alert: ApusSlotMigrationFailed
+        expr: delta(apus_slot_migrations{job="apus", direction="export", state="failed"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not move slots. CLUSTER GETSLOTMIGRATIONS gives the reason."
+
+  # redis_exporter abbreviates the units in these names, which promtool rejects. Its dashboards need them.
+  - name: apus-names-of-redis-exporter
+    rules:
+      - {record: redis_rdb_last_bgsave_duration_sec, expr: redis_rdb_last_bgsave_duration_seconds}
+      - {record: redis_rdb_current_bgsave_duration_sec, expr: redis_rdb_current_bgsave_duration_seconds}
+      - {record: redis_aof_last_rewrite_duration_sec, expr: redis_aof_last_rewrite_duration_seconds}
+      - {record: redis_aof_current_rewrite_duration_sec, expr: redis_aof_current_rewrite_duration_seconds}
+      - {record: redis_eviction_exceeded_time_ms_total, expr: redis_eviction_exceeded_time_seconds_total * 1000}
+      - {record: redis_current_eviction_exceeded_time_ms, expr: redis_current_eviction_exceeded_time_seconds * 1000}
