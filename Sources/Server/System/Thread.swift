@@ -1,10 +1,13 @@
 // Starts threads of the operating system.
 
 internal import CApusSystem
-package import Glibc
+internal import Glibc
 
 /// The threads of a node are started by its `Lifecycle`.
 package enum Thread {
+    /// A `pthread_t`. The compiler attributes that name to any C module that declares it, so it cannot be shared.
+    package typealias Handle = UInt
+
     private final class Start {
         private let name: String
         private var body: (() -> Void)?
@@ -33,7 +36,7 @@ package enum Thread {
         _ name: String,
         _ body: @escaping @Sendable () -> Void,
         last: @escaping @Sendable () -> Void
-    ) -> pthread_t? {
+    ) -> Handle? {
         var attributes = pthread_attr_t()
         unsafe pthread_attr_init(&attributes)
         defer { unsafe pthread_attr_destroy(&attributes) }
