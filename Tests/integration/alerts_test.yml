@@ -1,0 +1,222 @@
+# Unit tests of deploy/alerts.yml for `promtool test rules`. In each test, the node "bad" raises the alert, and the other
+# nodes come close to it. Samples are one minute apart.
+rule_files: [../../deploy/alerts.yml]
+tests:
+  - name: ApusDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="apus", instance="bad"}', values: 0x5}
+      - {series: 'up{job="apus", instance="good"}', values: 1 1 1 1 1 0}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusDown", alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
+  - name: ApusRestarting
+    interval: 1m
+    input_series:
+      - {series: 'redis_uptime_in_seconds{job="apus", instance="bad"}', values: 60 1 60 1 60 1 60 120}
+      - {series: 'redis_uptime_in_seconds{job="apus", instance="good"}', values: 60 1 60+60x5}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusRestarting", alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusSlowScript
+    interval: 1m
+    input_series:
+      - {series: 'apus_slow_script_running{job="apus", instance="bad"}', values: 0 1 1}
+      - {series: 'apus_slow_script_running{job="apus", instance="good"}', values: 1 1 0}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusSlowScript", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
+  - name: ApusSlowCommands
+    interval: 1m
+    input_series:
+      - {series: 'redis_commands_latencies_usec_bucket{job="apus", instance="bad", cmd="get", le="16384"}', values: 0+980x20}
+      - {series: 'redis_commands_latencies_usec_count{job="apus", instance="bad", cmd="get"}', values: 0+1000x20}
+      - {series: 'redis_commands_latencies_usec_bucket{job="apus", instance="good", cmd="get", le="16384"}', values: 0+995x20}
+      - {series: 'redis_commands_latencies_usec_count{job="apus", instance="good", cmd="get"}', values: 0+1000x20}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusSlowCommands", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusNearClientLimit
+    interval: 1m
+    input_series:
+      - {series: 'redis_connected_clients{job="apus", instance="bad"}', values: 95x6}
+      - {series: 'redis_max_clients{job="apus", instance="bad"}', values: 100x6}
+      - {series: 'redis_connected_clients{job="apus", instance="good"}', values: 85x6}
+      - {series: 'redis_max_clients{job="apus", instance="good"}', values: 100x6}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusNearClientLimit", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusRejectsConnections
+    interval: 1m
+    input_series:
+      - {series: 'redis_rejected_connections_total{job="apus", instance="bad"}', values: 0 0 0 2 2}
+      - {series: 'redis_rejected_connections_total{job="apus", instance="good"}', values: 7x4}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusRejectsConnections", alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusCertificateExpires
+    interval: 1m
+    input_series:
+      - {series: 'apus_tls_certificate_expiry_seconds{job="apus", instance="bad", role="server"}', values: 1000000x1}
+      - {series: 'apus_tls_certificate_expiry_seconds{job="apus", instance="good", role="server"}', values: 1300000x1}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusCertificateExpires", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{job="apus", instance="bad", role="server", severity="warning"}', value: 1}]
+
+  - name: ApusNearMemoryLimit
+    interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_bytes{job="apus", instance="bad"}', values: 95x6}
+      - {series: 'redis_mem_not_counted_for_eviction_bytes{job="apus", instance="bad"}', values: 0x6}
+      - {series: 'redis_memory_max_bytes{job="apus", instance="bad"}', values: 100x6}
+      - {series: 'redis_instance_info{job="apus", instance="bad", maxmemory_policy="noeviction"}', values: 1x6}
+      - {series: 'redis_memory_used_bytes{job="apus", instance="cache"}', values: 95x6}
+      - {series: 'redis_mem_not_counted_for_eviction_bytes{job="apus", instance="cache"}', values: 0x6}
+      - {series: 'redis_memory_max_bytes{job="apus", instance="cache"}', values: 100x6}
+      - {series: 'redis_instance_info{job="apus", instance="cache", maxmemory_policy="allkeys-lru"}', values: 1x6}
+      - {series: 'redis_memory_used_bytes{job="apus", instance="unlimited"}', values: 95x6}
+      - {series: 'redis_mem_not_counted_for_eviction_bytes{job="apus", instance="unlimited"}', values: 0x6}
+      - {series: 'redis_memory_max_bytes{job="apus", instance="unlimited"}', values: 0x6}
+      - {series: 'redis_instance_info{job="apus", instance="unlimited", maxmemory_policy="noeviction"}', values: 1x6}
+      - {series: 'redis_memory_used_bytes{job="apus", instance="backlog"}', values: 95x6}
+      - {series: 'redis_mem_not_counted_for_eviction_bytes{job="apus", instance="backlog"}', values: 20x6}
+      - {series: 'redis_memory_max_bytes{job="apus", instance="backlog"}', values: 100x6}
+      - {series: 'redis_instance_info{job="apus", instance="backlog", maxmemory_policy="noeviction"}', values: 1x6}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusNearMemoryLimit", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusCannotSave
+    interval: 1m
+    input_series:
+      - {series: 'redis_rdb_last_bgsave_status{job="apus", instance="bad"}', values: 1x2}
+      - {series: 'redis_aof_last_write_status{job="apus", instance="bad"}', values: 0x2}
+      - {series: 'redis_rdb_last_bgsave_status{job="apus", instance="good"}', values: 0 0 1}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusCannotSave", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
+  - name: ApusReplicaDisconnected
+    interval: 1m
+    input_series:
+      - {series: 'redis_master_link_up{job="apus", instance="bad"}', values: 0x6}
+      - {series: 'redis_master_link_up{job="apus", instance="good"}', values: 1 1 1 0 0 0 0}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusReplicaDisconnected", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusReplicaDiverged
+    interval: 1m
+    input_series:
+      - {series: 'apus_replica_diverged{job="apus", instance="bad"}', values: 1x2}
+      - {series: 'apus_replica_diverged{job="apus", instance="good"}', values: 0x2}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusReplicaDiverged", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
+  - name: ApusReplicaLags
+    interval: 1m
+    input_series:
+      - {series: 'apus_replica_lag_bytes{job="apus", instance="bad", slave_state="online"}', values: 70000000x3}
+      - {series: 'redis_connected_slave_lag_seconds{job="apus", instance="good", slave_state="online"}', values: 1x3}
+      - {series: 'apus_replica_lag_bytes{job="apus", instance="loading", slave_state="send_bulk"}', values: 70000000x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusReplicaLags", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", slave_state="online", severity="warning"}', value: 1}]
+
+  - name: ApusRepeatedFullSynchronizations
+    interval: 1m
+    input_series:
+      - {series: 'redis_replica_resyncs_full{job="apus", instance="bad"}', values: 0+1x10}
+      - {series: 'redis_replica_resyncs_full{job="apus", instance="good"}', values: 0 2x9}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusRepeatedFullSynchronizations", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusQuorumMissing
+    interval: 1m
+    input_series:
+      - {series: 'redis_connected_slaves{job="apus", instance="bad"}', values: 0x2}
+      - {series: 'apus_replica_write_quorum{job="apus", instance="bad"}', values: 1x2}
+      - {series: 'redis_connected_slaves{job="apus", instance="good"}', values: 1x2}
+      - {series: 'apus_replica_write_quorum{job="apus", instance="good"}', values: 1x2}
+      - {series: 'redis_connected_slaves{job="apus", instance="replica"}', values: 0x2}
+      - {series: 'apus_replica_write_quorum{job="apus", instance="replica"}', values: 1x2}
+      - {series: 'redis_slave_info{job="apus", instance="replica"}', values: 1x2}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusQuorumMissing", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
+  - name: ApusClusterDown
+    interval: 1m
+    input_series:
+      - {series: 'redis_cluster_state{job="apus", instance="bad"}', values: 1 0 0}
+      - {series: 'redis_cluster_state{job="apus", instance="good"}', values: 1 1 0}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusClusterDown", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
+  - name: ApusClusterNodeFailed
+    interval: 1m
+    input_series:
+      - {series: 'redis_cluster_nodes_fail{job="apus", instance="first"}', values: 1x6}
+      - {series: 'redis_cluster_nodes_fail{job="apus", instance="second"}', values: 1x6}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusClusterNodeFailed", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{job="apus", severity="warning"}', value: 1}]
+
+  - name: ApusShardWithoutReplica
+    interval: 1m
+    input_series:
+      - {series: 'redis_connected_slaves{job="apus", instance="bad"}', values: 0x11}
+      - {series: 'apus_cluster_slots_owned{job="apus", instance="bad"}', values: 100x11}
+      - {series: 'redis_connected_slaves{job="apus", instance="good"}', values: 1x11}
+      - {series: 'apus_cluster_slots_owned{job="apus", instance="good"}', values: 100x11}
+      - {series: 'redis_connected_slaves{job="apus", instance="replica"}', values: 0x11}
+      - {series: 'apus_cluster_slots_owned{job="apus", instance="replica"}', values: 0x11}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusShardWithoutReplica", alertstate="firing"})
+        eval_time: 11m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusSlotMigrationFailed
+    interval: 1m
+    input_series:
+      - {series: 'apus_slot_migrations{job="apus", instance="bad", direction="export", state="failed"}', values: 0 0 1 1}
+      - {series: 'apus_slot_migrations{job="apus", instance="good", direction="export", state="failed"}', values: 2x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusSlotMigrationFailed", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", direction="export", state="failed", severity="warning"}', value: 1}]
+
+  - name: the names of redis_exporter
+    interval: 1m
+    input_series:
+      - {series: redis_rdb_last_bgsave_duration_seconds, values: 3x1}
+      - {series: redis_eviction_exceeded_time_seconds_total, values: 1.5x1}
+    promql_expr_test:
+      - expr: redis_rdb_last_bgsave_duration_sec + redis_eviction_exceeded_time_ms_total
+        eval_time: 1m
+        exp_samples: [{labels: '{}', value: 1503}]
