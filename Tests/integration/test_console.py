@@ -310,3 +310,12 @@ def test_the_map_of_200_nodes_is_readable(pair, browser):
     assert "seen by 199 nodes" in entry
     browser.type("[type=search]", "failed")
     wait_for_value(["10.0.1.44:6379"], lambda: browser.texts(".nodes .member"))
+
+
+def test_the_map_shows_members_that_run_redis(start, browser):
+    nodes = [start_with_web(start, cluster=True), start("redis", cluster=True)]
+    join(nodes)
+    open_map(browser, nodes)
+    browser.click(".map a.node", name(nodes[1]))
+    browser.wait_for(".remark", "Redis 7")
+    browser.wait_for(".chart:has(.line)", "Latency")

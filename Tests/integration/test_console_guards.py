@@ -142,3 +142,24 @@ def test_only_the_last_plan_of_a_session_is_applied_and_only_once(web):
 )
 def test_a_malformed_call_is_refused(web, fields):
     assert web.log_in().attempt("run", **fields).status == 400
+
+
+def test_a_deeply_nested_reply_is_refused(web):
+    session, script = web.log_in(), "local t = {} for _ = 1, ARGV[1] do t = {t} end return t"
+    assert str(session.run("EVAL", script, "0", "100")) == "[" * 101 + "]" * 101
+    assert session.attempt("run", commands=[["EVAL", script, "0", "900"]]).status == 502
+    assert web.request("POST", "/api/login", "[" * 500_000, {"Content-Type": "application/json"}).status == 400
+
+
+def test_a_failed_member_gets_no_password(start):
+    first, second, third = nodes = [start_with_web(start, cluster=True) for _ in range(3)]
+    join(nodes)
+    gone = third.id
+    third.kill()
+    wait_for(lambda: "fail" in first.flags(gone), 30)
+    with socket.create_server(third.address) as heir:
+        members = first.web.log_in().call("overview", cursors={})["members"]
+        heir.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            heir.accept()
+    assert members[gone]["failure"].endswith("has failed.") and "failure" not in members[second.id]

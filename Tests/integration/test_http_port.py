@@ -14,7 +14,7 @@ import pytest
 from certificates import Authority
 from networks import Network
 from nodes import ROOT
-from web import start_with_web
+from web import basic, start_with_web
 from wire import wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
@@ -85,6 +85,23 @@ def test_a_stuck_worker_is_not_healthy(start):
     with node.wire() as wire:
         wire.send(b"DEBUG SLEEP 60\r\n")
         wait_for_value(503, lambda: status(node, "/healthz"), every=0.2)
+
+
+def test_metrics_are_read_as_a_user(start):
+    users = ["--user", "scraper", "on", ">one", "+metrics", "--user", "other", "on", ">two", "+get"]
+    node = start_with_web(start, "--requirepass", "secret", *users)
+    anonymous = node.web.get("/metrics")
+    assert anonymous.status == 401 and anonymous.headers["WWW-Authenticate"].startswith("Basic ")
+    visitor = replace(node.web, source="127.0.0.9")
+    logins = [basic("scraper", "wrong"), basic("other", "two"), "Basic ???", "Bearer one"]
+    assert [visitor.get("/metrics", Authorization=login).status for login in logins] == [401, 403, 401, 401]
+
+    log = node.client(password="secret").acl_log()
+    assert [(entry["reason"], entry["username"]) for entry in log] == [("command", "other"), ("auth", "scraper")]
+    assert all(entry["client-info"]["addr"].startswith("127.0.0.9:") for entry in log)
+    answer = visitor.get("/metrics", Authorization=basic("scraper", "one"))
+    assert answer.headers["Content-Type"].startswith("text/plain; version=0.0.4")
+    assert "\nredis_connected_clients " in answer.text
 
 
 def test_the_port_works_beside_only_a_unix_socket(start, tmp_path_factory):

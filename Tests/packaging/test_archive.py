@@ -68,6 +68,15 @@ def test_it_keeps_keys_through_a_restart(system, unpacked, engine, network):
     assert host.cli("MGET", "saved", "unsaved").split() == ["1", "2"]
 
 
+def test_it_carries_the_library_of_the_http_port(system, engine, network):
+    host = network.add_host()
+    wait_for(engine.start(system, host, "server", "--http-port", "8080").is_ready, what="the start")
+
+    page = run("nsenter", f"--net={host.namespace}", "busybox", "wget", "-Y", "off", "-qO-", "http://127.0.0.1:8080/")
+
+    assert "<title>Apus</title>" in page
+
+
 def test_its_openssl_serves_tls(system, engine, network):
     key, certificate = system.root / "etc/key.pem", system.root / "etc/certificate.pem"
     run(
