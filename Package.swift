@@ -20,6 +20,12 @@ let compactLinking =
     ["-use-ld=lld"]
     + ["-zpack-relative-relocs", "-znostart-stop-gc", "--icf=safe", "--no-export-dynamic"].flatMap { ["-Xlinker", $0] }
 
+/// Links Swift's libraries statically. FoundationEssentials, which reads and writes JSON, does not name those it needs.
+let staticLinking = [
+    "-static-stdlib", "-l_FoundationCollections", "-l_FoundationCShims", "-lswift_StringProcessing",
+    "-lswift_RegexParser",
+]
+
 /// Optimizes a target in debug builds, too, but keeps all checks. Many unit tests simulate whole clusters.
 let fastInTests: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
@@ -105,7 +111,7 @@ let package = Package(
             path: "Sources/apus",
             swiftSettings: rules,
             // With Swift's libraries in the executable, an empty server needs less memory, and no toolchain.
-            linkerSettings: [.unsafeFlags(["-static-stdlib"] + compactLinking, .when(configuration: .release))]
+            linkerSettings: [.unsafeFlags(staticLinking + compactLinking, .when(configuration: .release))]
         ),
         .executableTarget(
             name: "apus-simulate",
