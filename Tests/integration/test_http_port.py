@@ -1,6 +1,7 @@
 """The HTTP port: its probes, /metrics, TLS and limits. docs/security.md states the rules."""
 
 import contextlib
+import http.client
 import pathlib
 import socket
 import subprocess
@@ -144,6 +145,20 @@ def test_large_requests_and_replies_are_refused(node):
     node.call("SETRANGE", "large", 9 << 20, "x")
     answer = node.web.log_in().attempt("run", commands=[["GET", "large"]])
     assert answer.status == 502 and "larger than 8 MiB" in answer.text
+
+
+def test_a_response_that_is_read_slowly_evicts_no_key(start):
+    node = start_with_web(start, "--maxmemory-policy", "allkeys-random")
+    node.call("SETRANGE", "large", 7 << 20, "x")  # JSON needs six bytes for each zero.
+    node.call("CONFIG", "SET", "maxmemory", node.client().info("memory")["used_memory"] + (20 << 20))
+    headers = node.web.log_in().headers | {"Content-Type": "application/json"}
+    with contextlib.closing(http.client.HTTPConnection(node.web.host, node.web.port, timeout=30)) as connection:
+        connection.request("POST", "/api/run", '{"commands": [["GET", "large"]]}', headers)
+        response = connection.getresponse()
+        assert response.length > 40 << 20
+        time.sleep(3)  # The node measures its heap each second, and believes the second measurement.
+        assert node.call("SET", "small", 1) == "OK"
+        assert node.call("DBSIZE") == 2
 
 
 def test_slow_requests_hold_up_nobody_and_are_ended(node):

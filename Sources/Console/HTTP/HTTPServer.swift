@@ -2,6 +2,7 @@
 
 internal import ApusServer
 internal import Glibc
+internal import Synchronization
 
 /// Decides what the requests mean.
 protocol HTTPService: Sendable {
@@ -85,6 +86,7 @@ final class HTTPServer: @unchecked Sendable {
                 tick(at: now)
             }
             hasWork = daemon.run()
+            node.isServingVisitors.store(links.values.contains { $0.phase != .receiving }, ordering: .relaxed)
             for tunnel in tunnels where tunnel.step(&buffer) { hasWork = true }
             tunnels.removeAll(where: \.hasEnded)
         }

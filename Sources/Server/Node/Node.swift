@@ -5,7 +5,7 @@ package import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
-internal import Synchronization
+package import Synchronization
 
 /// The objects that exist once per node.
 ///
@@ -44,6 +44,8 @@ package final class Node: @unchecked Sendable {
     let usersFileLock = Mutex(())
     /// The worker of each accepted client, by the client's id.
     let clientWorkers = Mutex<[Int64: Int]>([:])
+    /// Whether the HTTP port holds replies. They are freed in a moment, so they must evict no key.
+    package let isServingVisitors = Atomic<Bool>(false)
     let hasWarnedOfOpenBus = Atomic<Bool>(false)
     /// Whether the host has asked for a shutdown.
     let isShutdownRequested = Atomic<Bool>(false)

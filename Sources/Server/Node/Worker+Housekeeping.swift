@@ -183,7 +183,8 @@ extension Worker {
         node.storage.keyByteCount.store(keys, ordering: .relaxed)
         // The buffers of a loading are freed before keys may be evicted again.
         guard !node.storage.isLoading, !node.storage.isStaging else { return }
-        if queuedByteCount < 1 << 20, let heap = node.host.heapByteCount {
+        let isQuiet = queuedByteCount < 1 << 20 && !node.isServingVisitors.load(ordering: .relaxed)
+        if isQuiet, let heap = node.host.heapByteCount {
             core.memory.noteBase(max(0, heap - counted))
         }
         if core.memory.room >= 0 { core.memory.noteExceeded(false, at: Clock.monotonicNanoseconds()) }
