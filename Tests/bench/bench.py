@@ -51,6 +51,7 @@ PARTS = {
     "rebalance": lambda *setting: Rebalancing(*setting).rebalance(),
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),
+    "info": lambda *setting: CPU(*setting).info(),
     "start": lambda *setting: CPU(*setting).start_up(),
     "instructions": lambda *setting: CPU(*setting).instructions(),
 }

@@ -151,6 +151,22 @@ class CPU(Benchmark):
         self.report.compared("Bytes per element, by used_memory", "values", counted, ".1f")
         self.report.compared("Bytes per element, by resident memory", "values", resident, ".1f")
 
+    def info(self):
+        rounds, requests, keys = (5, 2000, 10_000) if self.quick else (15, 4000, 10_000)
+        nodes, medians = self.start_all(self.servers), {}
+        try:
+            for node in nodes.values():
+                load.fill(node.port, keys, b"xxx")
+            for call in ["INFO", "INFO everything", "INFO memory", "INFO replication", "INFO keyspace"]:
+                found = {server: [] for server in nodes}
+                for _ in range(rounds):
+                    for server, node in nodes.items():
+                        found[server].append(measure_once(node, call.split(), requests, keys, pipeline=1).cpu)
+                medians[call] = {server: statistics.median(values) for server, values in found.items()}
+        finally:
+            end(nodes.values())
+        self.report.compared("Server CPU per INFO, no pipeline, 50 clients, µs", "call", medians, ".1f")
+
     def start_up(self):
         """Measures the time from the start of the process to the first PONG."""
         found = {}
