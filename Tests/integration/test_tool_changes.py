@@ -196,3 +196,17 @@ def test_rebalancing_by_load_names_a_slot_that_scripts_keep_busy(start, workers)
 
     assert remarks[1].startswith(f"Slot 3300 on {address(nodes[0])} alone has 200 %")
     wait_for(lambda: nodes[0].call("CONFIG", "GET", "cluster-slot-stats-enabled")[1] == b"no")
+
+
+@pytest.mark.parametrize("kind", ["apus", "valkey", "redis8"])
+def test_a_new_primary_gets_the_functions_with_its_slots(start, kind):
+    (old,), new = form(start, 1, kind=kind), start(kind, cluster=True)
+    old.call("FUNCTION", "LOAD", "#!lua name=deep\nredis.register_function('answer', function() return 42 end)")
+    run("add", new, "--node", old, "--yes")
+    assert "library" not in run("check", old, code=3).stdout
+
+    run("rebalance", old, "--yes")
+
+    assert new.call("FCALL", "answer", 1, "a") == 42
+    new.call("FUNCTION", "FLUSH")
+    assert f"missing on {address(new)}" in run("check", old, code=3).stdout

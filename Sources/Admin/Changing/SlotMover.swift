@@ -1,6 +1,7 @@
 // Moves slots in batches, atomically where both nodes can. The owners are looked up again before each batch.
 
 internal import ApusCluster
+internal import ApusProtocol
 
 struct SlotMover {
     private let cluster: RemoteCluster
@@ -20,7 +21,7 @@ struct SlotMover {
 
     mutating func move(_ slots: SlotSet, to id: NodeID) throws {
         let doneBefore = done
-        var failureCount = 0
+        var (failureCount, hasLibraries) = (0, false)
         while true {
             let survey = try cluster.survey()
             guard let target = survey[id], target.isPrimary else {
@@ -32,6 +33,7 @@ struct SlotMover {
             guard let source = survey.owners.first(where: { $0.line.slots.overlaps(left) }) else {
                 throw AdminError("No node owns \(left.summary). Run `apus cluster check --fix`.")
             }
+            if !exchange(&hasLibraries, with: true) { try copyLibraries(from: source, to: target) }
             let keysPerSlot = max(1, source.info.keyCount / source.line.slots.count)
             let count = max(1, min(Self.batchLimits.slots, Self.batchLimits.keys / keysPerSlot))
             let batch = SlotSet(source.line.slots.intersection(left).prefix(count))
@@ -47,6 +49,25 @@ struct SlotMover {
             } else if failureCount == 3 {
                 throw AdminError("The slots have stayed on \(source.address), which says: \(failure)")
             }
+        }
+    }
+
+    /// Gives the target the libraries that it lacks, so that FCALL works in the slots that it gets.
+    private func copyLibraries(from source: Survey.Node, to target: Survey.Node) throws {
+        func libraries(of node: Survey.Node) throws -> [String: [UInt8]] {
+            let connection = try cluster.connection(to: node)
+            let reply = try connection.pipeline([Libraries.request])[0]
+            guard reply.error?.hasPrefix("ERR unknown command") != true else { return [:] }
+            return Libraries.sources(in: try connection.checked(reply, of: Libraries.request))
+        }
+        do {
+            let (wanted, present) = (try libraries(of: source), try libraries(of: target))
+            for (name, code) in wanted.sorted(by: { $0.key < $1.key }) where present[name] == nil {
+                try cluster.connection(to: target).call("FUNCTION", "LOAD", code)
+                reporter.note("Copied the function library \(name) to \(target.address).")
+            }
+        } catch let error as AdminError where error.cause == .access {
+            reporter.note("No function library is copied to \(target.address). \(error)")
         }
     }
 

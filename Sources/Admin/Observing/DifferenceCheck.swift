@@ -1,5 +1,6 @@
-// Finds settings and users that differ between nodes. After a failover, such a difference changes what clients get.
+// Finds settings, users and functions that differ between nodes, so that a failover or a move changes what clients get.
 
+internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusProtocol
 
@@ -24,6 +25,12 @@ struct DifferenceCheck {
     var findings: [Finding] {
         compare("settings", ["CONFIG", "GET", "*"], { $0.fields.mapValues(\.text) }, settingFindings)
             + compare("users", ["ACL", "LIST"], Self.users, userFindings)
+            + (haveFunctions ? compare("functions", Libraries.request, Self.libraries, libraryFindings) : [])
+    }
+
+    /// Functions came with version 7 of Redis.
+    private var haveFunctions: Bool {
+        nodes.allSatisfy { Int($0.info["redis_version"].prefix { $0 != "." }) ?? 0 >= 7 }
     }
 
     private func compare(
@@ -80,6 +87,23 @@ struct DifferenceCheck {
                 remedy: "Run `apus cluster call ACL SETUSER \(name) reset RULES…`, and then ACL SAVE or CONFIG REWRITE."
             )
         }
+    }
+
+    /// A replica has the libraries of its primary, and a new primary gets them with its first slots.
+    private func libraryFindings(_ values: Values) -> [Finding] {
+        Self.differences(values.filter { !$0.node.line.slots.isEmpty }).map { name, groups in
+            let parts = groups.map { "\($0.value == nil ? "missing" : "one version") on \($0.nodes.names)" }
+            return Finding(
+                .differentLibrary,
+                .warning,
+                "The function library \(name) differs: \(parts.joined(separator: "; ")).",
+                remedy: "Run `apus cluster call --primaries FUNCTION LOAD REPLACE CODE`."
+            )
+        }
+    }
+
+    private static func libraries(_ reply: Reply) -> [String: String] {
+        Libraries.sources(in: reply).mapValues { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Returns the rules of each user, without the words that only some servers print.

@@ -17,6 +17,7 @@ package struct Finding: Sendable, Encodable {
         case oneHost = "one-host"
         case differentSetting = "different-setting"
         case differentUser = "different-user"
+        case differentLibrary = "different-library"
         case unchecked
     }
 
