@@ -210,3 +210,38 @@ def test_a_new_primary_gets_the_functions_with_its_slots(start, kind):
     assert new.call("FCALL", "answer", 1, "a") == 42
     new.call("FUNCTION", "FLUSH")
     assert f"missing on {address(new)}" in run("check", old, code=3).stdout
+
+
+def confirm_after(event, *words):
+    """Lets `event` happen while the tool waits for consent. Returns the exit code and the rest of the output."""
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    with subprocess.Popen(tool.command(words), text=True, **pipes) as process:
+        assert process.stdout.readline() == "Plan:\n"
+        event()
+        output = process.communicate("y\n", timeout=100)[0]
+    return process.returncode, output
+
+
+def test_a_replica_stays_if_its_primary_has_died_since_the_plan(start):
+    primary, replica = form(start, 2, replicas=1)
+    primary.call("SET", "a", 1)
+    wait_for(lambda: replica.call("DBSIZE") == 1)
+
+    code, output = confirm_after(primary.kill, "remove", replica)
+
+    assert (code, replica.call("DBSIZE")) == (1, 1) and "last copy" in output
+
+
+def test_a_repair_takes_no_slot_that_got_an_owner_since_the_plan(start):
+    first, second = nodes = form(start, 2)
+    first.call("CLUSTER", "DELSLOTS", 3300)
+
+    def cover():
+        second.call("CLUSTER", "DELSLOTS", 3300)
+        second.call("CLUSTER", "ADDSLOTS", 3300)
+        second.call("CLUSTER", "BUMPEPOCH")
+        wait_for(lambda: tool.shares(first)[address(second)] == 8193 and second.call("SET", "b", 1) == "OK")
+
+    code, output = confirm_after(cover, "check", first, "--fix")
+
+    assert (code, tool.strings(nodes, "*")) == (1, {"b": "1"}) and "owns slot 3300 by now" in output

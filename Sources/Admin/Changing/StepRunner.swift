@@ -90,6 +90,11 @@ struct StepRunner {
         guard node.line.slots.isEmpty else {
             throw AdminError("\(node.address) owns slots again. Run the command again.")
         }
+        if let primary = node.line.primary.flatMap({ survey[$0] }), !primary.isUp, !primary.line.slots.isEmpty {
+            throw AdminError(
+                "\(primary.address) does not answer any more, so \(node.address) may have the last copy of its keys, and stays."
+            )
+        }
         // A second run must find the node in the cluster and the cluster through the entry, so the order differs.
         let isEntry = node.address == cluster.entry
         if node.isUp, !isEntry { try reset(node) }
@@ -131,7 +136,15 @@ struct StepRunner {
         let missing = slots.subtracting(node.line.slots)
         // The node may remember an owner that has given the slots up.
         let stale = node.view.reduce(into: SlotSet()) { $0.formUnion($1.slots.intersection(missing)) }
-        if !stale.isEmpty { try connection.call(Request(["CLUSTER", "DELSLOTS"] + Array(stale))) }
+        if !stale.isEmpty {
+            // The plan may be minutes old. A node that has got the slots since then would delete their keys.
+            if let owner = try cluster.survey().owners.first(where: { $0.line.slots.overlaps(stale) }) {
+                throw AdminError(
+                    "\(owner.address) owns \(owner.line.slots.intersection(stale).summary) by now. Run the command again."
+                )
+            }
+            try connection.call(Request(["CLUSTER", "DELSLOTS"] + Array(stale)))
+        }
         if !missing.isEmpty { try connection.call(Request(["CLUSTER", "ADDSLOTS"] + Array(missing))) }
         if !stale.isEmpty { try connection.call("CLUSTER", "BUMPEPOCH") }
     }
