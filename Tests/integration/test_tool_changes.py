@@ -245,3 +245,13 @@ def test_a_repair_takes_no_slot_that_got_an_owner_since_the_plan(start):
     code, output = confirm_after(cover, "check", first, "--fix")
 
     assert (code, tool.strings(nodes, "*")) == (1, {"b": "1"}) and "owns slot 3300 by now" in output
+
+
+def test_a_primary_that_refuses_only_the_tool_hands_over_without_force(start):
+    primary, replica = form(start, 2, replicas=1, kind="valkey")
+    with primary.wire() as wire:
+        wire.call("ACL", "SETUSER", "default", "-cluster")
+
+        run("failover", replica, "--yes")
+
+    assert tool.is_primary(replica) and "Forced failover" not in replica.log()

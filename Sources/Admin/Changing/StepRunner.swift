@@ -178,15 +178,23 @@ struct StepRunner {
     }
 
     private func promote(_ id: NodeID) throws {
-        for _ in 0..<3 {
+        for round in 0..<3 {
             let survey = try cluster.survey()
             guard let node = survey[id], let primary = node.line.primary.flatMap({ survey[$0] }) else { return }
             // A forced failover may lose writes, so it needs a plan that has said so.
             let isForced = !primary.isUp && nodes[primary.id]?.isUp != true
+            // A primary that only this program cannot reach still serves clients, and can hand over without a loss.
+            if isForced, round == 0, node.isLinked,
+                try cluster.connection(to: node).attempt("CLUSTER", "FAILOVER").error == nil,
+                try poll(forSeconds: 8, { try present(id).isPrimary })
+            {
+                return
+            }
             if !isForced {
                 _ = try cluster.connection(to: primary)
                 try waitForLink(of: id)
             }
+            if try present(id).isPrimary { return }
             try cluster.connection(to: node).call(
                 isForced ? ["CLUSTER", "FAILOVER", "FORCE"] : ["CLUSTER", "FAILOVER"]
             )
