@@ -255,3 +255,18 @@ def test_a_primary_that_refuses_only_the_tool_hands_over_without_force(start):
         run("failover", replica, "--yes")
 
     assert tool.is_primary(replica) and "Forced failover" not in replica.log()
+
+
+def test_a_dead_target_of_an_open_slot_has_a_remedy_that_works(start):
+    (owner,), target = form(start, 1), start(cluster=True)
+    run("add", target, "--node", owner, "--yes")
+    dead = target.id
+    owner.call("CLUSTER", "SETSLOT", 5, "MIGRATING", dead)
+    target.kill()
+
+    remedy = f"send CLUSTER SETSLOT 5 STABLE to {address(owner)}."
+    assert remedy in run("check", owner, code=2).stdout
+    assert remedy in run("remove", dead, "--node", owner, "--yes", code=1).stderr
+
+    owner.call("CLUSTER", "SETSLOT", 5, "STABLE")
+    run("remove", dead, "--node", owner, "--yes")

@@ -42,6 +42,10 @@ struct Draft {
     }
 
     mutating func plan(_ goal: PlanGoal) throws {
+        for open in openSlots {
+            guard let remedy = survey.remedy(forStuck: open) else { continue }
+            throw AdminError("The move of slot \(open.slot) cannot be finished. \(remedy)")
+        }
         do { for step in try Planner.plan(layout, for: goal) { add(step) } } catch {
             throw AdminError(error.description)
         }

@@ -98,7 +98,12 @@ extension Survey {
 
     private var slotFindings: [Finding] {
         var findings = openSlots.map {
-            Finding(.openSlot, .error, "A move of slot \($0.slot) was begun and not ended.", remedy: Self.fix)
+            Finding(
+                .openSlot,
+                .error,
+                "A move of slot \($0.slot) was begun and not ended.",
+                remedy: remedy(forStuck: $0) ?? Self.fix
+            )
         }
         if case let slots = uncoveredSlots, !slots.isEmpty {
             findings.append(Finding(.uncoveredSlots, .error, "No node owns \(slots.summary).", remedy: Self.fix))

@@ -24,4 +24,12 @@ extension Survey {
             return OpenSlot(slot: slot, owner: owner?.id, heir: heir, marked: marked.map(\.id))
         }
     }
+
+    /// Returns what the operator can do if the slot cannot be closed because its heir is down; otherwise nil.
+    func remedy(forStuck open: OpenSlot) -> String? {
+        guard self[open.heir]?.isUp == false else { return nil }
+        let marked = open.marked.compactMap { self[$0] }
+        return "\(name(of: open.heir)) may have keys of the slot, and does not answer. Start it again. To give those "
+            + "keys up, send CLUSTER SETSLOT \(open.slot) STABLE to \(marked.names)."
+    }
 }
