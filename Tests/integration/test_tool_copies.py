@@ -188,3 +188,38 @@ def test_a_damaged_backup_changes_nothing(start, tmp_path):
         assert message in run("restore", tmp_path, "--node", nodes[0], "--flush", "--yes", code=1).stderr
         file.write_bytes(whole)
     assert tool.strings(nodes) == values
+
+
+def test_no_key_is_flushed_for_data_that_cannot_be_copied(start, tmp_path):
+    nodes, wide, modular = form(start, 1), form(start, 1, *DATABASES), form(start, 1, *QUICK_SYNC, kind="redis8")
+    values = tool.fill(nodes[0], 10)
+    with wide[0].wire() as wire:
+        wire.pipeline([("SELECT", 3), ("SET", "a", 1)])
+    modular[0].call("VADD", "vectors", "VALUES", 2, 1, 1, "element")
+    run("backup", tmp_path / "wide", "--node", wide[0])
+    run("backup", tmp_path / "modular", "--node", modular[0])
+    modular[0].call("ACL", "SETUSER", "default", "-psync")
+
+    for words, message in [
+        (("restore", tmp_path / "wide"), "database 3"),
+        (("restore", tmp_path / "modular"), "module type"),
+        (("import", wide[0]), "database 3"),
+        (("import", modular[0]), "refuses to send a snapshot"),
+    ]:
+        assert message in run(*words, "--node", nodes[0], "--flush", "--yes", code=1).stderr
+        assert tool.strings(nodes) == values
+
+
+def test_an_import_stops_if_a_primary_of_the_cluster_has_lost_keys(start):
+    source, nodes = start("redis", *QUICK_SYNC), form(start, 2, "--save", "")
+    source.call("MSET", "a", 1, "b", 2)
+    process = tool.launch("import", source, "--node", nodes[0], "--yes")
+    try:
+        assert any("changes are followed" in line for line in process.stdout)
+
+        nodes[1].kill()
+        nodes[1].start()
+
+        assert "copied keys may be lost" in process.communicate(timeout=30)[0] and process.returncode == 1
+    finally:
+        process.kill()

@@ -5,7 +5,7 @@ internal import ApusCluster
 struct CopyTarget: Sendable {
     let survey: Survey
     private let cluster: RemoteCluster
-    private let flushes: Bool
+    let flushes: Bool
 
     init(_ cluster: RemoteCluster, flushing: Bool) throws {
         (self.cluster, flushes, survey) = (cluster, flushing, try cluster.steadySurvey())
@@ -29,5 +29,32 @@ struct CopyTarget: Sendable {
     func prepare() throws {
         guard flushes else { return }
         for owner in survey.owners { try cluster.connection(to: owner).call("FLUSHALL") }
+    }
+
+    /// Throws unless all primaries have the databases. This is checked before any key is deleted or replaced.
+    func require(databases: Set<Int>) throws {
+        guard let last = databases.max() else { return }
+        for owner in survey.owners {
+            let connection = try cluster.connection(to: owner)
+            try connection.select(forCopy: last)
+            try connection.select(0)
+        }
+    }
+
+    /// Throws if a primary has restarted or was replaced while it was down. Replication is asynchronous, so keys that it
+    /// has confirmed may be lost.
+    ///
+    /// - Returns: the present state, in which a primary may be silent without a known outcome.
+    func requireNoFailure() throws -> Survey {
+        let now = try cluster.survey()
+        for owner in survey.owners {
+            guard let node = now[owner.id],
+                node.isUp ? node.info["run_id"] != owner.info["run_id"] : node.line.slots.isEmpty
+            else { continue }
+            throw AdminError(
+                "\(owner.address) has failed meanwhile, so copied keys may be lost. Run the command again."
+            )
+        }
+        return now
     }
 }

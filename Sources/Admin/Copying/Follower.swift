@@ -31,9 +31,10 @@ final class Follower: Sendable {
         (self.shard, self.access, self.target, self.present, self.tally) = (shard, access, target, present, tally)
     }
 
-    func start() throws {
+    /// - Parameter stream: the shard's snapshot and changes. Only this follower uses it from now on.
+    func start(with stream: SnapshotStream) throws {
         let body: @Sendable () -> Void = { [self] in
-            do { try run() } catch { shared.withLock { $0 = .failure(error) } }
+            do { try run(stream) } catch { shared.withLock { $0 = .failure(error) } }
         }
         guard Thread.start("import", body, last: {}) != nil else {
             throw AdminError("Cannot follow \(shard.address): \(Thread.refusalReason).")
@@ -45,11 +46,9 @@ final class Follower: Sendable {
     /// Throws the error that has ended the thread.
     func state() throws -> State { try shared.withLock { $0 }.get() }
 
-    private func run() throws {
-        let (link, writer) = (
-            try Connection(to: shard.address, access), try KeyWriter(entry: target.entry, target.access)
-        )
-        var stream = try SnapshotStream(link, withChanges: true)
+    private func run(_ stream: SnapshotStream) throws {
+        var stream = stream
+        let writer = try KeyWriter(entry: target.entry, target.access)
         var loader = SnapshotLoader(shard.address.description, slots: shard.slots, to: writer)
         var extra = present
         let rest = try stream.read { piece in
@@ -69,7 +68,7 @@ final class Follower: Sendable {
             offset: stream.offset,
             extra: extra
         )
-        try follow(link, startingWith: rest, &forwarder)
+        try follow(stream.connection, startingWith: rest, &forwarder)
     }
 
     private func follow(_ link: Connection, startingWith first: [UInt8], _ forwarder: inout ChangeForwarder) throws {

@@ -10,7 +10,7 @@ struct ImportSource: Sendable {
     struct Shard: Sendable {
         let address: NodeAddress
         let slots: SlotSet
-        let keyCount: Int
+        let info: InfoFields
     }
 
     let shards: [Shard]
@@ -23,7 +23,7 @@ struct ImportSource: Sendable {
         let info = try remote.connection(to: address).info()
         (product, isCluster) = (info.product, info["cluster_enabled"] == "1")
         guard isCluster else {
-            shards = [Shard(address: address, slots: SlotSet(0..<slotCount), keyCount: info.keyCount)]
+            shards = [Shard(address: address, slots: SlotSet(0..<slotCount), info: info)]
             return
         }
         let survey = try remote.steadySurvey()
@@ -32,10 +32,11 @@ struct ImportSource: Sendable {
             throw AdminError("\(address) is a node of this cluster.")
         }
         guard survey.openSlots.isEmpty else { throw AdminError("The source has open slots. Finish their moves first.") }
-        shards = survey.owners.map { Shard(address: $0.address, slots: $0.line.slots, keyCount: $0.info.keyCount) }
+        shards = survey.owners.map { Shard(address: $0.address, slots: $0.line.slots, info: $0.info) }
     }
 
-    var keyCount: Int { shards.reduce(0) { $0 + $1.keyCount } }
+    var keyCount: Int { shards.reduce(0) { $0 + $1.info.keyCount } }
+    var databases: Set<Int> { Set(shards.flatMap(\.info.keyCounts.keys)) }
 
     /// Returns the present replication offset of each shard.
     func offsets() throws -> [Int] {
@@ -59,15 +60,20 @@ extension RemoteCluster {
     {
         let target = try CopyTarget(self, flushing: flushing)
         let source = try ImportSource(address, sourceAccess, into: target.survey)
+        try target.require(databases: source.databases)
         let servers =
             source.shards.count == 1 ? "\(source.shards[0].address)" : "the \(source.shards.count) shards of \(address)"
         let steps = [
             "Copy \(source.keyCount) keys from \(servers) (\(source.product)).", "Follow the changes of the source.",
         ]
         var change = Change(plan: target.plan + steps) { [self] reporter in
+            let present = target.flushes ? [] : try presentKeys(target.survey)
+            // No key is deleted before each server has agreed to send its snapshot.
+            let streams = try concurrently(source.shards) {
+                try SnapshotStream(Connection(to: $0.address, sourceAccess), withChanges: true)
+            }.map { try $0.get() }
             try target.prepare()
             let tally = Tally(title: "Copying", total: source.keyCount, unit: "keys", reporter)
-            let present = try presentKeys(target.survey)
             let followers = source.shards.map { shard in
                 Follower(
                     shard,
@@ -78,8 +84,8 @@ extension RemoteCluster {
                 )
             }
             defer { for follower in followers { follower.stop() } }
-            for follower in followers { try follower.start() }
-            try watch(followers, of: source, untilIdle: untilIdle, reporter)
+            for (follower, stream) in zip(followers, streams) { try follower.start(with: stream) }
+            try watch(followers, of: source, into: target, untilIdle: untilIdle, reporter)
         }
         change.remarks = target.remarks
         return change
@@ -103,7 +109,13 @@ extension RemoteCluster {
         return keys
     }
 
-    private func watch(_ followers: [Follower], of source: ImportSource, untilIdle: Bool, _ reporter: any Reporter)
+    private func watch(
+        _ followers: [Follower],
+        of source: ImportSource,
+        into target: CopyTarget,
+        untilIdle: Bool,
+        _ reporter: any Reporter
+    )
         throws
     {
         enum Phase { case copying, following, idle }
@@ -114,11 +126,13 @@ extension RemoteCluster {
             usleep(turnMicroseconds)
             let states = try followers.map { try $0.state() }
             try source.requireSameSlots()
+            let isTargetUp = try target.requireNoFailure().owners.allSatisfy(\.isUp)
             guard states.allSatisfy(\.hasSnapshot) else { continue }
             let hasCaughtUp = zip(states, offsets).allSatisfy { $0.offset >= $1 }
             let writesNow = states.reduce(0) { $0 + $1.writeCount }
             quietTurnCount =
-                hasCaughtUp && states.allSatisfy(\.isExact) && writesNow == writeCount ? quietTurnCount + 1 : 0
+                hasCaughtUp && isTargetUp && states.allSatisfy(\.isExact) && writesNow == writeCount
+                ? quietTurnCount + 1 : 0
             if phase == .copying, hasCaughtUp {
                 phase = .following
                 reporter.note(

@@ -88,7 +88,7 @@ final class KeyWriter {
         let replies: [Reply]
         do {
             let connection = try cluster.connection(to: node)
-            try select(share[0].key.database, on: connection)
+            try connection.select(forCopy: share[0].key.database)
             replies = try connection.pipeline(share.map(\.request))
         } catch let error as AdminError where error.cause == .connection {
             share.forEach(repeatLater)
@@ -114,14 +114,6 @@ final class KeyWriter {
         if write.check == nil { writes.append(write) } else { doubtfulKeys.insert(write.key) }
     }
 
-    private func select(_ database: Int, on connection: Connection) throws {
-        do { try connection.select(database) } catch let error as AdminError where error.cause == .other {
-            throw AdminError(
-                "The data have keys in database \(database), which \(connection.address) lacks. See `cluster-databases`."
-            )
-        }
-    }
-
     private func findOwners() throws {
         let survey = try cluster.survey()
         guard !survey.owners.isEmpty else { throw AdminError("No node owns a slot.") }
@@ -129,6 +121,17 @@ final class KeyWriter {
         owners = [Int](repeating: 0, count: slotCount)
         for (index, primary) in primaries.enumerated() {
             for slot in primary.line.slots { owners[slot] = index }
+        }
+    }
+}
+
+extension Connection {
+    /// Selects a database that the keys of a backup or an import need.
+    func select(forCopy database: Int) throws {
+        do { try select(database) } catch let error as AdminError where error.cause == .other {
+            throw AdminError(
+                "The data have keys in database \(database), which \(address) lacks. See `cluster-databases`."
+            )
         }
     }
 }

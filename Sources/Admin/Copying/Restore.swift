@@ -1,6 +1,7 @@
 // Sends the keys of a backup to their present owners, so the cluster may have any size.
 
 internal import ApusCluster
+internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusServer
 internal import Glibc
@@ -12,7 +13,7 @@ extension RemoteCluster {
         let target = try CopyTarget(self, flushing: flushing)
         let checked = Tally(title: "Verifying the backup", total: manifest.byteCount, unit: "bytes", reporter)
         for result in concurrently(manifest.shards, width: 4, { try $0.verify(in: folder, checked) }) {
-            try result.get()
+            try target.require(databases: result.get())
         }
 
         let step =
@@ -32,7 +33,9 @@ extension RemoteCluster {
                 }
                 return try loader.finish()
             }
-            reporter.note("Restored \(try counts.reduce(0) { $0 + (try $1.get()) }) keys.")
+            let keyCount = try counts.reduce(0) { $0 + (try $1.get()) }
+            try target.requireNoFailure().requireOwners()
+            reporter.note("Restored \(keyCount) keys.")
         }
         change.remarks = target.remarks
         return change
@@ -40,15 +43,26 @@ extension RemoteCluster {
 }
 
 extension BackupManifest.Shard {
-    fileprivate func verify(in folder: String, _ tally: Tally) throws {
-        let digest = try FileDigest()
-        try read(in: folder) {
-            digest.update(with: $0)
-            tally.add($0.count)
+    /// Checks that the file is intact and has only values that can be copied. Returns the databases of its keys.
+    fileprivate func verify(in folder: String, _ tally: Tally) throws -> Set<Int> {
+        let (digest, reader) = (try FileDigest(), SnapshotReader(file))
+        var databases: Set<Int> = []
+        // A wrong checksum is the better explanation of an error in the contents, so it is reported first.
+        var failure: (any Error)?
+        try read(in: folder) { piece in
+            digest.update(with: piece)
+            tally.add(piece.count)
+            guard failure == nil else { return }
+            do { try reader.read(piece) { if case .key(let key) = $0 { databases.insert(key.database) } } } catch {
+                failure = error
+            }
         }
         guard digest.finish() == sha256 else {
             throw AdminError("\(folder)/\(file) is damaged: its checksum differs from the manifest.")
         }
+        if let failure { throw failure }
+        try reader.finish()
+        return databases
     }
 
     fileprivate func read(in folder: String, _ consume: (ArraySlice<UInt8>) throws -> Void) throws {

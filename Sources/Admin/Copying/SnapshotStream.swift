@@ -10,7 +10,7 @@ internal import ApusProtocol
 internal import ApusServer
 
 struct SnapshotStream {
-    private let connection: Connection
+    let connection: Connection
     private var pending: [UInt8] = []
     /// The replication offset at which the snapshot was taken; 0 if no changes follow.
     private(set) var offset = 0
