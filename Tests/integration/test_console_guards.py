@@ -1,5 +1,6 @@
 """Nobody gets more by the console than by the port for clients. docs/security.md states the rules."""
 
+import base64
 import socket
 from functools import partial
 
@@ -138,7 +139,7 @@ def test_only_the_last_plan_of_a_session_is_applied_and_only_once(web):
 
 @pytest.mark.parametrize(
     "fields",
-    [{}, {"commands": []}, {"commands": [[]]}, {"commands": [[1]]}, {"commands": [[{"bytes": [256]}]]}],
+    [{}, {"commands": []}, {"commands": [[]]}, {"commands": [[1]]}, {"commands": [[{"base64": "?"}]]}],
 )
 def test_a_malformed_call_is_refused(web, fields):
     assert web.log_in().attempt("run", **fields).status == 400
@@ -163,3 +164,13 @@ def test_a_failed_member_gets_no_password(start):
         with pytest.raises(BlockingIOError):
             heir.accept()
     assert members[gone]["failure"].endswith("has failed.") and "failure" not in members[second.id]
+
+
+def test_a_binary_value_costs_little_memory(start):
+    node, value = start_with_web(start), b"\xfe" * 8_000_000
+    node.call("SET", b"\xff", value)
+    session, before = node.web.log_in(), node.peak_megabytes()
+
+    reply = session.run("GET", {"base64": "/w=="})
+
+    assert base64.b64decode(reply["base64"]) == value and node.peak_megabytes() - before < 120

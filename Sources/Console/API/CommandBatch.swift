@@ -3,6 +3,7 @@
 internal import ApusAdmin
 internal import ApusCluster
 internal import ApusProtocol
+internal import FoundationEssentials
 
 struct CommandBatch: Decodable {
     struct Outcome: Encodable {
@@ -11,16 +12,16 @@ struct CommandBatch: Decodable {
         let replies: [Reply]
     }
 
-    /// A string, or `{"bytes": [...]}` as in replies.
+    /// A string, or `{"base64": "..."}` as in replies.
     private struct Word: Decodable {
+        private struct Binary: Decodable { let base64: Data }
+
         let bytes: [UInt8]
 
         init(from decoder: any Decoder) throws {
             let container = try decoder.singleValueContainer()
             bytes =
-                try (try? container.decode(String.self))?.requestBytes ?? container.decode([String: [UInt8]].self)[
-                    "bytes"
-                ] ?? []
+                try (try? container.decode(String.self))?.requestBytes ?? Array(container.decode(Binary.self).base64)
         }
     }
 

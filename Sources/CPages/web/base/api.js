@@ -2,7 +2,7 @@
 
 /**
  * A string, or the bytes of one that is not UTF-8.
- * @typedef {string | {bytes: number[]}} Word
+ * @typedef {string | {base64: string}} Word
  */
 /** @typedef {{user: string, hasPassword: boolean, isCluster: boolean, address: string}} Session */
 /**

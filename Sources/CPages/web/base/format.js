@@ -42,13 +42,12 @@ export const shortened = (text, length) => (text.length > length ? `${text.slice
  * @param {import("./api.js").Word} word
  */
 export function text(word) {
-  const decoded = typeof word === "string" ? word : decode(word.bytes);
+  const decoded = typeof word === "string" ? word : decode(atob(word.base64));
   return decoded.replace(/[^\t\n\r -~\xa0-\uffff]/g, escape);
 }
 
-/** @param {number[]} bytes */
-function decode(bytes) {
-  const characters = bytes.map((byte) => String.fromCharCode(byte)).join("");
+/** @param {string} characters One for each byte. */
+function decode(characters) {
   return characters.replace(wellFormed, (sequence) => {
     const character = new TextDecoder().decode(Uint8Array.from(sequence, (unit) => unit.charCodeAt(0)));
     return character.includes("\ufffd") ? [...sequence].map(escape).join("") : character;

@@ -21,7 +21,7 @@ export function split(line) {
       if (piece[0] !== "\\") return encoded(piece);
       return piece.length === 4 ? [parseInt(piece.slice(2), 16)] : encoded(escapes.get(piece[1]) ?? piece.slice(1));
     });
-    return { bytes };
+    return { base64: btoa(bytes.map((byte) => String.fromCharCode(byte)).join("")) };
   });
 }
 
