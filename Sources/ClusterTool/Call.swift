@@ -37,7 +37,9 @@ struct Call: ClusterCommand {
         let (cluster, request) = (try options.cluster(), Request(words))
         let nodes = try cluster.survey().nodes.filter { audience == .all || $0.isPrimary == (audience == .primaries) }
         if consent.dryRun || Self.destructive.contains(request.title) {
-            guard try consent.ask(plan: ["Run \(request.title) on \(nodes.count) nodes."], terminal) else { return }
+            guard try consent.ask(plan: ["Run \(request.title) on \(counted(nodes.count, "node"))."], terminal) else {
+                return
+            }
         }
         let answers = zip(nodes, concurrently(nodes) { try cluster.connection(to: $0).pipeline([request])[0] }).map {
             node,

@@ -16,7 +16,7 @@ struct Backup: ClusterCommand {
     func run(_ terminal: Terminal) throws {
         let manifest = try options.cluster().backUp(into: folder, terminal)
         terminal.note(
-            "\(folder) has \(manifest.shards.count) shards with about \(manifest.keyCount) keys (\(Figures.bytes(manifest.byteCount)))."
+            "\(folder) has \(counted(manifest.shards.count, "shard")) with about \(counted(manifest.keyCount, "key")) (\(Figures.bytes(manifest.byteCount)))."
         )
         try terminal.show(json: manifest)
     }

@@ -86,7 +86,7 @@ extension ClusterStatus {
         ]
         let errorCount = findings.count { $0.severity == .error }
         let summary =
-            "Cluster \(state): \(shards.count { $0.slotCount > 0 }) shards, \(nodes.count) nodes, \(coveredSlots) of 16384 slots, \(keys) keys"
+            "Cluster \(state): \(counted(shards.count { $0.slotCount > 0 }, "shard")), \(counted(nodes.count, "node")), \(coveredSlots) of 16384 slots, \(counted(keys, "key"))"
         let hint =
             "Errors: \(errorCount). Warnings: \(findings.count - errorCount). `apus cluster check` explains them."
         return [summary, ""] + Figures.table([header] + rows, numbers: 5...10) + (findings.isEmpty ? [] : ["", hint])

@@ -110,7 +110,7 @@ def test_a_repeated_import_does_not_build_on_leftovers(start):
     assert any("changes are followed" in line for line in process.stdout)
     source.call("INCR", "counter")
 
-    assert "also has 1 keys that the source lacks" in process.communicate(timeout=60)[0]
+    assert "also has 1 key that the source lacks" in process.communicate(timeout=60)[0]
     assert tool.strings(nodes, "*") == {"deleted": "10", "counter": "1", "kept": "10"}
     run("import", source, "--node", nodes[0], "--until-idle", "--flush", "--yes")
     assert tool.strings(nodes, "*") == {"counter": "1", "kept": "10"}

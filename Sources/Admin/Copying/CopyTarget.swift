@@ -17,12 +17,14 @@ struct CopyTarget: Sendable {
         }
     }
 
-    var plan: [String] { flushes && survey.keyCount > 0 ? ["Delete all \(survey.keyCount) keys of the cluster."] : [] }
+    var plan: [String] {
+        flushes && survey.keyCount > 0 ? ["Delete all keys of the cluster (\(survey.keyCount))."] : []
+    }
 
     var remarks: [String] {
         guard !flushes, survey.keyCount > 0 else { return [] }
         return [
-            "The cluster has \(survey.keyCount) keys. Those with the same name are replaced, and the others stay; --flush deletes them."
+            "The cluster has \(counted(survey.keyCount, "key")). Those with the same name are replaced, and the others stay; --flush deletes them."
         ]
     }
 

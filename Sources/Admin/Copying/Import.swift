@@ -62,9 +62,11 @@ extension RemoteCluster {
         let source = try ImportSource(address, sourceAccess, into: target.survey)
         try target.require(databases: source.databases)
         let servers =
-            source.shards.count == 1 ? "\(source.shards[0].address)" : "the \(source.shards.count) shards of \(address)"
+            source.shards.count == 1
+            ? "\(source.shards[0].address)" : "the \(counted(source.shards.count, "shard")) of \(address)"
         let steps = [
-            "Copy \(source.keyCount) keys from \(servers) (\(source.product)).", "Follow the changes of the source.",
+            "Copy \(counted(source.keyCount, "key")) from \(servers) (\(source.product)).",
+            "Follow the changes of the source.",
         ]
         var change = Change(plan: target.plan + steps) { [self] reporter in
             let present = target.flushes ? [] : try presentKeys(target.survey)
@@ -141,7 +143,7 @@ extension RemoteCluster {
             } else if phase == .following, quietTurnCount >= idleTurnCount {
                 phase = .idle
                 if case let extra = states.reduce(0, { $0 + $1.extraKeyCount }), extra > 0 {
-                    reporter.note("The cluster also has \(extra) keys that the source lacks.")
+                    reporter.note("The cluster also has \(counted(extra, "key")) that the source lacks.")
                 }
                 reporter.note("The source gets no writes, and the cluster has all its data. Clients can switch now.")
                 if untilIdle { return }

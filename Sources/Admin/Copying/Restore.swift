@@ -17,7 +17,7 @@ extension RemoteCluster {
         }
 
         let step =
-            "Restore about \(manifest.keyCount) keys of \(manifest.shards.count) shards into \(target.survey.owners.count) shards."
+            "Restore about \(counted(manifest.keyCount, "key")) of \(counted(manifest.shards.count, "shard")) into \(counted(target.survey.owners.count, "shard"))."
         var change = Change(plan: target.plan + [step]) { [self] reporter in
             try target.prepare()
             let tally = Tally(title: "Restoring", total: manifest.byteCount, unit: "bytes", reporter)
@@ -35,7 +35,7 @@ extension RemoteCluster {
             }
             let keyCount = try counts.reduce(0) { $0 + (try $1.get()) }
             try target.requireNoFailure().requireOwners()
-            reporter.note("Restored \(keyCount) keys.")
+            reporter.note("Restored \(counted(keyCount, "key")).")
         }
         change.remarks = target.remarks
         return change

@@ -37,3 +37,6 @@ final class Tally: Sendable {
         )
     }
 }
+
+/// Such as `1 key` or `2 keys`.
+package func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
