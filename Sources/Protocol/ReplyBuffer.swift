@@ -152,7 +152,12 @@ public final class ReplyBuffer {
     }
 
     @_disfavoredOverload
-    public func append(_ text: String) { Array(text.utf8).withBytes { append($0) } }
+    public func append(_ text: String) {
+        var text = text
+        text.withUTF8 { utf8 in
+            if let start = utf8.baseAddress { unsafe append(Bytes(base: start, count: utf8.count)) }
+        }
+    }
 
     // The `put` functions do not check the capacity. The caller must call `reserve` first.
 

@@ -56,7 +56,7 @@ public final class LatencyHistogram: @unchecked Sendable {
     /// A copy for another thread.
     public var copy: LatencyHistogram {
         let copy = LatencyHistogram()
-        copy.add(self)
+        unsafe copy.counts.update(from: counts, count: Self.stepCount)
         return copy
     }
 
@@ -80,6 +80,8 @@ public final class LatencyHistogram: @unchecked Sendable {
 
     /// The duration in ticks that `percent` of all calls did not exceed.
     public func percentile(_ percent: Double) -> Double {
+        let total = total
+        guard total > 0 else { return 0 }
         let wanted = max(1, UInt64((Double(total) * percent / 100).rounded(.up)))
         var seen: UInt64 = 0
         for index in 0..<Self.stepCount {

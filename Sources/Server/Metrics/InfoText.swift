@@ -10,7 +10,10 @@ struct InfoText {
             text.append(text.isEmpty ? "# " as StaticString : "\r\n# ")
             text.append(section.title)
             text.append("\r\n")
-            for metric in section.metrics { write(metric, of: reading) }
+            // A span lends each metric. A copy would retain all its parts, which takes a fifth of the time of INFO.
+            let all = section.metrics
+            let metrics = all.span
+            for index in metrics.indices { write(metrics[index], of: reading) }
         }
     }
 
@@ -19,7 +22,7 @@ struct InfoText {
         extendLifetime(text)
     }
 
-    private func write(_ metric: Metric, of reading: NodeReading) {
+    private func write(_ metric: borrowing Metric, of reading: NodeReading) {
         guard let field = metric.field else { return }
         switch metric.source {
         case .single(let read): write(field, read(reading))

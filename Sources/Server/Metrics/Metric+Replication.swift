@@ -51,7 +51,7 @@ extension Metric {
         }
         text("master_replid", "The id of the data's history.") { $0.history.id }
         text("master_replid2", "The id of the history before it.") {
-            $0.history.previousID ?? String(repeating: "0", count: 40)
+            $0.history.previousID ?? "0000000000000000000000000000000000000000"
         }
         gauge("master_repl_offset", in: .bytes, "The offset of the last change.") { $0.endOffset }.exported()
         gauge("second_repl_offset", in: .bytes, "The offset after the end of the former history, or -1.") {

@@ -96,7 +96,8 @@ extension Metric {
             $0.greatest(\.currentDefragmentation) / 1_000_000
         }
         text("maintenance_slice_usec", "Percentiles of the microseconds for which maintenance locks a partition.") {
-            $0.percentileText(of: LatencyHistogram(sumOf: $0.workers.map(\.maintenanceSlices)))
+            let slices = $0.workers.map(\.maintenanceSlices)
+            return $0.percentileText(of: slices.count == 1 ? slices[0] : LatencyHistogram(sumOf: slices))
         }
 
         gauge("tracking_total_keys", "Keys that clients cache.") { $0.core.trackingTotals.keyCount }.exported()

@@ -63,8 +63,9 @@ struct LogLine {
 extension String {
     /// The text with spaces in place of its line ends, so that it cannot forge a line of the log or of INFO.
     var inOneLine: String {
-        let ends = "\r\n".utf8
-        guard utf8.contains(where: ends.contains) else { return self }
-        return String(decoding: utf8.map { ends.contains($0) ? UInt8(ascii: " ") : $0 }, as: UTF8.self)
+        func isEnd(_ byte: UInt8) -> Bool { byte == UInt8(ascii: "\r") || byte == UInt8(ascii: "\n") }
+        let bytes = utf8.span
+        guard bytes.indices.contains(where: { isEnd(bytes[$0]) }) else { return self }
+        return String(decoding: utf8.map { isEnd($0) ? UInt8(ascii: " ") : $0 }, as: UTF8.self)
     }
 }
