@@ -3,6 +3,7 @@
 import contextlib
 import json
 import re
+import select
 import subprocess
 import urllib.parse
 import urllib.request
@@ -200,6 +201,19 @@ class TestAccess:
                 assert found["apus_slow_script_running"] == found['redis_db_keys{db="db0"}'] == 1
                 assert b"db0:keys=1," in info and b"cmdstat_set:calls=1," in info
         wait_for_value(0, lambda: metrics(node)["apus_slow_script_running"])
+
+    def test_a_scrape_does_not_wait_until_a_script_counts_as_slow(self, start, workers):
+        port = free_port()
+        node = start("apus", "--busy-reply-threshold", 0, "--http-port", port, workers=workers)
+        with node.wire() as script, node.wire() as reader:
+            script.send(command("EVAL", "redis.call('SET', KEYS[1], 1) while true do end", 1, "a"))
+            wait_for(lambda: b"cmdstat_set:calls=1," in node.call("INFO", "everything"))
+            reader.send(command("GET", "a"))
+
+            for _ in range(4):
+                with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=20) as response:
+                    assert b"\napus_slow_script_running 0\n" in response.read()
+            assert select.select([reader.socket], [], [], 0.1)[0] == []
 
     def test_metrics_needs_the_same_categories_as_info(self, node):
         ((*_, ours, _, _, _), (*_, of_info, _, _, _)) = node.call("COMMAND", "INFO", "metrics", "info")

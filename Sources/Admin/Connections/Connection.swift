@@ -196,7 +196,7 @@ package final class Connection: @unchecked Sendable {
         let needsLogin = access.password != nil || access.user != nil
         let login = Request(["AUTH"] + (access.user.map { [$0] } ?? []) + [access.password ?? []])
         let reply: Reply
-        do { reply = try pipeline([needsLogin ? login : ["PING"]])[0] } catch let error as AdminError {
+        do { reply = try pipeline([needsLogin ? login : ["HELLO", 2]])[0] } catch let error as AdminError {
             let question = transport.isEncrypted ? "Does that port use TLS?" : "Does that port need TLS?"
             throw AdminError("\(error) \(question)", cause: .connection)
         }
@@ -206,7 +206,7 @@ package final class Connection: @unchecked Sendable {
         if error.hasPrefix("WRONGPASS") {
             throw AdminError("\(address) refuses the password of the user \(access.user ?? "default").", cause: .access)
         }
-        // A password that the node does not need is harmless, and a user may lack the right to PING.
+        // A password that the node does not need is harmless, and old servers lack HELLO.
         guard access.requiresLogin || error.hasPrefix("DENIED") || error.hasPrefix("ERR max number") else { return }
         throw AdminError("\(address) refuses the connection: \(error.prefix { $0 != "." }).", cause: .connection)
     }

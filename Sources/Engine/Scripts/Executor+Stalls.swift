@@ -7,9 +7,10 @@
 internal import ApusCommands
 internal import ApusKeyspace
 public import ApusProtocol
+internal import Synchronization
 
 extension Executor {
-    /// Lets the worker handle messages from other threads, and also serve clients if a script is slow.
+    /// Lets the worker handle messages from other threads, and also serve clients if a script is long.
     ///
     /// - Parameter sleeps: whether to sleep for a moment if there is nothing to do.
     func serveOthers(sleeps: Bool) {
@@ -25,7 +26,7 @@ extension Executor {
         reply.limit = settings.outputByteLimit
         learnConditions()
 
-        host.serveWhileStalled(includingClients: !adopted.slowScripts.isEmpty, sleeps: sleeps)
+        host.serveWhileStalled(includingClients: core.scripts.longCount.load(ordering: .relaxed) > 0, sleeps: sleeps)
 
         scriptSlot.endStall(restoring: reply)
         frame = stalled
@@ -74,7 +75,11 @@ extension Executor {
     /// Returns how slow scripts affect the command; nil if it can run as usual.
     func hindrance(for command: Command, _ arguments: Arguments, _ session: Session) -> Hindrance? {
         // This worker is stalled, but no script is slow at present.
-        guard let first = adopted.slowScripts.first else { return .postponed }
+        guard let first = adopted.slowScripts.first else {
+            let logsIn = command.flags.contains(.noAuth) && !command.flags.contains(.transactional)
+            return session.transaction == nil && (logsIn || command.traits.contains(.runsBesideScripts))
+                ? .runsUnlocked : .postponed
+        }
         if command.flags.contains(.allowBusy) || command.traits.contains(.runsBesideScripts), command.keys.isEmpty {
             let isQueued = session.transaction != nil && !command.flags.contains(.transactional)
             return isQueued ? .refused(first.busyText) : .runsUnlocked

@@ -28,6 +28,8 @@ public final class ScriptRegistry: Sendable {
     private let changeCount = Atomic<Int>(0)
     /// The number of scripts that keep their partitions for long, because they are slow or wait for another thread.
     let stalledCount = Atomic<Int>(0)
+    /// The scripts that have run for so long that stalled workers answer INFO and METRICS.
+    let longCount = Atomic<Int>(0)
     private let isDebugging = Atomic<Bool>(false)
 
     /// Increases whenever a program may have been removed.

@@ -40,6 +40,10 @@ final class ScriptRunner {
     private var functions: CompiledPrograms?
     /// The value of the processor's counter at which `pollScript` must act.
     private var deadline = UInt64.max
+    /// The value of that counter from which on the script is slow.
+    private var slowFrom = UInt64.max
+    /// Whether the running script is counted in `ScriptRegistry.longCount`.
+    private var isLong = false
 
     /// The time limit of FUNCTION LOAD, as in Redis.
     private static let newLibraryMilliseconds: Int64 = 500
@@ -47,8 +51,15 @@ final class ScriptRunner {
     private static let knownLibraryMilliseconds: Int64 = 10_000
     /// The worker serves other clients this often while a script is slow.
     private static let turnMilliseconds: Int64 = 1
+    /// From this time on a script is long: INFO and METRICS are answered, although other commands still wait.
+    private static let longMilliseconds: Int64 = 250
 
-    init(_ executor: Executor) { (self.executor, table) = (executor, executor.core.table) }
+    private let longTicks: UInt64
+
+    init(_ executor: Executor) {
+        (self.executor, table) = (executor, executor.core.table)
+        longTicks = executor.core.ticks.ticks(microseconds: Self.longMilliseconds * 1000)
+    }
 
     // MARK: Compiling
 
@@ -110,11 +121,13 @@ final class ScriptRunner {
             isOutOfMemory: script.flags == nil && executor.isOutOfMemory,
             slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
         )
-        deadline = executor.meter.lastReading &+ executor.settings.busyTicks
+        slowFrom = executor.meter.lastReading &+ executor.settings.busyTicks
+        deadline = min(slowFrom, executor.meter.lastReading &+ longTicks)
         let isCounted = executor.setAside(command, of: session, keepingRepliesIn: clientReply) {
             environment.run(code, name: script.name, arguments.from(3), keyCount: keyCount, to: clientReply)
         }
         if let slow { end(slow) }
+        if isLong { setLong(false) }
         if let slot = run?.slot { executor.frame.scriptedSlot = slot }
         (run, self.script, slow) = (nil, nil, nil)
         if isCounted {
@@ -149,16 +162,22 @@ final class ScriptRunner {
         }
         guard executor.core.ticks.now() >= deadline else { return nil }
         guard let run, let script else { return "FUNCTION LOAD timeout" }
-        let slow = slow ?? announce(script, run)
-        self.slow = slow
+        if !isLong { setLong(true) }
+        if slow == nil, executor.core.ticks.now() >= slowFrom { slow = announce(script, run) }
         executor.serveOthers(sleeps: false)
-        guard !slow.isKilled else { return Self.killedText }
+        guard slow?.isKilled != true else { return Self.killedText }
         deadline = ticks(inMilliseconds: Self.turnMilliseconds)
         return nil
     }
 
     func ticks(inMilliseconds milliseconds: Int64) -> UInt64 {
         executor.core.ticks.now() &+ executor.core.ticks.ticks(microseconds: milliseconds * 1000)
+    }
+
+    private func setLong(_ isLong: Bool) {
+        self.isLong = isLong
+        executor.core.scripts.longCount.add(isLong ? 1 : -1, ordering: .relaxed)
+        executor.core.scripts.stalledCount.add(isLong ? 1 : -1, ordering: .relaxed)
     }
 
     /// Tells all workers that the script is slow.
@@ -176,12 +195,10 @@ final class ScriptRunner {
                 + "using the \(slow.killCommand) command. Script name is: \(script.name)."
         )
         executor.core.conditions.change { $0.slowScripts.append(slow) }
-        executor.core.scripts.stalledCount.add(1, ordering: .relaxed)
         return slow
     }
 
     private func end(_ slow: SlowScript) {
-        executor.core.scripts.stalledCount.subtract(1, ordering: .relaxed)
         executor.core.conditions.change { $0.slowScripts.removeAll { $0 === slow } }
         executor.confirmConditions()
     }

@@ -18,7 +18,8 @@ extension Worker {
             unsafe readBuffer = buffer
         }
 
-        pulse.mark(Clock.coarseMonotonicMilliseconds())
+        // Until a script is slow, clients wait for it, and nobody can kill it.
+        if executor.busyText != nil { pulse.mark(Clock.coarseMonotonicMilliseconds()) }
         handleEvents()  // These are the remaining events of the stalled turn.
         continueWithClients()
         executor.handleDueWaits()
