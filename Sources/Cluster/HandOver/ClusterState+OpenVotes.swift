@@ -144,7 +144,10 @@ extension ClusterState {
         let owners = nodes.indices.filter { nodes[$0].isVotingPrimary }.map { nodes[$0] }
         closeVotes { [nodes] vote in
             guard let candidate = nodes.index(of: vote.candidate) else { return true }
-            return nodes[candidate].isPrimary && nodes[candidate].configEpoch >= vote.epoch
+            // A shard that was dissolved has no primary left that the vote could make a rival of.
+            let isDissolved = nodes[candidate].shard != vote.shard && !owners.contains { $0.shard == vote.shard }
+            return isDissolved && vote.transfers.isEmpty
+                || nodes[candidate].isPrimary && nodes[candidate].configEpoch >= vote.epoch
                 || owners.contains { $0.shard == vote.shard && $0.configEpoch >= vote.epoch }
         }
         closeTransfers { transfer, epoch in
