@@ -161,6 +161,7 @@ public struct Configuration: Sendable {
     public var clusterBlacklistSeconds = 60
     public var clusterSeeds: [SeedNode] = []
     public var clusterSecret: [UInt8] = []
+    public var autopilot = AutopilotOptions()
     public var clusterSecretFile = ""
     /// The lines of `clusterSecretFile`, which the server reads.
     public var clusterSecretLines: [[UInt8]] = []

@@ -40,6 +40,11 @@ public struct Measurement {
     /// Crashes the machine of a node, so that its connections stay open.
     public mutating func kill(_ number: Int) { cluster.crash(number, silently: true) }
 
+    /// Tells the nodes that they have loaded their files, which the autopilot waits for.
+    public mutating func finishLoading() {
+        for number in cluster.running { cluster.handle(.loaded(history: 0, offset: 0), on: number) }
+    }
+
     public mutating func run(for duration: Duration) { cluster.run(for: duration) }
 
     /// Runs the simulation for `seconds`, and returns the traffic of the running primaries.

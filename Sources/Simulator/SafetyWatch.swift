@@ -163,8 +163,10 @@ public struct SafetyWatch {
         let known = names.count
         // The limit allows four links per peer: one in each direction, and two that are being closed.
         let handshakes = footprint.handshakes
+        // Nodes that start together with an autopilot may ask a seed, join it and answer it at the same time.
+        let handshakesPerPeer = state.configuration.autopilot.isOn ? 3 : 1
         let limits: [(String, Int, Int)] = [
-            ("nodes in handshake", handshakes, records.count),
+            ("nodes in handshake", handshakes, handshakesPerPeer * records.count),
             ("nodes", footprint.nodes, known + handshakes),
             ("links", footprint.links, 4 * (known + records.count + handshakes)),
             ("failure reports", footprint.failureReports, (known + handshakes) * known),

@@ -20,6 +20,8 @@ struct SeedsTool: AsyncParsableCommand {
         false
     @Flag(help: "Gives the clusters with data the rules of Redis, to show that these lose data.") var classic = false
 
+    @Flag(help: "Runs only the clusters with an autopilot.") var autopilot = false
+
     struct Outcome: Sendable {
         let seed: UInt64
         let failure: FaultRun.Failure?
@@ -62,7 +64,10 @@ struct SeedsTool: AsyncParsableCommand {
 
     private func add(_ seed: UInt64, to group: inout TaskGroup<Outcome>) {
         let (nodes, minutes, isSmall, isClassic) = (nodes, minutes, small, classic)
+        let isOnlyAutopilot = autopilot
         group.addTask {
+            var piloted = AutopilotRun(seed: seed, size: isSmall ? .small : .full)
+            if isOnlyAutopilot { return Outcome(seed, piloted.run(), of: [piloted.cluster]) }
             var members = MembershipRun(seed: seed, usesClassicMembership: isClassic)
             if isSmall {
                 var data = DataRun(seed: seed, size: .small, usesClassicHandOvers: isClassic)
@@ -71,14 +76,19 @@ struct SeedsTool: AsyncParsableCommand {
             var faults = FaultRun(seed: seed, nodeCount: nodes, duration: .seconds(60 * minutes))
             var failovers = FailoverRun(seed: seed)
             var data = DataRun(seed: seed, usesClassicHandOvers: isClassic)
-            let failure = faults.run() ?? failovers.run() ?? data.run() ?? members.run()
-            return Outcome(seed, failure, of: [faults.cluster, failovers.cluster, data.cluster, members.cluster])
+            let failure = faults.run() ?? failovers.run() ?? data.run() ?? members.run() ?? piloted.run()
+            return Outcome(
+                seed,
+                failure,
+                of: [faults.cluster, failovers.cluster, data.cluster, members.cluster, piloted.cluster]
+            )
         }
     }
 
     private func replay(_ seed: UInt64) -> String {
         var command = "./test simulate --first \(seed) --seeds 1 " + (small ? "--small" : "--minutes \(minutes)")
         if let nodes { command += " --nodes \(nodes)" }
+        if autopilot { command += " --autopilot" }
         return classic ? command + " --classic" : command
     }
 }

@@ -7,7 +7,9 @@ struct Simulate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "apus-simulate",
         abstract: "Runs whole clusters, or single nodes, in virtual time.",
-        subcommands: [SeedsTool.self, ScaleTool.self, FailoverTool.self, FuzzTool.self, CommandsTool.self],
+        subcommands: [
+            SeedsTool.self, ScaleTool.self, FailoverTool.self, AutopilotTool.self, FuzzTool.self, CommandsTool.self,
+        ],
         defaultSubcommand: SeedsTool.self
     )
 }

@@ -124,6 +124,7 @@ def test_the_last_copy_of_a_shard_is_not_removed(start):
     assert "last copy" in run("remove", replica, "--yes", code=1).stderr
     assert "are lost" in run("failover", replica, "--yes").stdout
     run("remove", dead, "--node", replica, "--yes")
+    assert "is no member" in run("remove", dead, "--node", replica, "--yes").stdout
     assert all(dead not in node.nodes() for node in nodes if node is not primary)
 
 

@@ -55,14 +55,18 @@ extension RemoteCluster {
     package func removing(_ names: [String], wholeShards: Bool) throws -> Change {
         var draft = try Draft(steady: self)
         let survey = draft.survey
-        var leaving = try names.filter { try !hasLeft($0, survey) }.map(survey.member(named:))
+        let absent = try names.filter { try hasLeft($0, survey) }
+        var leaving = try names.filter { !absent.contains($0) }.map(survey.member(named:))
         if wholeShards {
             // A primary that loses its last slot joins another shard, so its slots tell whether it has left its own.
             leaving += leaving.filter { !$0.line.slots.isEmpty }.flatMap { survey.replicas(of: $0.id) }
         }
+        if let change = try draining(leaving, survey) { return change }
         draft.closeOpenSlots()
         try draft.plan(.remove(leaving.map(\.id)))
-        return draft.change()
+        var change = draft.change()
+        change.remarks = absent.map { "\($0) is no member of the cluster." }
+        return change
     }
 
     /// - Parameters:
@@ -167,9 +171,10 @@ extension RemoteCluster {
         )
     }
 
-    /// Whether the name is the address of a node that is alone and empty, as a removal leaves it.
+    /// Whether the name is what a removal leaves: an unknown id, or a node that is alone and empty.
     private func hasLeft(_ name: String, _ survey: Survey) throws -> Bool {
         if let member = try survey.node(named: name) { return survey.nodes.count == 1 && member.line.slots.isEmpty }
+        if name.count >= 6, name.allSatisfy(\.isHexDigit) { return true }
         guard let node = NodeAddress(name).flatMap({ try? ask($0) }) else { return false }
         return node.view.count == 1 && node.line.slots.isEmpty
     }

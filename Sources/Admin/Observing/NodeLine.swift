@@ -59,11 +59,4 @@ extension SlotSet {
         else { return nil }
         self.init(first...last)
     }
-
-    /// Such as `slot 5`, or `4096 slots (0-4095)`. Long lists of ranges are shortened.
-    package var summary: String {
-        guard count != 1 else { return "slot \(self)" }
-        let words = description.split(separator: " ")
-        return "\(count) slots (\(words.prefix(4).joined(separator: " "))\(words.count > 4 ? " …" : ""))"
-    }
 }

@@ -58,6 +58,8 @@ public enum ClusterError: Error, Equatable, Sendable {
     case otherOwner
     case noMigrations
     case unknownMigration
+    /// The text says why the autopilot cannot do it.
+    case autopilot(String)
 
     public var text: String {
         switch self {
@@ -122,6 +124,7 @@ public enum ClusterError: Error, Equatable, Sendable {
         case .otherOwner: "Target node does not agree about current slot ownership"
         case .noMigrations: "No migrations ongoing"
         case .unknownMigration: "No such slot migration job"
+        case .autopilot(let reason): reason
         }
     }
 }

@@ -68,12 +68,17 @@ extension ClusterState {
         } else {
             becomeEmptyPrimary()
         }
+        // Nodes that have left must not form a second cluster with the seeds of the first.
+        let hasLeft = configuration.autopilot.isOn && hasOtherMembers && !isUnformed
         leaveCluster()
         slots.closeAll()
         for slot in 0..<slotCount where slots.owner(of: slot) != nil { setOwner(of: slot, to: nil) }
         for index in nodes.indices where index != .myself { removeNode(index) }
         nodes[.myself].flags.remove(.attractsReplicas)
         removedNodes = RemovedNodes()
+        if case .departing = autopilot.task { add(.limitConfirmations(to: nil)) }
+        autopilot = Autopilot()
+        autopilot.record.hasLeft = hasLeft
         withdrawOffers()
         (renewal, postponedRequest, collidingEpoch) = (Renewal(), nil, nil)
         if hard {

@@ -6,7 +6,7 @@
 // epoch has become greater in the meantime. Otherwise both nodes would claim the slots.
 
 /// Slots that one command moves to one target.
-public struct SlotExportRequest: Sendable {
+public struct SlotExportRequest: Equatable, Sendable {
     public let ranges: SlotRanges
     public let target: NodeID
     /// Whether the target is known to check `TARGET id` in the request.

@@ -83,6 +83,9 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var preferredEndpoint: EndpointType = .ip
     /// The nodes to meet when no other node is known, or none answers (`cluster-seeds`).
     public var seeds: [SeedNode] = []
+    /// Whether only nodes with the `cluster-secret` or a trusted certificate can use the bus.
+    public var isBusAuthenticated = false
+    public var autopilot = AutopilotSettings()
 
     /// The rules for which nodes heartbeats mention, and how often heartbeats are sent.
     public var gossipRules = GossipRules.frugal
@@ -114,6 +117,8 @@ public struct ClusterConfiguration: Equatable, Sendable {
         configuration.manualFailoverTimeout = bounded(manualFailoverTimeout)
         configuration.replicaValidityFactor = min(max(replicaValidityFactor, 0), 1 << 20)
         configuration.heartbeatBytesPerSecond = min(max(heartbeatBytesPerSecond, 0), 1 << 40)
+        // The autopilot alone places replicas.
+        if autopilot.isOn { configuration.allowsReplicaMigration = false }
         return configuration
     }
 

@@ -36,3 +36,7 @@ extension Duration {
         return seconds * 1000 + attoseconds / 1_000_000_000_000_000
     }
 }
+
+extension Instant? {
+    func isAfter(_ limit: Instant) -> Bool { map { $0 > limit } ?? false }
+}

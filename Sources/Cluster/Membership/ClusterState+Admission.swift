@@ -42,7 +42,7 @@ extension ClusterState {
         guard !configuration.usesClassicMembership, header.membership?.flags.contains(.isForced) != true else {
             return nil
         }
-        if isAutomatic, wasRemoved(header) { return .wasRemoved }
+        if isAutomatic, wasRemoved(header) || autopilot.record.hasLeft && !hasOtherMembers { return .wasRemoved }
         let isExpected = admissions.expectsRepeatedMeet(after: configuration.handshakeTimeout, at: now)
         // Valkey repeats its MEET for ever, also to the members of a cluster that has forgotten it.
         if isAutomatic, header.membership == nil, hasOtherMembers, !isExpected { return .wasRemoved }

@@ -6,10 +6,16 @@
 extension ClusterState {
     /// Asks the seeds if it is time, or joins those that have answered. Called at every tick.
     mutating func meetSeeds() {
-        guard !configuration.seeds.isEmpty else { return (seedRetries, seedAnswers) = (SeedRetries(), SeedAnswers()) }
+        guard !configuration.seeds.isEmpty, !autopilot.record.hasLeft else {
+            return (seedRetries, seedAnswers) = (SeedRetries(), SeedAnswers())
+        }
         let isComplete = !nodes.indices.contains { nodes[$0].handshake.map { $0.expectedNode == nil } ?? false }
         for seed in seedAnswers.takeChoice(isComplete: isComplete, at: now) where isFree {
             start(Handshake(purpose: .joining(seed.id)), ip: seed.ip, port: seed.port, busPort: seed.busPort)
+        }
+        guard !awaitsFormation else {
+            if tickCount % 5 == 1 { askSeeds() }
+            return
         }
         guard !reachesAnyMember else { return seedRetries = SeedRetries() }
         let isNew = !hasOtherMembers
@@ -20,18 +26,29 @@ extension ClusterState {
             seedRetries.isFirst ? .notice : .verbose,
             isNew ? "This node knows no other node: meeting the seeds" : "No known node answers: meeting the seeds"
         )
-        for seed in configuration.seeds {
-            if let ip = IPAddress.canonical(seed.host) { probe(seed, at: ip) } else { add(.resolve(seed)) }
-        }
+        askSeeds()
         seedRetries.scheduleNext(at: now, using: &random)
+    }
+
+    private mutating func askSeeds() {
+        for seed in configuration.seeds {
+            if IPAddress.canonical(seed.host) != nil { resolved(seed, [seed.host]) } else { add(.resolve(seed)) }
+        }
     }
 
     /// Asks a seed at the addresses that the effect `resolve` has found. `addresses` is empty if the lookup failed.
     mutating func resolved(_ seed: SeedNode, _ addresses: [String]) {
-        guard !reachesAnyMember else { return }
+        guard !reachesAnyMember || awaitsFormation else { return }
         if addresses.isEmpty { log(.verbose, "No address was found for the seed \(seed.host)") }
-        for address in addresses {
-            if let ip = IPAddress.canonical(address) { probe(seed, at: ip) }
+        let ips = addresses.compactMap { IPAddress.canonical($0) }
+        if awaitsFormation { autopilot.seats.note(ips, of: seed) }
+        for ip in ips where !awaitsFormation || !isMember(at: ip, busPort: seed.busPort) { probe(seed, at: ip) }
+    }
+
+    private func isMember(at ip: String, busPort: UInt16) -> Bool {
+        let occupant = autopilot.seats.occupant(of: ip, busPort: busPort)
+        return workingMembers.contains {
+            nodes[$0].id == occupant || nodes[$0].ip == ip && nodes[$0].busPort == busPort
         }
     }
 
@@ -53,6 +70,7 @@ extension ClusterState {
         from header: BusHeader,
         on id: LinkID
     ) {
+        if awaitsFormation { autopilot.seats.note(header.sender, at: nodes[index].ip, busPort: nodes[index].busPort) }
         if let known = nodes.index(of: header.sender) {
             if known != .myself { updateAddress(of: known, from: header, on: id) }
             return

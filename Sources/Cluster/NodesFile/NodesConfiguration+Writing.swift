@@ -11,6 +11,7 @@ extension NodesConfiguration {
         }
         if let serverVersion { text += "vars apusFormat \(Self.format) apusVersion \(serverVersion)\n" }
         if identity != Identity() { text += "vars\(identity.text)\n" }
+        if autopilot != AutopilotRecord() { text += "vars\(autopilot.text)\n" }
         return text + "vars currentEpoch \(currentEpoch) lastVoteEpoch \(lastVoteEpoch)\(handOvers.text)\n"
     }
 }

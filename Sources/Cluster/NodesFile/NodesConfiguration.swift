@@ -36,6 +36,7 @@ public struct NodesConfiguration: Equatable, Sendable {
     public var lastVoteEpoch: UInt64
     var identity = Identity()
     var handOvers = HandOverRecord()
+    var autopilot = AutopilotRecord()
     /// The version of Apus that wrote the file; nil for a file without the pairs `apusFormat` and `apusVersion`.
     var serverVersion: String?
 

@@ -84,6 +84,15 @@ package enum PlanStep: Equatable, Sendable {
     case forget(NodeID)
 }
 
+extension SlotSet {
+    /// Such as `slot 5`, or `4096 slots (0-4095)`. Long lists of ranges are shortened.
+    package var summary: String {
+        guard count != 1 else { return "slot \(self)" }
+        let words = description.split(separator: " ")
+        return "\(count) slots (\(words.prefix(4).joined(separator: " "))\(words.count > 4 ? " …" : ""))"
+    }
+}
+
 /// Why a goal cannot be reached, as a sentence for the operator.
 package struct PlanRefusal: Error, Equatable, CustomStringConvertible {
     package let description: String

@@ -8,8 +8,9 @@ enum Placement {
         let zones = groups(members, by: \.zone).map { interleaved(groups($0, by: \.host)) }
         var shards = [[Member]](repeating: [], count: count)
         for (index, member) in interleaved(zones).enumerated() { shards[index % count].append(member) }
-        while swapForBetter(&shards) {}
-        return shards
+        var seats = Seats(shards, of: members)
+        while seats.swapForBetter() {}
+        return seats.shards.map { $0.map { members[$0.index] } }
     }
 
     /// Returns the working primary with slots that `replica` should copy: one that has the fewest replicas, and among
@@ -23,30 +24,10 @@ enum Placement {
     }
 
     /// A shared host counts more than any number of shared zones.
-    private static func closeness(of member: Member, to others: [Member]) -> Int {
+    static func closeness(of member: Member, to others: [Member]) -> Int {
         others.reduce(0) { sum, other in
             sum + (other.host == member.host ? 1 << 16 : 0) + (!other.zone.isEmpty && other.zone == member.zone ? 1 : 0)
         }
-    }
-
-    /// Exchanges nodes of different shards wherever that separates them better. Returns whether it has exchanged any.
-    private static func swapForBetter(_ shards: inout [[Member]]) -> Bool {
-        let places = shards.indices.flatMap { shard in shards[shard].indices.map { (shard: shard, rank: $0) } }
-        var hasSwapped = false
-        // Replicas come first, because an exchange of replicas keeps the primaries spread.
-        let replicas = places.filter { $0.rank > 0 }
-        for candidates in [replicas, places] where !hasSwapped {
-            for one in replicas {
-                for other in candidates where other.shard != one.shard {
-                    var (first, second) = (shards[one.shard], shards[other.shard])
-                    let (a, b) = (first.remove(at: one.rank), second.remove(at: other.rank))
-                    let swapped = closeness(of: b, to: first) + closeness(of: a, to: second)
-                    guard swapped < closeness(of: a, to: first) + closeness(of: b, to: second) else { continue }
-                    (shards[one.shard][one.rank], shards[other.shard][other.rank], hasSwapped) = (b, a, true)
-                }
-            }
-        }
-        return hasSwapped
     }
 
     /// The groups are in the order of their first members.
@@ -59,5 +40,64 @@ enum Placement {
     /// Returns the first member of each group, then the second of each, and so on.
     private static func interleaved(_ groups: [[Member]]) -> [Member] {
         (0..<(groups.map(\.count).max() ?? 0)).flatMap { rank in groups.compactMap { $0.dropFirst(rank).first } }
+    }
+}
+
+/// Shards whose hosts and zones are numbers, because a large cluster compares a million pairs of nodes.
+private struct Seats {
+    struct Seat {
+        /// The position among all members.
+        let index: Int
+        let host: Int
+        /// Nil for a node without a zone.
+        let zone: Int?
+    }
+
+    private(set) var shards: [[Seat]]
+
+    init(_ shards: [[Placement.Member]], of members: [Placement.Member]) {
+        func numbers<Key>(by key: (Placement.Member) -> Key) -> [Key: Int] where Key: Hashable {
+            Dictionary(zip(members.map(key), members.indices)) { first, _ in first }
+        }
+        let (indices, hosts, zones) = (numbers(by: \.id), numbers(by: \.host), numbers(by: \.zone))
+        self.shards = shards.map { shard in
+            shard.map {
+                Seat(
+                    index: indices[$0.id] ?? 0,
+                    host: hosts[$0.host] ?? 0,
+                    zone: $0.zone.isEmpty ? nil : zones[$0.zone]
+                )
+            }
+        }
+    }
+
+    /// Exchanges nodes of different shards wherever that separates them better. Returns whether it has exchanged any.
+    mutating func swapForBetter() -> Bool {
+        let places = shards.indices.flatMap { shard in shards[shard].indices.map { (shard: shard, rank: $0) } }
+        var hasSwapped = false
+        // Replicas come first, because an exchange of replicas keeps the primaries spread.
+        let replicas = places.filter { $0.rank > 0 }
+        for candidates in [replicas, places] where !hasSwapped {
+            for one in replicas where closeness(of: shards[one.shard][one.rank], at: one) > 0 {
+                for other in candidates where other.shard != one.shard {
+                    let (a, b) = (shards[one.shard][one.rank], shards[other.shard][other.rank])
+                    guard a.host != b.host || a.zone != b.zone,
+                        closeness(of: b, at: one) + closeness(of: a, at: other) < closeness(of: a, at: one)
+                            + closeness(of: b, at: other)
+                    else { continue }
+                    (shards[one.shard][one.rank], shards[other.shard][other.rank], hasSwapped) = (b, a, true)
+                }
+            }
+        }
+        return hasSwapped
+    }
+
+    /// As `Placement.closeness`, if `seat` took this place.
+    private func closeness(of seat: Seat, at place: (shard: Int, rank: Int)) -> Int {
+        var sum = 0
+        for (rank, other) in shards[place.shard].enumerated() where rank != place.rank {
+            sum += (other.host == seat.host ? 1 << 16 : 0) + (other.zone != nil && other.zone == seat.zone ? 1 : 0)
+        }
+        return sum
     }
 }

@@ -37,6 +37,10 @@ public enum ClusterEvent: Sendable {
     case loaded(history: UInt64, offset: UInt64)
     /// The result of `pauseWrites`: nothing is written beyond this offset.
     case writesPaused(at: UInt64)
+    /// Reported at every tick while the autopilot is on.
+    case usage(NodeUsage)
+    /// The result of `measureSlots`.
+    case measured(SlotCosts)
 }
 
 public enum LogLevel: Sendable {
@@ -82,6 +86,12 @@ public enum ClusterEffect: Equatable, Sendable {
     /// Refuse clients from `until` on, unless a later `renewLease` changes the time. `until` is on the clock that is
     /// passed to `handle`. Nil means no limit.
     case renewLease(until: Instant?)
+    /// Begin an atomic migration, as CLUSTER MIGRATESLOTS does.
+    case export(SlotExportRequest)
+    /// Measure the memory and the CPU time of each slot for some seconds, and report `measured`.
+    case measureSlots
+    /// Confirm no greater offset than this to the primary; nil ends the limit.
+    case limitConfirmations(to: UInt64?)
     case log(LogLevel, String)
     /// Add the incident to the node's `Timeline`.
     case record(Incident)

@@ -57,6 +57,7 @@ extension ClusterState {
     /// Answers a query, or records an answer as a contact at the time when the query was sent.
     mutating func receive(_ message: ModuleMessage, from sender: NodeIndex, on link: LinkID) {
         if let message = HandOverMessage(message) { return receive(message, from: sender, nil, on: link) }
+        if let message = AutopilotMessage(message) { return receive(message, from: sender, on: link) }
         guard let query = ContactQuery(message) else { return }  // This server has no modules.
         switch query.kind {
         case .question:
@@ -87,8 +88,4 @@ extension ClusterState {
         guard !nodes[node].isVotingPrimary || !hasRival(node) else { return }
         nodes[node].contactedAt = max(time, nodes[node].contactedAt ?? time)
     }
-}
-
-extension Instant? {
-    fileprivate func isAfter(_ limit: Instant) -> Bool { map { $0 > limit } ?? false }
 }

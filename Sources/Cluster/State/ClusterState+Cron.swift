@@ -9,7 +9,10 @@ extension ClusterState {
         endYielding()
         heartbeatLimiter.fill(rate: configuration.heartbeatBytesPerSecond, at: now)
         maintainLinks()
-        if tickCount % 10 == 0 { pingLongestSilent() }
+        // Gossip comes with PONGs, so a new node that the autopilot waits for sends more PINGs.
+        if tickCount % 10 == 0 || configuration.autopilot.isOn && (awaitsFormation || tickCount < 30) {
+            pingLongestSilent()
+        }
         watchForSilence()
         reportToAuditors()
         renewLease()
@@ -19,6 +22,7 @@ extension ClusterState {
         advanceManualFailover()
         followSuccessor()
         tickHandOvers()
+        tickAutopilot()
         if myself.isReplica {
             leaveReplicaChain()
             advanceElection()

@@ -20,11 +20,15 @@ extension ClusterState {
             log(.notice, "An administrator makes this node ask for votes to replace node \(nodes[primary].id)")
             beginManualFailover(.requestingVotes)
             deferred.election = true
-        case .agreed:
-            log(.notice, "An administrator starts a failover: node \(nodes[primary].id) is asked to pause its writers")
-            beginManualFailover(.awaitingOffset)
-            if let link = nodes[primary].outbound { send(.manualFailoverStart, on: link) }
+        case .agreed: startAgreedFailover(from: primary, startedBy: "An administrator")
         }
+    }
+
+    mutating func startAgreedFailover(from primary: NodeIndex, startedBy actor: String) {
+        log(.notice, "\(actor) starts a failover: node \(nodes[primary].id) is asked to pause its writers")
+        election = Election()
+        beginManualFailover(.awaitingOffset)
+        if let link = nodes[primary].outbound { send(.manualFailoverStart, on: link) }
     }
 
     /// Whether CLUSTER FAILOVER has started the election. Such an election needs neither a dead primary nor a delay.

@@ -9,6 +9,7 @@ extension ClusterState {
             lastVoteEpoch: lastVoteEpoch,
             identity: identity,
             handOvers: handOverRecord,
+            autopilot: autopilot.record,
             serverVersion: configuration.serverVersion
         ).text(busUsesTLS: configuration.usesTLS)
     }
@@ -83,6 +84,7 @@ extension ClusterState {
         }
         isOwnAddressOld = true
         identity = saved.identity
+        autopilot.record = saved.autopilot
         lastVoteEpoch = saved.lastVoteEpoch
         currentEpoch = nodes.indices.reduce(saved.currentEpoch) { max($0, nodes[$1].configEpoch) }
         replication.noteStart()

@@ -56,6 +56,8 @@ public struct ClusterState: Sendable {
     /// The last logged reason why this primary does not serve its slots.
     var obstacle: String?
 
+    var autopilot = Autopilot()
+
     var lease = Lease()
     var workersRespond = true
     /// Nil unless this primary has restarted, and may have less data than a replica.
@@ -154,6 +156,8 @@ public struct ClusterState: Sendable {
         case .history(let history): replication.history = history
         case .loaded(let history, let offset): noteLoaded(history: history, offset: offset)
         case .writesPaused(let offset): writesPaused(at: offset)
+        case .usage(let usage): autopilot.usage = usage
+        case .measured(let costs): shed(by: costs)
         }
     }
 

@@ -31,6 +31,7 @@ final class DataCluster {
         var catchUpCount = 0
         /// The number of changes that this replica has confirmed to its source.
         var confirmedCount = 0
+        var confirmationLimit = Int.max
         /// Whether a replica has connected to this primary. It does not notice at once when the replica is cut off.
         var hasReplica = false
         /// The writes whose clients wait for replicas.
@@ -53,6 +54,8 @@ final class DataCluster {
     private(set) var logLineCount = 0
     /// The first moment at which two nodes would have run a write to one key.
     private(set) var doubleOwnership: String?
+    /// The effects of the autopilot, which the owner of this cluster takes and carries out.
+    var requests: [(node: Int, effect: ClusterEffect)] = []
     private var writeCount = 0
 
     init(_ simulation: Simulation, keys: [ListKey], quorum: Int, nodeTimeout: Duration, random: SeededGenerator) {
@@ -129,7 +132,11 @@ final class DataCluster {
                     )
                 case .pauseWrites: simulation.handle(.writesPaused(at: UInt64(data.log.count)), on: number)
                 case .forgetConfirmations: for replica in replicas(of: number) { processes[replica].source = nil }
-                case .log: logLineCount += 1
+                case .limitConfirmations(let offset): processes[number].confirmationLimit = offset.map(Int.init) ?? .max
+                case .export, .measureSlots: requests.append((number, effect))
+                case .log(let level, let text):
+                    logLineCount += 1
+                    if level == .notice, text.hasPrefix("Autopilot:") { requests.append((number, effect)) }
                 default: break
                 }
                 data.changeData(for: effect)
@@ -162,7 +169,9 @@ final class DataCluster {
             connect(number, to: source, needsSnapshot: !continues)
         }
         let data = self[number]
-        if Bool.random(using: &random) { processes[number].confirmedCount = data.log.count }
+        if Bool.random(using: &random) {
+            processes[number].confirmedCount = min(data.log.count, processes[number].confirmationLimit)
+        }
         let missing = self[source].log[data.log.count...]
         for change in missing.prefix(.random(in: 0...missing.count, using: &random)) {
             guard data.apply(change) else { break }

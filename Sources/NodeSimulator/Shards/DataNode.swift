@@ -112,6 +112,8 @@ final class DataNode {
         runUnchecked("LRANGE \(key.name) 0 -1").split(separator: " ").dropFirst().compactMap { Int($0) }
     }
 
+    func has(_ key: ListKey) -> Bool { runUnchecked("EXISTS \(key.name)").contains("1") }
+
     /// Runs a command without the checks that apply to clients. Its changes are recorded.
     @discardableResult private func runUnchecked(_ command: String) -> String {
         withoutPauses {
@@ -206,6 +208,7 @@ final class DataNode {
         switch effect {
         case .startPromotion: imports.forEach(endImport)
         case .dropKeys(let slots): drop(slots)
+        case .dropAllKeys: drop(SlotSet(0..<slotCount))
         case .importDidEnd(let transfer, _): keys.filter { transfer.slots.contains($0.slot) }.forEach(endImport)
         default: break
         }

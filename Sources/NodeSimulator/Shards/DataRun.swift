@@ -27,9 +27,6 @@ public struct DataRun {
     private let keepsAllData: Bool
     private var migration: SimulatedMigration?
 
-    /// Without a quorum, a write may be lost if it came at most this long before a failure began, or later.
-    private static let longestLag = Duration.seconds(1)
-
     /// - Parameters:
     ///   - episode: the episode to repeat, in three shards with two replicas and a write quorum. By default, the seed
     ///     chooses these.
@@ -70,7 +67,8 @@ public struct DataRun {
             play(episode)
             run(for: .seconds(60) + data.nodeTimeout * 20) { $0.isWell }
             if let violation = cluster.violation { return failure(violation.description) }
-            let findings = (data.doubleOwnership.map { [$0] } ?? []) + (isWell ? checkData(since: start) : [stagnation])
+            let findings =
+                (data.doubleOwnership.map { [$0] } ?? []) + (isWell ? data.check(since: start) : [stagnation])
             guard findings.isEmpty else { return failure("\(episode)\n" + findings.joined(separator: "\n")) }
         }
         return nil
@@ -127,13 +125,13 @@ public struct DataRun {
             let isDue = { [isLate = cluster.now >= end, steps = stepCount + data.logLineCount - firstLine] (due: Int) in
                 isLate || due <= steps
             }
-            for (blow, due) in blows where isDue(due) { strike(cast[blow.victim] ?? 0, with: blow.fault) }
+            for (blow, due) in blows where isDue(due) { strike(cast[blow.victim] ?? 0, blow.fault) }
             blows.removeAll { isDue($0.due) }
             data.step(.milliseconds(1))
             if migration?.advance(in: data) == true { stepCount += 1 }
         }
         run(for: data.nodeTimeout * Int.random(in: 1...12, using: &data.random) / 2)
-        endFaults()
+        data.endFaults(keepingAllData: keepsAllData)
         let hasRestarts = episode.blows.contains { $0.fault == .crash || $0.fault == .restart }
         if self.episode == nil, data.quorum > 0, !hasRestarts, Bool.random(using: &data.random) { crashNextWriter() }
     }
@@ -157,51 +155,19 @@ public struct DataRun {
         case .plannedFailover:
             data.simulation.administer(cast[.sourceReplica] ?? 0) { state, now in try? state.failover(.agreed, at: now)
             }
-        case .migration: migration = SimulatedMigration(key, from: cast[.source] ?? 0, to: cast[.target] ?? 0, in: data)
+        case .migration:
+            migration = SimulatedMigration(
+                SlotSet([key.slot]),
+                from: cast[.source] ?? 0,
+                to: cast[.target] ?? 0,
+                in: data
+            )
         }
     }
 
-    private func strike(_ number: Int, with fault: Episode.Fault) {
-        let others = (0..<data.simulation.nodeCount).filter { $0 != number }
-        switch fault {
-        case .crash: data.crash(number)
-        case .restart:
-            data.crash(number)
-            data.restart(number, keepingAllData: keepsAllData)
-        case .stop: data.simulation.pause(number)
-        case .isolation: isolate([number], includingData: true)
-        case .isolationWithCompanion:
-            let companion = shards.prefix(2).first { $0.contains(number) }?.first { $0 != number }
-            isolate([number, companion ?? number], includingData: true)
-        case .busCut: isolate([number], includingData: false)
-        case .mute: for other in others { data.simulation.cut(from: number, to: other) }
-        case .deaf: for other in others { data.simulation.cut(from: other, to: number) }
-        case .randomCuts:
-            for other in others {
-                if Bool.random(using: &data.random) { data.simulation.cut(from: number, to: other) }
-                if Bool.random(using: &data.random) { data.simulation.cut(from: other, to: number) }
-                if Bool.random(using: &data.random) { data.dataCuts.append([min(number, other), max(number, other)]) }
-            }
-        }
-    }
-
-    private func isolate(_ group: [Int], includingData: Bool) {
-        for number in group {
-            for other in 0..<data.simulation.nodeCount where !group.contains(other) {
-                data.simulation.cut(from: number, to: other)
-                data.simulation.cut(from: other, to: number)
-                if includingData { data.dataCuts.append([min(number, other), max(number, other)]) }
-            }
-        }
-    }
-
-    private func endFaults() {
-        data.simulation.heal()
-        data.dataCuts = []
-        for number in 0..<data.simulation.nodeCount {
-            data.simulation.resume(number)
-            if !data.simulation.running.contains(number) { data.restart(number, keepingAllData: keepsAllData) }
-        }
+    private func strike(_ number: Int, _ fault: Episode.Fault) {
+        let companion = shards.prefix(2).first { $0.contains(number) }?.first { $0 != number }
+        data.strike(number, with: fault, companion: companion ?? number, keepingAllData: keepsAllData)
     }
 
     /// Crashes the next primary that acknowledges a write. Its former primary may still have data of another history.
@@ -211,7 +177,7 @@ public struct DataRun {
         guard let victim = data.lastWriter else { return }
         data.crash(victim)
         run(for: data.nodeTimeout * Int.random(in: 1...3, using: &data.random))
-        endFaults()
+        data.endFaults(keepingAllData: keepsAllData)
     }
 
     private mutating func run(for limit: Duration, until isDone: (DataRun) -> Bool = { _ in false }) {
@@ -231,38 +197,6 @@ public struct DataRun {
     private var stagnation: String {
         let obstacles = cluster.running.map { "node \($0): \(cluster[$0].infoText.split(separator: "\r\n").suffix(3))" }
         return (["the cluster did not recover"] + cluster.disagreements + obstacles).joined(separator: "\n")
-    }
-
-    /// Finds keys that are not served, lost writes, and nodes with other data than they should have. `start` is the
-    /// time when the last episode began.
-    private func checkData(since start: Moment) -> [String] {
-        for number in data.awake { data.carryOutEffects(of: number) }
-        data.catchUpReplicas()
-        return data.keys.flatMap { key in
-            guard let owner = data.awake.first(where: { data[$0].accepts("EXISTS \(key.name)") }) else {
-                return ["no node serves \(key.name)"]
-            }
-            return checkWrites(to: key, on: owner, since: start) + checkCopies(of: key, on: owner)
-        }
-    }
-
-    private func checkWrites(to key: ListKey, on owner: Int, since start: Moment) -> [String] {
-        let numbers = Set(data[owner].list(key))
-        let isLost = { (write: DataCluster.Write) in write.key == key && !numbers.contains(write.number) }
-        let lost = data.acknowledged.filter { isLost($0) && (data.quorum > 0 || $0.time + Self.longestLag < start) }
-        data.acknowledged.removeAll(where: isLost)
-        return lost.prefix(1).map { "\($0.time): the write \($0.number) to \(key.name) is lost on node \(owner)" }
-    }
-
-    private func checkCopies(of key: ListKey, on owner: Int) -> [String] {
-        let list = data[owner].list(key)
-        return data.awake.filter { $0 != owner }.compactMap { other in
-            let copy = data[other].list(key)
-            guard data.processes[other].source == owner else {
-                return copy.isEmpty ? nil : "node \(other) has the orphaned key \(key.name)"
-            }
-            return copy == list ? nil : "node \(other) has other data than its primary \(owner): \(copy), \(list)"
-        }
     }
 
     private func failure(_ finding: String) -> FaultRun.Failure {

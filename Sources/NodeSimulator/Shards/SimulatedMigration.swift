@@ -3,7 +3,7 @@
 internal import ApusCluster
 internal import ApusSimulator
 
-/// Moves the slot of one list.
+/// Moves slots with their lists.
 struct SimulatedMigration {
     private enum Step {
         case copy
@@ -24,7 +24,8 @@ struct SimulatedMigration {
         let id: NodeID
     }
 
-    private let key: ListKey
+    private let slots: SlotSet
+    private let keys: [ListKey]
     private let name: NodeID
     private let source: Side
     private let target: Side
@@ -39,7 +40,7 @@ struct SimulatedMigration {
     /// The time for each step. The server has longer limits for some, and the same for the wait for a claim.
     private static let patience = Duration.seconds(2)
 
-    init(_ key: ListKey, from source: Int, to target: Int, in cluster: DataCluster) {
+    init(_ slots: SlotSet, from source: Int, to target: Int, in cluster: DataCluster) {
         func side(_ number: Int) -> Side {
             Side(
                 number: number,
@@ -47,13 +48,21 @@ struct SimulatedMigration {
                 id: cluster.simulation[number].myself.id
             )
         }
-        (self.key, self.source, self.target) = (key, side(source), side(target))
+        (self.slots, self.source, self.target) = (slots, side(source), side(target))
+        keys = cluster.keys.filter { slots.contains($0.slot) }
         name = .random(using: &cluster.random)
         deadline = cluster.simulation.now + Self.patience
     }
 
     var hasEnded: Bool { if case .ended = step { !isPaused && !isImporting } else { false } }
-    private var slots: SlotSet { SlotSet([key.slot]) }
+
+    /// Whether the process takes part, and would report so.
+    func occupies(_ number: Int, in cluster: DataCluster) -> Bool {
+        !hasEnded
+            && [source, target].contains {
+                $0.number == number && cluster.processes[number].incarnation == $0.incarnation
+            }
+    }
 
     /// Takes the next step if it is possible. Returns whether it has taken one.
     mutating func advance(in cluster: DataCluster) -> Bool {
@@ -64,7 +73,7 @@ struct SimulatedMigration {
         switch step {
         case .ended: cleanUp(in: cluster)
         case .awaitClaim:
-            if isAwake(source, cluster), !cluster.simulation[source.number].myself.slots.contains(key.slot) {
+            if isAwake(source, cluster), !cluster.simulation[source.number].myself.slots.overlaps(slots) {
                 step = .ended
             }
         case .copy where isConnected: return go(to: copy(in: cluster), cluster)
@@ -99,7 +108,7 @@ struct SimulatedMigration {
     // MARK: Steps
 
     private mutating func copy(in cluster: DataCluster) -> Step {
-        let range = ["SLOTSRANGE", "\(key.slot)", "\(key.slot)"]
+        let range = ["SLOTSRANGE"] + slots.ranges.flatMap { ["\($0.lowerBound)", "\($0.upperBound - 1)"] }
         let beginning = ["SOURCE", "\(source.id)", "NAME", "\(name)"] + range
         guard
             (try? cluster.simulation[source.number].exportRequests(range + ["NODE", "\(target.id)"], moving: SlotSet()))
@@ -111,7 +120,7 @@ struct SimulatedMigration {
             if state.canOffer(to: target.id) { state.prepareOffer(of: slots, name: name) }
         }
         cluster[source.number].setPause(true, for: name)
-        cluster[target.number].beginImport(of: key, cluster[source.number].list(key))
+        for key in keys { cluster[target.number].beginImport(of: key, cluster[source.number].list(key)) }
         keysEnd = cluster[target.number].log.count
         return .confirm
     }
@@ -147,7 +156,7 @@ struct SimulatedMigration {
         isImporting = false
         guard offer == nil else { return .ended }
         cluster.carryOutEffects(of: target.number)
-        cluster[target.number].endImport(of: key)
+        keys.forEach(cluster[target.number].endImport)
         return .awaitClaim
     }
 
@@ -165,7 +174,7 @@ struct SimulatedMigration {
             resume(in: cluster)
         }
         if isImporting, isAwake(target, cluster) {
-            cluster[target.number].endImport(of: key)
+            keys.forEach(cluster[target.number].endImport)
             isImporting = false
         }
     }

@@ -42,6 +42,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// Whether an effect has given the first worker a task since the last request began.
     private var hasBusyWorker = false
     private var tickCount = 0
+    private var usageMeter = UsageMeter()
     /// Whether the last published message of another node was dropped.
     private var dropsMessages = false
 
@@ -126,6 +127,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         network.tick()
         tickCount += 1
         if tickCount % 20 == 0, source != nil { noteContact() }
+        if configuration.autopilot.isOn { state.handle(.usage(usageMeter.usage(of: node, at: monotonic)), at: now) }
         state.handle(.tick, at: now)
         if tickCount % 5 == 1 {
             let figures = ClusterFigures(state)
@@ -235,6 +237,15 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .offerDidEnd(let name, let isTaken): node.slotMigrations.offerDidEnd(name, isTaken: isTaken)
         case .importDidEnd(let transfer, let isTaken): node.slotMigrations.importDidEnd(transfer, isTaken: isTaken)
         case .renewLease(let end): node.core.conditions.leaseEnd = end.map { $0.milliseconds - clockOffset } ?? .max
+        case .export(let request):
+            node.slotMigrations.export(request, from: state.myself.id, limit: configuration.slotMigrationLogLength)
+        case .measureSlots:
+            node.measureSlots { [port] costs in port.tell { $0.state.handle(.measured(costs), at: $0.now) } }
+        case .limitConfirmations(let offset):
+            node.replication.confirmationLimit.store(
+                offset.map(Int64.init(clamping:)) ?? .max,
+                ordering: .sequentiallyConsistent
+            )
         case .log(let level, let text): node.log.write(Log.Level(level)) { text }
         case .record(let incident): timeline.add(incident, at: now)
         }

@@ -31,19 +31,7 @@ enum AtomicMigrationCommands {
         try call.administer { (context) throws(ClusterError) in
             let migrations = node.slotMigrations
             let requests = try context.state.exportRequests(words, moving: migrations.slots(isExport: true))
-            for request in requests {
-                var random = SystemRandomNumberGenerator()
-                let migration = SlotMigration(
-                    name: .random(using: &random),
-                    isExport: true,
-                    request.ranges,
-                    from: context.state.myself.id,
-                    to: request.target,
-                    .connecting
-                )
-                migrations.add(migration, limit: limit)
-                migrations.add(migration, request)
-            }
+            for request in requests { migrations.export(request, from: context.state.myself.id, limit: limit) }
         }
     }
 

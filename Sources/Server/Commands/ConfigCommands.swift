@@ -171,6 +171,7 @@ extension Node {
         _ changed: [String],
         _ call: Call
     ) throws(ApplyError) {
+        try new.checkAutopilot()
         for name in changed {
             switch name {
             case "appendonly":

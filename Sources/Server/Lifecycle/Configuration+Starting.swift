@@ -31,7 +31,10 @@ extension Configuration {
                 "The pages of this kernel have \(SystemMemory.pageByteCount >> 10) KiB, but \(Product.name) needs 16 KiB or less."
             )
         }
-        do throws(ApplyError) { try readClusterSecretFile() } catch {
+        do throws(ApplyError) {
+            try readClusterSecretFile()
+            try checkAutopilot()
+        } catch {
             throw Refusal("\(error.directive): \(error.reason)")
         }
         let each = Keyspace.emptyDatabaseByteCount * Core.partitionCount(workers: workerCount)

@@ -82,7 +82,17 @@ final class SlotMigrations: Sendable {
 
     // MARK: Exports
 
-    func add(_ migration: SlotMigration, _ request: SlotExportRequest) {
+    func export(_ request: SlotExportRequest, from source: NodeID, limit: Int) {
+        var random = SystemRandomNumberGenerator()
+        let migration = SlotMigration(
+            name: .random(using: &random),
+            isExport: true,
+            request.ranges,
+            from: source,
+            to: request.target,
+            .connecting
+        )
+        add(migration, limit: limit)
         state.withLock { $0.waiting.append((migration, request)) }
         startExports()
     }

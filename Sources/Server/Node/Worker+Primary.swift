@@ -162,6 +162,7 @@ extension Worker {
         primaryFeed.didConfirm()
         // The connection must not be closed while its commands are running.
         if mustResync { executor.afterNextTick { [id = client.id] in $0.worker.clients[id].map($0.worker.close) } }
+        offset = min(offset, node.replication.confirmationLimit.load(ordering: .sequentiallyConsistent))
         var words = ["REPLCONF", "ACK", "\(offset)"]
         primary.syncProgress.update(node.storage.appendOnlyFile, streamOffset: offset)
         if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }

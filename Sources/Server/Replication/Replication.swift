@@ -82,6 +82,8 @@ final class Replication: Sendable {
     let cluster: ClusterPort?
     unowned let host: any ReplicationHost
     let writeQuorum = WriteQuorum()
+    /// The greatest offset that this replica confirms to its primary. It has a limit while it leaves its shard.
+    let confirmationLimit = Atomic(Int64.max)
     private let state = Mutex(State())
     /// The offset up to which the primary's stream was received. A part of it may not be applied yet.
     let receivedOffset = Atomic<Int64>(0)

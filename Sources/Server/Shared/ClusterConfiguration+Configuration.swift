@@ -24,6 +24,11 @@ extension ClusterConfiguration {
         announcement.clientTLSPort = UInt16(clamping: configuration.clusterAnnounceClientTLSPort)
         announcement.availabilityZone = configuration.availabilityZone
         seeds = configuration.clusterSeeds
+        isBusAuthenticated = configuration.isBusAuthenticated
+        (autopilot.isOn, autopilot.nodeCount) = (configuration.autopilot.isOn, configuration.autopilot.nodeCount)
+        autopilot.replicaCount = configuration.autopilot.replicaCount
+        autopilot.replacementDelay = .seconds(configuration.autopilot.replacementSeconds)
+        autopilot.balancingDelay = .seconds(configuration.autopilot.balancingSeconds)
         let interval = configuration.clusterPingIntervalMilliseconds
         pingInterval = interval > 0 ? .milliseconds(interval) : nil
         allowsShardPubSubWhenDown = configuration.clusterAllowsShardPubSubWhenDown
@@ -46,5 +51,23 @@ extension ClusterConfiguration {
             case .hostname: .hostname
             case .unknownEndpoint: .unknown
             }
+    }
+}
+
+extension Configuration {
+    /// Whether only nodes with the secret or with a trusted certificate can use the bus.
+    var isBusAuthenticated: Bool { tls.encryptsCluster || !clusterSecret.isEmpty || !clusterSecretFile.isEmpty }
+
+    /// Throws if the autopilot is on, and other settings rule it out.
+    func checkAutopilot() throws(ApplyError) {
+        let reason: String? =
+            if !autopilot.isOn { nil } else if !isClusterEnabled {
+                "it needs cluster-enabled yes"
+            } else if !isBusAuthenticated {
+                "it needs cluster-secret or tls-cluster, because it obeys messages of other nodes"
+            } else if autopilot.replicaCount < replicaWriteQuorum {
+                "cluster-autopilot-replicas must be at least replica-write-quorum"
+            } else { nil }
+        if let reason { throw ApplyError(directive: "cluster-autopilot", reason: reason) }
     }
 }

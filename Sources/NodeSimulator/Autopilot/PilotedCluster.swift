@@ -1,0 +1,90 @@
+// A simulated cluster with data whose servers carry out the effects of the autopilot.
+
+internal import ApusCluster
+internal import ApusProtocol
+internal import ApusSimulator
+
+/// Not thread-safe.
+final class PilotedCluster {
+    let data: DataCluster
+    /// The nodes that have not started yet, are dead for good, or have left.
+    var absent: Set<Int>
+    /// The sentences that the autopilot has logged.
+    private(set) var steps: [String] = []
+    /// The slots below this one have ten times the memory of the others; 0 if no slot has any.
+    var heavySlotCount = 0
+    private var migrations: [SimulatedMigration] = []
+    /// For each node, the length of its log when its keys were counted, and whether it had any.
+    private var keyReports: [Int: (incarnation: Int, logCount: Int, holdsKeys: Bool)] = [:]
+
+    /// All nodes are absent at first.
+    init(_ data: DataCluster) {
+        self.data = data
+        absent = Set(0..<data.simulation.nodeCount)
+        for number in absent.sorted() { data.crash(number) }
+    }
+
+    var present: [Int] { (0..<data.simulation.nodeCount).filter { !absent.contains($0) } }
+    var isMigrating: Bool { !migrations.isEmpty }
+
+    func start(_ number: Int) {
+        absent.remove(number)
+        data.restart(number, keepingAllData: true)
+    }
+
+    func end(_ number: Int) {
+        absent.insert(number)
+        data.crash(number)
+    }
+
+    func run(for limit: Duration, until isDone: () -> Bool = { false }) {
+        let end = data.simulation.now + limit
+        var stepCount = 0
+        while data.simulation.now < end, data.simulation.violation == nil {
+            data.step(.milliseconds(Int64.random(in: 1...(isMigrating ? 20 : 80), using: &data.random)))
+            for index in migrations.indices { _ = migrations[index].advance(in: data) }
+            migrations.removeAll(where: \.hasEnded)
+            for (number, effect) in exchange(&data.requests, with: []) { carryOut(effect, of: number) }
+            data.awake.forEach(report)
+            stepCount += 1
+            if stepCount % 10 == 0, isDone() { return }
+        }
+    }
+
+    private func carryOut(_ effect: ClusterEffect, of number: Int) {
+        switch effect {
+        case .log(_, let text): steps.append(text)
+        case .export(let request):
+            guard let target = data.awake.first(where: { data.simulation[$0].myself.id == request.target }) else {
+                return
+            }
+            migrations.append(SimulatedMigration(request.ranges.slots, from: number, to: target, in: data))
+        case .measureSlots:
+            var costs = SlotCosts()
+            costs.bytes = (0..<slotCount).map { Double(byteCount(of: $0..<$0 + 1)) }
+            data.simulation.handle(.measured(costs), on: number)
+        default: break
+        }
+    }
+
+    func byteCount(on number: Int) -> Int {
+        data.simulation[number].myself.slots.ranges.reduce(0) { $0 + byteCount(of: $1) }
+    }
+
+    private func byteCount(of slots: Range<Int>) -> Int {
+        heavySlotCount == 0 ? 0 : (slots.count + 9 * slots.clamped(to: 0..<heavySlotCount).count) << 13
+    }
+
+    private func report(_ number: Int) {
+        var usage = NodeUsage()
+        (usage.dataBytes, usage.isMigrating) = (
+            byteCount(on: number), migrations.contains { $0.occupies(number, in: data) }
+        )
+        data.simulation.handle(.usage(usage), on: number)
+        let (incarnation, logCount) = (data.processes[number].incarnation, data[number].log.count)
+        if keyReports[number].map({ ($0.incarnation, $0.logCount) != (incarnation, logCount) }) ?? true {
+            keyReports[number] = (incarnation, logCount, data.keys.contains { data[number].has($0) })
+        }
+        data.simulation.handle(.holdsKeys(keyReports[number]?.holdsKeys == true), on: number)
+    }
+}

@@ -1,0 +1,40 @@
+// Checks the data of a simulated cluster that has recovered.
+
+internal import ApusSimulator
+
+extension DataCluster {
+    /// Without a quorum, a write may be lost if it came at most this long before a failure began, or later.
+    private static let longestLag = Duration.seconds(1)
+
+    /// Finds keys that are not served, lost writes, and nodes with other data than they should have. `start` is the
+    /// time when the last episode began.
+    func check(since start: Moment) -> [String] {
+        for number in awake { carryOutEffects(of: number) }
+        catchUpReplicas()
+        return keys.flatMap { key in
+            guard let owner = awake.first(where: { self[$0].accepts("EXISTS \(key.name)") }) else {
+                return ["no node serves \(key.name)"]
+            }
+            return checkWrites(to: key, on: owner, since: start) + checkCopies(of: key, on: owner)
+        }
+    }
+
+    private func checkWrites(to key: ListKey, on owner: Int, since start: Moment) -> [String] {
+        let numbers = Set(self[owner].list(key))
+        let isLost = { (write: Write) in write.key == key && !numbers.contains(write.number) }
+        let lost = acknowledged.filter { isLost($0) && (quorum > 0 || $0.time + Self.longestLag < start) }
+        acknowledged.removeAll(where: isLost)
+        return lost.prefix(1).map { "\($0.time): the write \($0.number) to \(key.name) is lost on node \(owner)" }
+    }
+
+    private func checkCopies(of key: ListKey, on owner: Int) -> [String] {
+        let list = self[owner].list(key)
+        return awake.filter { $0 != owner }.compactMap { other in
+            let copy = self[other].list(key)
+            guard processes[other].source == owner else {
+                return copy.isEmpty ? nil : "node \(other) has the orphaned key \(key.name)"
+            }
+            return copy == list ? nil : "node \(other) has other data than its primary \(owner): \(copy), \(list)"
+        }
+    }
+}

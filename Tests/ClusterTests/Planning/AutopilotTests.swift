@@ -1,0 +1,108 @@
+// Tests single decisions of the autopilot, and its messages. `AutopilotRunTests` lets whole clusters run.
+
+import ApusProtocol
+import Testing
+
+@testable import ApusCluster
+
+@Suite struct `The autopilot` {
+    private var random = SeededGenerator(seed: 33)
+
+    /// Returns shards with equal shares. Each list has the zones of a primary and of its replicas.
+    private mutating func members(_ shards: [[String]]) -> [Fleet.Member] {
+        shards.enumerated().flatMap { rank, zones in
+            let (primary, shard) = (NodeID.random(using: &random), ShardID.random(using: &random))
+            return zones.enumerated().map { index, zone in
+                var place = ClusterLayout.Member(
+                    id: index == 0 ? primary : .random(using: &random),
+                    name: "n\(rank)\(index)",
+                    host: "h\(rank)\(index)"
+                )
+                (place.zone, place.primary) = (zone, index == 0 ? nil : primary)
+                if index == 0 {
+                    place.slots = SlotSet(slotCount * rank / shards.count..<slotCount * (rank + 1) / shards.count)
+                }
+                return Fleet.Member(place: place, shard: shard, report: Report(flags: index == 0 ? [] : .isInStep))
+            }
+        }
+    }
+
+    @Test mutating func `spreads the primaries, beginning at the end of a chain`() {
+        let fleet = Fleet(members([["a", "b"], ["a", "b"], ["b", "c"]]))
+
+        #expect(Balancer(fleet).spreadPrimaries()?.sentence == "Make n21 the primary in place of n20.")
+        #expect(Balancer(Fleet(members([["a", "b"], ["a", "b"], ["b", "a"]]))).spreadPrimaries() == nil)
+    }
+
+    @Test mutating func `balances only what lasts, and gives nothing back`() {
+        var members = members([["a", "b"], ["b", "c"], ["c", "a"]])
+        (members[0].report?.usage.load, members[2].report?.usage.load, members[4].report?.usage.load) = (900, 100, 200)
+        var (coordinator, configuration) = (Coordinator(firstRound: 0), ClusterConfiguration(port: 7000))
+        configuration.autopilot.balancingDelay = .seconds(100)
+        func sentence(atSecond second: Int64) -> String? {
+            coordinator.decide(Fleet(members), configuration, at: Instant(milliseconds: second * 1000))?.sentence
+        }
+
+        #expect([0, 99, 100, 110].map(sentence) == ["", "", "Move heavy slots from n00 to n10.", ""])
+
+        members[0].report?.flags = .hasShed
+        (members[0].report?.usage.load, members[2].report?.usage.load, members[4].report?.usage.load) = (0, 600, 600)
+        #expect([200, 400].map(sentence) == [nil, nil])
+    }
+
+    @Test mutating func `moves no slots to a node that would have to evict keys`() {
+        var members = members([["a"], ["a"], ["a"]])
+        members[0].report = Report(flags: .isDraining)
+        members[0].report?.usage.dataBytes = 1 << 30
+        for index in 1...2 { members[index].report?.usage.freeBytes = 1 << 20 }
+
+        let decision = Policy(Fleet(members), replicaCount: 0, writeQuorum: 0).next()
+
+        #expect(decision?.step == nil && decision?.reason.hasSuffix("below its maxmemory.") == true)
+    }
+
+    @Test mutating func `keeps a draining replica that the write quorum needs`() {
+        var members = members([["a", "b"], ["b", "c"], ["c", "a"]])
+        members[1].report?.flags.insert(.isDraining)
+
+        #expect(Policy(Fleet(members), replicaCount: 1, writeQuorum: 1).next()?.step == nil)
+        #expect(Policy(Fleet(members), replicaCount: 1, writeQuorum: 0).next()?.sentence == "Make n01 an empty node.")
+    }
+
+    @Test mutating func `frees a replica whose primary was forgotten`() {
+        var members = members([["a"], ["b"], ["c"], ["a", "b"]])
+        members.remove(at: 3)
+        members[3].place.primary = members[3].id
+
+        #expect(Policy(Fleet(members), replicaCount: 0, writeQuorum: 0).next()?.reason == "Its primary was forgotten.")
+    }
+
+    @Test mutating func `reads its messages back, and survives damaged ones`() {
+        let (id, slots) = (NodeID.random(using: &random), SlotSet([1, 2, 3, 16383]))
+        let messages: [AutopilotMessage] = [
+            .survey(round: 7, PauseSwitch(), AutopilotStatus(state: .working, step: "A step.", reason: "")),
+            .report(round: .max, Report(flags: [.isOn, .isBusy], role: "-")), .order(round: 1, .move(slots, to: id)),
+            .order(round: 1, .follow(nil)), .order(round: 1, .shed(to: id, Shedding(memory: 1, load: 2, target: 3))),
+            .proposal(Promise(name: id, founder: id, part: .primary(slots, epoch: 9))), .promise(name: id),
+            .verdict(name: id, isFormed: true), .drain(false), .farewell,
+        ]
+        let pieces = ["", " ", "\n", "-", ":", ",", "9223372036854775807", "-9223372036854775808"].map {
+            Array($0.utf8)
+        }
+        for message in messages {
+            #expect(AutopilotMessage(message.message) == message)
+            for _ in 0..<200 {
+                var payload = message.message.payload
+                let start = Int.random(in: 0...payload.count, using: &random)
+                payload.replaceSubrange(
+                    start..<min(start + 2, payload.count),
+                    with: pieces.randomElement(using: &random) ?? []
+                )
+                let read = AutopilotMessage(
+                    ModuleMessage(module: message.message.module, type: message.message.type, payload: payload)
+                )
+                #expect(read.flatMap { AutopilotMessage($0.message) } == read)
+            }
+        }
+    }
+}

@@ -1,0 +1,25 @@
+// Runs a few simulations of the autopilot, and shows that each of their checks can fail. `./test simulate` runs many.
+
+import ApusNodeSimulator
+import Testing
+
+@Suite struct `Simulated clusters with an autopilot` {
+    @Test(arguments: 0..<2)
+    func `reach their goal`(seed: UInt64) {
+        var run = AutopilotRun(seed: seed, size: .small)
+        #expect(run.run()?.finding == nil)
+    }
+
+    @Test(arguments: [
+        (AutopilotRun.Sabotage.splitSeeds, "two clusters have formed"), (.noLease, "both accept writes"),
+        (.lostKey, "is lost"),
+        (.pause, "the goal was not reached"), (.restlessness, "a step in a balanced cluster"),
+    ])
+    func `report a sabotage`(sabotage: AutopilotRun.Sabotage, finding: String) {
+        let isFound = (0..<12).contains { seed in
+            var run = AutopilotRun(seed: seed, size: .small, sabotage: sabotage)
+            return run.run()?.finding.contains(finding) == true
+        }
+        #expect(isFound)
+    }
+}
