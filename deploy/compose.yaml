@@ -3,16 +3,13 @@
 #
 # Nodes redirect clients to each other by name, so clients must be in this file's network. No port is published.
 
-x-client: &client
+x-node: &node
   image: ${APUS_IMAGE:?set it in .env}
   environment:
     REDISCLI_AUTH: ${APUS_PASSWORD:?set it in .env}
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-
-x-node: &node
-  <<: *client
   # The shell fills in the host name. `$$` is a `$` that Compose leaves alone.
   command:
     - sh
@@ -20,6 +17,8 @@ x-node: &node
     - exec entry-point "$$@" --cluster-announce-hostname "$$(hostname)"
     - sh
     - --cluster-enabled
+    - "yes"
+    - --cluster-autopilot
     - "yes"
     - --cluster-seeds
     - apus-0:6379 apus-1:6379 apus-2:6379 apus-3:6379 apus-4:6379 apus-5:6379
@@ -38,7 +37,7 @@ x-node: &node
     - "8080"
     - --http-bind
     - "* -::*"
-  # A node is healthy only when the cluster is up, so `form` must not wait for that.
+  # A node is healthy only when the cluster is up.
   healthcheck:
     test: [CMD-SHELL, "wget -q -O /dev/null http://127.0.0.1:8080/readyz"]
     interval: 5s
@@ -54,12 +53,6 @@ services:
   apus-3: {<<: *node, hostname: apus-3, volumes: ["apus-3:/data"]}
   apus-4: {<<: *node, hostname: apus-4, volumes: ["apus-4:/data"]}
   apus-5: {<<: *node, hostname: apus-5, volumes: ["apus-5:/data"]}
-
-  # Gives out the slots, and ends. It changes nothing in a cluster that has its slots.
-  form:
-    <<: *client
-    command: [form-cluster, apus-0, apus-1, apus-2, apus-3, apus-4, apus-5]
-    depends_on: [apus-0, apus-1, apus-2, apus-3, apus-4, apus-5]
 
 volumes:
   apus-0:

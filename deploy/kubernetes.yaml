@@ -21,6 +21,7 @@ metadata:
   name: apus
 spec:
   serviceName: apus
+  # Two more pods become a new shard. Before you lower this, remove the last pods with `apus cluster remove`.
   replicas: 6
   # No pod is ready before the cluster is up, so the pods must not wait for each other. Updates still go one by one.
   podManagementPolicy: Parallel
@@ -54,6 +55,8 @@ spec:
           image: APUS_IMAGE
           args:
             - --cluster-enabled
+            - "yes"
+            - --cluster-autopilot
             - "yes"
             - --cluster-seeds
             - apus-0.apus:6379 apus-1.apus:6379 apus-2.apus:6379 apus-3.apus:6379 apus-4.apus:6379 apus-5.apus:6379
@@ -128,32 +131,3 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {app.kubernetes.io/name: apus}
----
-# Gives out the slots, and ends. It changes nothing in a cluster that has its slots.
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: apus-form
-spec:
-  # The image of a Job cannot be changed, so a finished Job is deleted before it can block an update.
-  ttlSecondsAfterFinished: 300
-  template:
-    spec:
-      restartPolicy: OnFailure
-      automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
-        seccompProfile: {type: RuntimeDefault}
-      containers:
-        - name: form
-          image: APUS_IMAGE
-          args: [form-cluster, apus-0.apus, apus-1.apus, apus-2.apus, apus-3.apus, apus-4.apus, apus-5.apus]
-          env:
-            - name: REDISCLI_AUTH
-              valueFrom: {secretKeyRef: {name: apus, key: password}}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}

@@ -22,13 +22,7 @@ class Task:
     probes: list[list[str]]
 
 
-@dataclass
-class Deployment:
-    nodes: list[Task]
-    forming: Task
-
-
-def read_compose(folder: Path) -> Deployment:
+def read_compose(folder: Path) -> list[Task]:
     variables = folder / ".env"
     variables.write_text(f"APUS_IMAGE=apus\nAPUS_PASSWORD={PASSWORD}\nAPUS_CLUSTER_SECRET={SECRET}\n")
     resolved = folder / "resolved.yaml"
@@ -40,12 +34,11 @@ def read_compose(folder: Path) -> Deployment:
         probes = [["sh", "-c", service["healthcheck"]["test"][1]]] if "healthcheck" in service else []
         return Task([service.get("hostname", "unnamed"), name], arguments, service["environment"], probes)
 
-    forming = task("form", services.pop("form"))
     assert len({tuple(service["volumes"]) for service in services.values()}) == len(services), "a shared volume"
-    return Deployment([task(name, service) for name, service in services.items()], forming)
+    return [task(name, service) for name, service in services.items()]
 
 
-def read_kubernetes() -> Deployment:
+def read_kubernetes() -> list[Task]:
     objects = {item["kind"]: item for item in json.loads(run("yq", "--slurp", ".", ROOT / "deploy/kubernetes.yaml"))}
     service, stateful = objects["Service"], objects["StatefulSet"]
     domain, labels = service["metadata"]["name"], stateful["spec"]["template"]["metadata"]["labels"]
@@ -68,4 +61,4 @@ def read_kubernetes() -> Deployment:
         return Task([name, f"{name}.{domain}", f"{name}.{domain}.shop.svc"], arguments, environment, probes)
 
     pods = [f"{stateful['metadata']['name']}-{index}" for index in range(stateful["spec"]["replicas"])]
-    return Deployment([task(pod, stateful) for pod in pods], task("form", objects["Job"]))
+    return [task(pod, stateful) for pod in pods]

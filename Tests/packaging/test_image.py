@@ -78,33 +78,31 @@ def test_six_nodes_form_a_cluster_and_find_each_other_at_new_addresses(image, en
         return engine.start(image, host, *task.arguments, name=task.names[0], environment=task.environment)
 
     def bring_up():
-        hosts = [network.add_host() for _ in deployment.nodes]
-        places = list(zip(deployment.nodes, hosts, strict=True))
+        hosts = [network.add_host() for _ in deployment]
+        places = list(zip(deployment, hosts, strict=True))
         engine.set_names({name: host.address for task, host in places for name in task.names})
-        forming = start(deployment.forming, network.add_host())
         nodes = [start(task, host) for task, host in places]
-        assert forming.wait() == 0, forming.log()
         # Nodes that declare each other dead before they find their new addresses need three node timeouts of 15 s.
         wait_for(lambda: count(nodes, "CLUSTER INFO", "cluster_state:ok") == 6, seconds=35, what="a cluster")
         wait_for(lambda: count(nodes, "INFO", "master_link_status:up") == 3, seconds=60, what="three replicas")
-        for node, task in zip(nodes, deployment.nodes, strict=True):
+        for node, task in zip(nodes, deployment, strict=True):
             assert task.probes and all(node.execute(*probe)[0] for probe in task.probes)
-        return nodes, forming.log()
+        return nodes
 
     def count(nodes, command, text):
         return sum(text in node.execute("redis-cli", *command.split())[1] for node in nodes)
 
-    nodes, report = bring_up()
-    assert "3 primaries and 3 replicas" in report
+    nodes = bring_up()
+    assert count(nodes, "CLUSTER INFO", "cluster_size:3") == 6
     assert count(nodes, "CLUSTER INFO", "cluster_secret_enabled:1") == 6
     assert [nodes[0].execute("redis-cli", "-c", "SET", key, key)[1] for key in keys] == ["OK"] * 3
-    assert nodes[0].execute("redis-cli", "GET", "a")[1] == f"MOVED 15495 {deployment.nodes[2].names[-1]}:6379"
+    redirections = {node.execute("redis-cli", "GET", "a")[1] for node in nodes} - {"a"}
+    assert len(redirections) == 1 and redirections < {f"MOVED 15495 {task.names[-1]}:6379" for task in deployment}
     assert "NOAUTH" in nodes[0].host.cli("PING")
 
     for node in nodes:
         os.kill(node.pid, signal.SIGTERM)
     assert [node.wait() for node in nodes] == [0] * 6
-    nodes, report = bring_up()
+    nodes = bring_up()
 
-    assert "has its slots already" in report
     wait_for(lambda: [nodes[5].execute("redis-cli", "-c", "GET", key)[1] for key in keys] == keys, what="all keys")

@@ -38,7 +38,7 @@ fill_image_root() {
     install -t "$tree/usr/bin" "$work/apus" "${tools[@]}"
     for file in "${libraries[@]}"; do install -D "$file" "$tree$file"; done
     for name in $(busybox --list); do [ -e "$tree/usr/bin/$name" ] || ln -s busybox "$tree/usr/bin/$name"; done
-    install -t "$tree/usr/local/bin" packaging/image/{entry-point,form-cluster}
+    install -t "$tree/usr/local/bin" packaging/image/entry-point
     for name in redis-server valkey-server; do ln -s entry-point "$tree/usr/local/bin/$name"; done
     for name in redis-check-aof redis-check-rdb; do ln -s apus "$tree/usr/bin/$name"; done
 
