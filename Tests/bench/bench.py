@@ -12,6 +12,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 
 import charts
+from autopilot import autopilot
 from comparison import PEERS, SERVERS, Report
 from cpu import CPU
 from delays import Delays
@@ -49,6 +50,7 @@ PARTS = {
     "secret": secret,
     "replication": lambda *setting: Replication(*setting).replication(),
     "rebalance": lambda *setting: Rebalancing(*setting).rebalance(),
+    "autopilot": autopilot,
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),
     "info": lambda *setting: CPU(*setting).info(),
