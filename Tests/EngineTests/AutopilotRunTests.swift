@@ -1,6 +1,7 @@
 // Runs a few simulations of the autopilot, and shows that each of their checks can fail. `./test simulate` runs many.
 
 import ApusNodeSimulator
+import ApusSimulator
 import Testing
 
 @Suite struct `Simulated clusters with an autopilot` {
@@ -16,7 +17,7 @@ import Testing
         (.pause, "the goal was not reached"), (.restlessness, "a step in a balanced cluster"),
     ])
     func `report a sabotage`(sabotage: AutopilotRun.Sabotage, finding: String) {
-        let isFound = (0..<12).contains { seed in
+        let isFound = (0..<12).contains { (seed: UInt64) in
             var run = AutopilotRun(seed: seed, size: .small, sabotage: sabotage)
             return run.run()?.finding.contains(finding) == true
         }

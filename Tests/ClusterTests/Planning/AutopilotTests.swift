@@ -36,7 +36,7 @@ import Testing
 
     @Test mutating func `balances only what lasts, and gives nothing back`() {
         var members = members([["a", "b"], ["b", "c"], ["c", "a"]])
-        (members[0].report?.usage.load, members[2].report?.usage.load, members[4].report?.usage.load) = (900, 100, 200)
+        for (index, load) in [(0, 900), (2, 100), (4, 200)] { members[index].report?.usage.load = load }
         var (coordinator, configuration) = (Coordinator(firstRound: 0), ClusterConfiguration(port: 7000))
         configuration.autopilot.balancingDelay = .seconds(100)
         func sentence(atSecond second: Int64) -> String? {
@@ -46,7 +46,7 @@ import Testing
         #expect([0, 99, 100, 110].map(sentence) == ["", "", "Move heavy slots from n00 to n10.", ""])
 
         members[0].report?.flags = .hasShed
-        (members[0].report?.usage.load, members[2].report?.usage.load, members[4].report?.usage.load) = (0, 600, 600)
+        for (index, load) in [(0, 0), (2, 600), (4, 600)] { members[index].report?.usage.load = load }
         #expect([200, 400].map(sentence) == [nil, nil])
     }
 
