@@ -12,7 +12,7 @@ import Testing
     }
 
     @Test(arguments: [
-        (AutopilotRun.Sabotage.splitSeeds, "two clusters have formed"), (.noLease, "both accept writes"),
+        (AutopilotRun.Sabotage.splitSeeds, "two clusters have formed"), (.takeover, "both accept writes"),
         (.lostKey, "is lost"),
         (.pause, "the goal was not reached"), (.restlessness, "a step in a balanced cluster"),
     ])

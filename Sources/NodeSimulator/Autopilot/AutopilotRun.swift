@@ -11,8 +11,8 @@ public struct AutopilotRun {
     public enum Sabotage: CaseIterable, Sendable {
         /// The two sides of a partition have different seeds.
         case splitSeeds
-        /// Primaries serve without a lease.
-        case noLease
+        /// A replica of a primary that is cut off takes over without an election.
+        case takeover
         /// All nodes delete a key.
         case lostKey
         /// The autopilot is paused when nodes join.
@@ -49,7 +49,7 @@ public struct AutopilotRun {
             configuration.seeds = seeds.compactMap { SeedNode("\(Simulation.ip(of: $0)):7000") }
             configuration.announcement.availabilityZone = zoneCount == 0 ? "" : "zone\(number % zoneCount)"
             (configuration.replicaWriteQuorum, configuration.manualFailoverTimeout) = (quorum, .seconds(2))
-            (configuration.isBusAuthenticated, configuration.needsLease) = (true, sabotage != .noLease)
+            configuration.isBusAuthenticated = true
             (configuration.autopilot.isOn, configuration.autopilot.replicaCount) = (true, replicaCount)
             // Half of the first nodes suffice, so that both sides of a partition could form.
             configuration.autopilot.nodeCount = founderCount / 2
@@ -135,7 +135,8 @@ public struct AutopilotRun {
             }
             pass(upTo: .milliseconds(300))
         }
-        guard sabotage == .noLease || sabotage == nil && !chance(oneIn: 4) else { return isKilling }
+        if sabotage == .takeover { takeOver() }
+        guard sabotage == nil, !chance(oneIn: 4) else { return isKilling }
         strike()
         return true
     }
@@ -153,6 +154,15 @@ public struct AutopilotRun {
         return true
     }
 
+    private func takeOver() {
+        guard let owner = data.awake.first(where: { !data[$0].writableKeys.isEmpty }),
+            let replica = data.replicas(of: owner).first
+        else { return }
+        data.isolate([owner], includingData: true)
+        data.simulation.administer(replica) { state, now in try? state.failover(.takeOver, at: now) }
+        piloted.run(for: .seconds(1))
+    }
+
     private func strike() {
         for _ in 0..<Int.random(in: 1...3, using: &data.random) {
             pass(upTo: .milliseconds(1500))
@@ -162,7 +172,7 @@ public struct AutopilotRun {
             }
             data.strike(
                 victims[0],
-                with: sabotage == .noLease ? .busCut : fault,
+                with: fault,
                 companion: victims[1],
                 keepingAllData: true
             )
