@@ -49,6 +49,8 @@ class Fleet:
         for node in self.nodes:
             if plan(node)["state"] != "idle" or len(node.nodes()) != len(self.nodes):
                 return plan(node)
+            if node.info()["cluster_state"] != "ok":
+                return node.info()
         return sorted(len(shard["nodes"]) for shard in tool.result("status", self.nodes[0])["shards"])
 
     def wait_for_shape(self, *sizes):
@@ -196,7 +198,7 @@ def test_lasting_imbalance_of_memory_is_evened_out_once(start, workers):
         "--cluster-autopilot-replicas",
         0,
         "--cluster-autopilot-balance-after",
-        1,
+        6,
         seed_count=1,
         workers=workers,
     )
