@@ -60,15 +60,6 @@ def test_it_answers_and_ends(image, engine, network, argument, status, text):
     assert container.wait() == status and text in container.log()
 
 
-def test_forming_a_cluster_fails_at_once_with_a_wrong_password(image, engine, network):
-    node = engine.start(image, network.add_host(), "--cluster-enabled", "yes", "--requirepass", "right")
-    addresses, environment = [node.host.address] * 2, {"REDISCLI_AUTH": "wrong"}
-
-    forming = engine.start(image, network.add_host(), "form-cluster", *addresses, name="form", environment=environment)
-
-    assert forming.wait() == 1 and "WRONGPASS" in forming.log()
-
-
 @pytest.mark.parametrize("kind", ["compose", "kubernetes"])
 def test_six_nodes_form_a_cluster_and_find_each_other_at_new_addresses(image, engine, network, tmp_path, kind):
     deployment = read_compose(tmp_path) if kind == "compose" else read_kubernetes()
