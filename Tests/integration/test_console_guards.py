@@ -1,4 +1,4 @@
-"""Nobody gets more by the console than by the port for clients. docs/security.md states the rules."""
+"""The console grants no more than the port for clients does. docs/security.md states the rules."""
 
 import base64
 import socket

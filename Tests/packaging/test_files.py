@@ -1,4 +1,4 @@
-"""What can be checked without running a server, and so without root."""
+"""These checks run no server, and so need no root."""
 
 import json
 import re

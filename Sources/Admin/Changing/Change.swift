@@ -5,7 +5,7 @@ internal import ApusCluster
 package struct Change: Sendable {
     /// One sentence for each step. It is empty if the cluster is as it should be.
     package let plan: [String]
-    /// What the operator should know besides the steps.
+    /// Sentences that the operator reads besides the steps.
     package var remarks: [String] = []
     private let body: @Sendable (any Reporter) throws -> Void
 

@@ -3,12 +3,12 @@
 internal import Synchronization
 
 package struct Progress: Sendable {
-    /// What is being done, such as `Moving slots`.
+    /// The name of the task, such as `Moving slots`.
     package let title: String
     package let done: Int
     /// Nil if it is not known.
     package let total: Int?
-    /// What is counted, in the plural.
+    /// The unit of `done` and `total`, in the plural.
     package let unit: String
 }
 

@@ -1,4 +1,4 @@
-// What all nodes of a cluster have said at one moment.
+// The answers of all nodes of a cluster at one moment.
 
 package import ApusCluster
 internal import ApusProtocol

@@ -15,7 +15,7 @@ struct Autopilot: Sendable {
     var task: Task?
     /// The last report, which allows one order.
     var reported: (coordinator: NodeID, round: UInt64, time: Instant)?
-    /// What the coordinator has said last.
+    /// The coordinator's last status.
     var news: (status: AutopilotStatus, time: Instant)?
     var shedAt: Instant?
     var failedToShedAt: Instant?

@@ -63,7 +63,7 @@ enum AutopilotMessage: Equatable, Sendable {
     }
 }
 
-/// What a node says about itself.
+/// A node's description of itself.
 struct Report: Equatable, Sendable {
     struct Flags: OptionSet, Sendable {
         let rawValue: UInt32

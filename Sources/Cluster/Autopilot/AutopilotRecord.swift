@@ -1,4 +1,4 @@
-// What the autopilot of a node keeps in nodes.conf, as pairs of a line `vars`. Other servers skip them.
+// The autopilot's state in nodes.conf, as pairs of a line `vars`. Other servers skip them.
 
 struct AutopilotRecord: Equatable, Sendable {
     var pause = PauseSwitch()

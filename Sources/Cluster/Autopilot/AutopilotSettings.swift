@@ -15,7 +15,7 @@ public struct AutopilotSettings: Equatable, Sendable {
     public init() {}
 }
 
-/// What the server measures for the autopilot.
+/// The server's measurements for the autopilot.
 public struct NodeUsage: Equatable, Sendable {
     /// The memory of keys and values.
     public var dataBytes = 0
@@ -29,7 +29,7 @@ public struct NodeUsage: Equatable, Sendable {
     public init() {}
 }
 
-/// What the autopilot does, for CLUSTER PLAN.
+/// The autopilot's present activity, for CLUSTER PLAN.
 public struct AutopilotStatus: Equatable, Sendable {
     public enum State: String, Sendable {
         case off, paused, forming, working, waiting, idle

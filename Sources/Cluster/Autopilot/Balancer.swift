@@ -129,7 +129,7 @@ struct Shedding: Equatable, Sendable {
     }
 }
 
-/// What each slot costs this node.
+/// The memory and CPU time of each slot on this node.
 public struct SlotCosts: Sendable {
     public var bytes = [Double](repeating: 0, count: slotCount)
     /// The CPU time during the measurement, in any unit.

@@ -1,4 +1,4 @@
-// What the planner knows about a cluster, what it can be asked for, and what it answers.
+// The planner's view of a cluster, its goals, and its steps.
 
 /// The members of a cluster with their places, roles and slots.
 package struct ClusterLayout: Equatable, Sendable {

@@ -10,7 +10,7 @@ struct Overview: Sendable, Encodable {
         let cursors: [String: Int]
     }
 
-    /// What `ClusterStatus` does not say about a node.
+    /// The facts about a node that `ClusterStatus` lacks.
     struct Member: Sendable, Encodable {
         /// The node's run id. The ids of its events begin again with each run.
         let run: String

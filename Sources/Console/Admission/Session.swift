@@ -1,4 +1,4 @@
-// What the node keeps for a browser that has logged in. Times are monotonic milliseconds.
+// The state of a browser that has logged in. Times are monotonic milliseconds.
 
 internal import ApusAdmin
 internal import ApusServer

@@ -184,7 +184,7 @@ public struct AutopilotRun {
 
     private var members: [Int] { piloted.present.filter { !draining.contains($0) } }
 
-    /// What the cluster lacks; nil if it has reached its goal.
+    /// The first difference from the goal; nil if it has reached its goal.
     private var distanceToGoal: String? {
         let (members, cluster) = (members, cluster)
         if let number = draining.first(where: { cluster[$0].nodes.count > 1 }) { return "node \(number) has not left" }
