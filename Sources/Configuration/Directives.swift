@@ -299,10 +299,10 @@ extension Directive {
         Directive("requirepass", \.requirePass, .secret, .sensitive)
             .meaning("The password of the default user."),
         Directive("enable-debug-command", \.debugCommandPermission, .choice, .immutable)
-            .meaning("Who may call DEBUG: nobody, everybody, or clients on this machine."),
+            .meaning("The clients that may call DEBUG: none, all, or those on this machine."),
         Directive("enable-protected-configs", \.protectedConfigsPermission, .choice, .immutable)
             .meaning(
-                "Who may change `dir` and `dbfilename` with CONFIG SET: nobody, everybody, or clients on this machine."
+                "The clients that may change `dir` and `dbfilename` with CONFIG SET: none, all, or those on this machine."
             ),
         .ignored("enable-module-command", .word("no", "yes", "local"), "no", .immutable),
         Directive("aclfile", \.usersFile, .text(whenEmpty: .value), .immutable)

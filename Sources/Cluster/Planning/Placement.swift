@@ -26,8 +26,17 @@ enum Placement {
     /// A shared host counts more than any number of shared zones.
     static func closeness(of member: Member, to others: [Member]) -> Int {
         others.reduce(0) { sum, other in
-            sum + (other.host == member.host ? 1 << 16 : 0) + (!other.zone.isEmpty && other.zone == member.zone ? 1 : 0)
+            sum
+                + closeness(
+                    sharingHost: other.host == member.host,
+                    zone: !other.zone.isEmpty && other.zone == member.zone
+                )
         }
+    }
+
+    /// A shared host weighs more than any number of shared zones.
+    fileprivate static func closeness(sharingHost host: Bool, zone: Bool) -> Int {
+        (host ? 1 << 16 : 0) + (zone ? 1 : 0)
     }
 
     /// The groups are in the order of their first members.
@@ -96,7 +105,10 @@ private struct Seats {
     private func closeness(of seat: Seat, at place: (shard: Int, rank: Int)) -> Int {
         var sum = 0
         for (rank, other) in shards[place.shard].enumerated() where rank != place.rank {
-            sum += (other.host == seat.host ? 1 << 16 : 0) + (other.zone != nil && other.zone == seat.zone ? 1 : 0)
+            sum += Placement.closeness(
+                sharingHost: other.host == seat.host,
+                zone: other.zone != nil && other.zone == seat.zone
+            )
         }
         return sum
     }

@@ -60,8 +60,8 @@ extension ClusterState {
 
     /// Records an incident with the address of `peer`, whose id is not known yet or not any more.
     mutating func record(_ kind: Incident.Kind, _ node: NodeIndex, _ other: NodeIndex? = nil, at peer: NodeIndex) {
-        let (ip, port) = (nodes[peer].ip, nodes[peer].ports(onTLSBus: configuration.usesTLS).first)
-        let address = IPAddress.isIPv6(ip) ? "[\(ip)]:\(port)" : "\(ip):\(port)"
-        add(.record(Incident(kind, node: nodes[node].id, other: other.map { nodes[$0].id }, address: address)))
+        add(
+            .record(Incident(kind, node: nodes[node].id, other: other.map { nodes[$0].id }, address: address(of: peer)))
+        )
     }
 }

@@ -92,15 +92,6 @@ final class ClusterPort: Sendable {
 
     /// Runs `body` on the cluster's thread, and returns its result. Thread: neither that one nor a worker's.
     func wait<Value: Sendable>(for body: @escaping @Sendable (any ClusterContext) -> Value) -> Value {
-        let result = Mutex<Value?>(nil)
-        let isDone = Semaphore()
-        tell { context in
-            let value = body(context)
-            result.withLock { $0 = value }
-            isDone.signal()
-        }
-        isDone.wait()
-        guard let value = result.withLock({ $0 }) else { preconditionFailure("the request has stored its result") }
-        return value
+        awaitResult { finish in tell { finish(body($0)) } }
     }
 }

@@ -6,16 +6,11 @@ internal import ApusKeyspace
 
 extension Core {
     /// Runs `body` on the first worker, and waits for its end. Thread: any, except for a worker's.
-    func onFirstWorker(_ body: @escaping @Sendable (Executor) -> Void) {
-        let end = Semaphore()
-        post(
-            .perform { executor in
-                body(executor)
-                end.signal()
-            },
-            to: 0
-        )
-        end.wait()
+    func onFirstWorker<Value: Sendable>(_ body: @escaping @Sendable (Executor) -> Value) -> Value { onWorker(0, body) }
+
+    /// Runs `body` on a worker, and waits for its result. Thread: any, except for a worker's.
+    func onWorker<Value: Sendable>(_ index: Int, _ body: @escaping @Sendable (Executor) -> Value) -> Value {
+        awaitResult { finish in post(.perform { finish(body($0)) }, to: index) }
     }
 
     /// Deletes the keys of slots that another node owns now, and then calls `next` on the first worker.
