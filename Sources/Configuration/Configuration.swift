@@ -185,6 +185,7 @@ public struct Configuration: Sendable {
     public var clusterManualFailoverTimeoutMilliseconds = 5000
     public var clusterAllowsReplicaMigration = true
     public var clusterMigrationBarrier = 1
+    public var clusterVoters = ClusterVoters.primaries
     public var clusterPrimaryLease = true
     public var areSlotStatisticsOn = false
     /// The number of finished slot migrations that CLUSTER GETSLOTMIGRATIONS shows.

@@ -89,6 +89,8 @@ extension Directive {
             ),
         Directive("cluster-migration-barrier", \.clusterMigrationBarrier, .integer(int32))
             .meaning("The number of replicas that a primary keeps when a spare one moves away."),
+        Directive("cluster-voters", \.clusterVoters, .choice)
+            .meaning("The nodes that vote. With `all`, one primary with two replicas fails over by itself."),
         Directive("cluster-primary-lease", \.clusterPrimaryLease, .boolean)
             .meaning("Lets a primary accept writes only while a majority has answered it recently."),
         Directive("cluster-heartbeat-bandwidth", \.clusterHeartbeatBandwidth, .memory(stored: Longest.size))

@@ -21,6 +21,7 @@ struct SeedsTool: AsyncParsableCommand {
     @Flag(help: "Gives the clusters with data the rules of Redis, to show that these lose data.") var classic = false
 
     @Flag(help: "Runs only the clusters with an autopilot.") var autopilot = false
+    @Flag(help: "Runs only the clusters of one or two shards in which all nodes vote.") var voters = false
 
     struct Outcome: Sendable {
         let seed: UInt64
@@ -64,8 +65,10 @@ struct SeedsTool: AsyncParsableCommand {
 
     private func add(_ seed: UInt64, to group: inout TaskGroup<Outcome>) {
         let (nodes, minutes, isSmall, isClassic) = (nodes, minutes, small, classic)
-        let isOnlyAutopilot = autopilot
+        let (isOnlyAutopilot, isOnlyVoters) = (autopilot, voters)
         group.addTask {
+            var voting = VoterRun(seed: seed, size: isSmall ? .small : .full)
+            if isOnlyVoters { return Outcome(seed, voting.run(), of: [voting.cluster]) }
             var piloted = AutopilotRun(seed: seed, size: isSmall ? .small : .full)
             if isOnlyAutopilot { return Outcome(seed, piloted.run(), of: [piloted.cluster]) }
             var members = MembershipRun(seed: seed, usesClassicMembership: isClassic)
@@ -76,11 +79,12 @@ struct SeedsTool: AsyncParsableCommand {
             var faults = FaultRun(seed: seed, nodeCount: nodes, duration: .seconds(60 * minutes))
             var failovers = FailoverRun(seed: seed)
             var data = DataRun(seed: seed, usesClassicHandOvers: isClassic)
-            let failure = faults.run() ?? failovers.run() ?? data.run() ?? members.run() ?? piloted.run()
+            let failure =
+                faults.run() ?? failovers.run() ?? data.run() ?? members.run() ?? piloted.run() ?? voting.run()
             return Outcome(
                 seed,
                 failure,
-                of: [faults.cluster, failovers.cluster, data.cluster, members.cluster, piloted.cluster]
+                of: [faults.cluster, failovers.cluster, data.cluster, members.cluster, piloted.cluster, voting.cluster]
             )
         }
     }
@@ -89,6 +93,7 @@ struct SeedsTool: AsyncParsableCommand {
         var command = "./test simulate --first \(seed) --seeds 1 " + (small ? "--small" : "--minutes \(minutes)")
         if let nodes { command += " --nodes \(nodes)" }
         if autopilot { command += " --autopilot" }
+        if voters { command += " --voters" }
         return classic ? command + " --classic" : command
     }
 }

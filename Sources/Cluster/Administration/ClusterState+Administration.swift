@@ -54,6 +54,7 @@ extension ClusterState {
         log(.notice, "An administrator has removed node \(id)")
         removedNodes.block(id, until: now + configuration.blacklistTime)
         removeNode(index)
+        overruleRoll(includesSilent: false)
         if everywhere { removeEverywhere(id) }
     }
 
@@ -81,6 +82,7 @@ extension ClusterState {
         autopilot.record.hasLeft = hasLeft
         withdrawOffers()
         (renewal, postponedRequest, collidingEpoch) = (Renewal(), nil, nil)
+        (nodes.roll, wonEpoch) = (VoterRoll(), nil)
         if hard {
             currentEpoch = 0
             lastVoteEpoch = 0
@@ -146,6 +148,7 @@ extension ClusterState {
     /// is not 0. It also ends the offers of this node, which then serves their slots again.
     public mutating func bumpEpoch(at now: Instant) -> EpochBump {
         self.now = now
+        overruleRoll(includesSilent: true)
         if withdrawOffers() {
             log(.warning, "An administrator has ended the hand-over. This node keeps its slots")
             outrunUnknownEpoch()

@@ -14,11 +14,8 @@ extension ClusterState {
 
     /// The member that plans: the living owner of slots with the least id, or any member while no slot has an owner.
     public var autopilotCoordinator: NodeID? {
-        let absent: NodeFlags = isUnformed ? [.failed, .suspected, .handshake, .withoutAddress] : .failed
-        return nodes.indices.lazy.filter { [self] in
-            nodes[$0].flags.isDisjoint(with: absent) && (isUnformed || !nodes[$0].slots.isEmpty)
-        }
-        .map { [self] in nodes[$0].id }.min()
+        workingMembers.lazy.filter { [self] in isUnformed || !nodes[$0].slots.isEmpty }.map { [self] in nodes[$0].id }
+            .min()
     }
 
     var isUnformed: Bool { slots.assignedCount == 0 }
@@ -68,6 +65,7 @@ extension ClusterState {
         guard !autopilot.record.hasLeft, isOn != autopilot.record.isDraining else { return }
         log(.notice, isOn ? "An administrator drains this node" : "An administrator lets this node stay")
         changeRecord { $0.isDraining = isOn }
+        if configuration.allNodesVote { deferred.pongBroadcast = true }
     }
 
     // MARK: Ticks and packets
@@ -131,7 +129,7 @@ extension ClusterState {
         case .report(let round, let report):
             adopt(report.pause)
             autopilot.coordinator?.add(report, from: nodes[sender].id, round: round)
-            if autopilot.coordinator?.reports.count ?? 0 >= workingMembers.count { concludeRound() }
+            if autopilot.coordinator?.hasAllReports == true { concludeRound() }
         case _ where autopilotObstacle != nil: return
         case .order(let round, let order):
             guard let last = autopilot.reported.take(), (last.coordinator, last.round) == (nodes[sender].id, round),

@@ -20,14 +20,16 @@ extension ClusterState {
         let beginsRound = autopilot.coordinator?.beginRound(at: now) == true
         guard let coordinator = autopilot.coordinator, coordinator.isAsking else { return }
         let survey = AutopilotMessage.survey(round: coordinator.round, autopilot.record.pause, autopilotStatus(at: now))
+        let members = workingMembers
+        autopilot.coordinator?.memberCount = members.count
         // A member may have lacked a link, or have known another coordinator, so it is asked again.
-        for index in workingMembers where index != .myself && coordinator.reports[nodes[index].id] == nil {
+        for index in members where index != .myself && coordinator.reports[nodes[index].id] == nil {
             send(survey, to: index)
         }
         guard beginsRound else { return }
         let (own, id) = (report, myself.id)
         autopilot.coordinator?.add(own, from: id, round: coordinator.round)
-        if workingMembers.count == 1 { concludeRound() }
+        if members.count == 1 { concludeRound() }
     }
 
     mutating func concludeRound() {
@@ -78,9 +80,11 @@ extension ClusterState {
     /// Why no step may be taken now, and whether that usually ends within moments.
     private func obstacle(to reports: [NodeID: Report]) -> (String, isPassing: Bool)? {
         let members = workingMembers
-        let owners = nodes.indices.filter { !nodes[$0].slots.isEmpty }
-        guard isUnformed || 2 * owners.count(where: { reports[nodes[$0].id] != nil }) > owners.count else {
-            return ("The coordinator reaches no majority of the primaries.", false)
+        let voterCount = members.count { nodes.isVoter($0) && reports[nodes[$0].id] != nil }
+        guard isUnformed || voterCount >= nodes.quorum else {
+            return (
+                "The coordinator reaches no majority of the \(nodes.roll.namesVoters ? "voters" : "primaries").", false
+            )
         }
         for index in members {
             guard let report = reports[nodes[index].id] else {

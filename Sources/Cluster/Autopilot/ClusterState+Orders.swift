@@ -45,7 +45,8 @@ extension ClusterState {
             autopilot.task = .measuring(for: target, shedding, since: now)
             add(.measureSlots)
         case .leave:
-            guard autopilot.record.isDraining, myself.isPrimary, myself.slots.isEmpty, !keyReport.holdsKeys, let link
+            guard autopilot.record.isDraining, myself.isPrimary, myself.slots.isEmpty, !keyReport.holdsKeys, !isVoter,
+                let link
             else { return }
             changeRecord { $0.hasLeft = true }
             send(.farewell, on: link)

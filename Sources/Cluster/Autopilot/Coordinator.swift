@@ -4,6 +4,8 @@
 struct Coordinator: Sendable {
     private(set) var round: UInt64
     private(set) var reports: [NodeID: Report] = [:]
+    /// The number of working members at the last tick.
+    var memberCount = 0
     /// When the present round began; nil between two rounds.
     private var askedAt: Instant?
     private var nextRoundAt: Instant?
@@ -20,6 +22,7 @@ struct Coordinator: Sendable {
     init(firstRound: UInt64) { round = firstRound }
 
     var isAsking: Bool { askedAt != nil }
+    var hasAllReports: Bool { reports.count >= memberCount }
 
     func hasOrdered(after time: Instant) -> Bool { (last?.time).isAfter(time) }
 

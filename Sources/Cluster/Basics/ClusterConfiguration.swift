@@ -86,6 +86,8 @@ public struct ClusterConfiguration: Equatable, Sendable {
     /// Whether only nodes with the `cluster-secret` or a trusted certificate can use the bus.
     public var isBusAuthenticated = false
     public var autopilot = AutopilotSettings()
+    /// `cluster-voters all`.
+    public var allNodesVote = false
 
     /// The rules for which nodes heartbeats mention, and how often heartbeats are sent.
     public var gossipRules = GossipRules.frugal

@@ -55,7 +55,7 @@ struct AuditorReports: Sendable {
 
     private static func chooseAuditors(from nodes: NodeTable) -> [NodeIndex] {
         var chosen: [NodeIndex] = []
-        for index in nodes.indices where index != .myself && nodes[index].isVotingPrimary {
+        for index in nodes.indices where index != .myself && nodes.isVoter(index) {
             guard nodes[index].flags.isDisjoint(with: [.suspected, .failed]), nodes[index].outbound != nil else {
                 continue
             }

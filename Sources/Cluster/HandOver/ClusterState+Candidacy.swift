@@ -26,7 +26,7 @@ extension ClusterState {
 
     /// Sends the terms to the voters, and the request to all members.
     mutating func requestVotes(on terms: ElectionTerms, _ traits: MessageTraits = []) {
-        for index in nodes.indices where index != .myself && nodes[index].isVotingPrimary {
+        for index in nodes.indices where index != .myself && nodes.isVoter(index) {
             send(.terms(terms), to: index)
         }
         broadcast(.authRequest, traits, .hasTerms)
@@ -35,7 +35,8 @@ extension ClusterState {
     /// The voters whose votes count: those that have stayed voters since, and that no other node may have replaced.
     func countedVoters(_ voters: [NodeID]) -> [NodeIndex] {
         voters.compactMap { nodes.index(of: $0) }.filter {
-            nodes[$0].isVotingPrimary && nodes[$0].epochAtVote == nodes[$0].configEpoch && !hasRival($0)
+            nodes.isVoter($0) && (nodes.roll.namesVoters || nodes[$0].epochAtVote == nodes[$0].configEpoch)
+                && !mayHaveLostVote($0)
         }
     }
 
@@ -82,8 +83,8 @@ extension ClusterState {
         guard myself.isVotingPrimary else { return false }
         // A voter would refuse before a node timeout has passed. Until then, the rival's claim usually arrives.
         let limit = now - configuration.nodeTimeout
-        return hasRival(.myself) || collidingEpoch == myself.configEpoch
-            || nodes.indices.contains { nodes[$0].isVotingPrimary && nodes[$0].knowsRivalSince ?? now < limit }
+        return hasRival(.myself) || collidingEpoch == myself.configEpoch || needsEpochForRoll
+            || nodes.indices.contains { nodes.isVoter($0) && nodes[$0].knowsRivalSince ?? now < limit }
     }
 
     private mutating func advance(_ attempt: Renewal.Attempt) {
@@ -115,8 +116,8 @@ extension ClusterState {
     /// The votes of other nodes that this primary needs. A rival has its lease from half of the voters, so a primary
     /// with a rival needs enough votes to include one of these.
     private var votesNeededForRenewal: Int {
-        guard myself.isVotingPrimary else { return nodes.quorum }
-        return (nodes.voterCount + (hasRival(.myself) ? 1 : 0)) / 2
+        guard isVoter else { return nodes.quorum }
+        return (nodes.voterCount + (mayHaveLostVote(.myself) ? 1 : 0)) / 2
     }
 
     /// Whether no rival can have acknowledged a write. Asks the nodes of the shard, after the votes have come. The
@@ -142,7 +143,7 @@ extension ClusterState {
             offerRole()
             add(.forgetConfirmations)
         }
-        nodes[.myself].configEpoch = attempt.terms.epoch
+        (nodes[.myself].configEpoch, wonEpoch) = (attempt.terms.epoch, attempt.terms.epoch)
         for index in nodes.indices { nodes[index].knowsRivalSince = nil }
         for voter in voters { noteContact(with: voter, at: attempt.requestedAt) }
         take(attempt.terms.transfers)

@@ -14,7 +14,7 @@ extension ClusterState {
     var handOverFlags: HandOverFlags {
         guard !configuration.usesClassicHandOvers else { return [] }
         let isCandidate = renewal.attempt != nil || election.mayWin(at: now, configuration)
-        return HandOverFlags.isCapable.union(isCandidate ? .isCandidate : []).union(
+        return voterFlags.union(.isCapable).union(isCandidate ? .isCandidate : []).union(
             isYielding && offers.roleEpoch != nil ? .yields : []
         )
     }
@@ -22,7 +22,11 @@ extension ClusterState {
     /// Applies the flags in a member's header, after its epochs.
     mutating func adoptHandOverFlags(_ header: BusHeader, from index: NodeIndex) {
         let isCapable = header.handOver.contains(.isCapable)
-        let flags = isCapable ? header.handOver.intersection([.isCapable, .yields]) : []
+        let flags = isCapable ? header.handOver.intersection([.isCapable, .yields, .hasRoll, .wantsToVote]) : []
+        // A member that was reset has lost its roll.
+        if !flags.contains(.hasRoll), nodes[index].rollMessage?.roll.namesVoters == true {
+            nodes[index].rollMessage = nil
+        }
         if nodes[index].handOverFlags != flags, index == myself.replicaOf { deferred.election = true }
         nodes[index].handOverFlags = flags
         if flags.contains(.yields) { nodes[index].yieldEpoch = header.configEpoch }

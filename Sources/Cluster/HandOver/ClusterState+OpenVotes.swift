@@ -19,28 +19,35 @@ extension ClusterState {
     /// Votes, refuses, or keeps the request for the next tick if only time must pass.
     mutating func answer(_ request: VoteRequest) {
         let (header, terms) = (request.header, request.terms)
-        guard myself.isVotingPrimary, takesPart, let candidate = nodes.index(of: header.sender) else { return }
+        guard takesPart, let candidate = nodes.index(of: header.sender) else { return }
+        guard sharesRoll(with: candidate) else { return postpone(request) }
+        guard isVoter else { return }
         closeDecidedVotes()
         if let reason = refusal(of: request, by: candidate) {
             log(.notice, "No vote for node \(header.sender) in epoch \(terms.epoch): \(reason)")
             return inform(candidate, terms)
         }
-        // Of two primaries that ask at the same time, the one with the lesser id goes first.
-        let goesFirst = renewal.attempt != nil && terms.reason == .renewal && myself.id < header.sender
+        // Of two voters that ask at the same time, the one with the lesser id goes first.
+        let isAsking =
+            renewal.attempt != nil && terms.reason == .renewal
+            || election.mayWin(at: now, configuration) && election.epoch == terms.epoch
+        let goesFirst = isAsking && myself.id < header.sender
         guard healthCheck.hasListenedSinceStart(at: now), !goesFirst, !hasPromisedLease(against: candidate, terms),
             let link = nodes[candidate].outbound, links[link].isConnected
-        else {
-            if postponedRequest.map({ $0.terms.epoch < terms.epoch }) ?? true { postponedRequest = request }
-            return
-        }
+        else { return postpone(request) }
         inform(candidate, terms)
         // This vote may contradict the one that this node has given itself.
         if renewal.attempt != nil { giveUpRenewal() }
+        if election.epoch != nil { (election, deferred.pongBroadcast) = (Election(), true) }
         openVotes.add(
             OpenVote(epoch: terms.epoch, candidate: header.sender, shard: terms.shard, transfers: terms.transfers)
         )
         nodes[candidate].backedAt = now
         vote(for: candidate, on: link)
+    }
+
+    private mutating func postpone(_ request: VoteRequest) {
+        if postponedRequest.map({ $0.terms.epoch < request.terms.epoch }) ?? true { postponedRequest = request }
     }
 
     private mutating func refusal(of request: VoteRequest, by candidate: NodeIndex) -> String? {
@@ -176,9 +183,11 @@ extension ClusterState {
     /// for a node timeout.
     mutating func backs(_ index: NodeIndex) -> Bool {
         guard !configuration.usesClassicHandOvers else { return true }
-        guard !hasRival(index), successor(of: index) == nil, !myself.isVotingPrimary || !hasRival(.myself) else {
+        guard !hasRival(index), successor(of: index) == nil, !mayHaveLostVote(.myself), sharesRoll(with: index) else {
             return false
         }
+        // A replica that votes for itself is a rival of its primary.
+        guard index != myself.replicaOf || !isVoter || !election.mayWin(at: now, configuration) else { return false }
         nodes[index].backedAt = now
         return true
     }

@@ -61,4 +61,8 @@ struct HandOverFlags: OptionSet, Equatable, Sendable {
     static let yields = HandOverFlags(rawValue: 0x10)
     /// The receiver of this PONG has a rival, and must renew its epoch.
     static let knowsRival = HandOverFlags(rawValue: 0x20)
+    /// The sender has a `VoterRoll` that names the voters.
+    static let hasRoll = HandOverFlags(rawValue: 0x40)
+    /// The sender has `cluster-voters all`, and is not leaving.
+    static let wantsToVote = HandOverFlags(rawValue: 0x80)
 }

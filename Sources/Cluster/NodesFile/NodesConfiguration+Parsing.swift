@@ -67,7 +67,9 @@ extension NodesConfiguration {
             if name == "currentEpoch" { currentEpoch = try number(value, "currentEpoch") }
             if name == "lastVoteEpoch" { lastVoteEpoch = try number(value, "lastVoteEpoch") }
             if name == "apusVersion" { serverVersion = value.isEmpty ? nil : String(value) }
-            guard identity.read(name, value), handOvers.read(name, value), autopilot.read(name, value) else {
+            guard identity.read(name, value), handOvers.read(name, value), autopilot.read(name, value),
+                roll.read(name, value)
+            else {
                 throw Failure(.invalidVariable(String(name), value: String(value)))
             }
             position += 2

@@ -12,6 +12,7 @@ extension NodesConfiguration {
         if let serverVersion { text += "vars apusFormat \(Self.format) apusVersion \(serverVersion)\n" }
         if identity != Identity() { text += "vars\(identity.text)\n" }
         if autopilot != AutopilotRecord() { text += "vars\(autopilot.text)\n" }
+        if roll != VoterRoll() { text += "vars voters \(roll.word)\n" }
         return text + "vars currentEpoch \(currentEpoch) lastVoteEpoch \(lastVoteEpoch)\(handOvers.text)\n"
     }
 }

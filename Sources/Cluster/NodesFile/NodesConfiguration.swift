@@ -37,6 +37,7 @@ public struct NodesConfiguration: Equatable, Sendable {
     var identity = Identity()
     var handOvers = HandOverRecord()
     var autopilot = AutopilotRecord()
+    var roll = VoterRoll()
     /// The version of Apus that wrote the file; nil for a file without the pairs `apusFormat` and `apusVersion`.
     var serverVersion: String?
 

@@ -58,6 +58,7 @@ extension ClusterState {
     mutating func receive(_ message: ModuleMessage, from sender: NodeIndex, on link: LinkID) {
         if let message = HandOverMessage(message) { return receive(message, from: sender, nil, on: link) }
         if let message = AutopilotMessage(message) { return receive(message, from: sender, on: link) }
+        if let message = RollMessage(message) { return receive(message, from: sender, on: link) }
         guard let query = ContactQuery(message) else { return }  // This server has no modules.
         switch query.kind {
         case .question:
@@ -85,7 +86,7 @@ extension ClusterState {
     /// Records that `node` has heard from this node at `time` or later.
     mutating func noteContact(with node: NodeIndex, at time: Instant) {
         nodes[node].knowsRivalSince = nil
-        guard !nodes[node].isVotingPrimary || !hasRival(node) else { return }
+        guard !mayHaveLostVote(node) else { return }
         nodes[node].contactedAt = max(time, nodes[node].contactedAt ?? time)
     }
 }

@@ -15,6 +15,7 @@ extension ClusterState {
         }
         watchForSilence()
         reportToAuditors()
+        tickVoters()
         renewLease()
         repeatRemovals()
         meetSeeds()

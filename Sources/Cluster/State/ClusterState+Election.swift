@@ -22,22 +22,25 @@ extension ClusterState {
                 log(.notice, "This node has rank \(rank.amongReplicas) in the election now")
             }
         }
-        switch election.nextStep(quorum: nodes.quorum, at: now, configuration) {
+        switch election.nextStep(quorum: votesNeededFromOthers, at: now, configuration) {
         case .wait: break
         case .requestVotes: requestVotes(against: primary)
         case .win(let epoch):
             guard confirmVictory(over: primary) else { return }
             log(.notice, "This node has won the election and is a primary with epoch \(epoch)")
             nodes[.myself].configEpoch = max(myself.configEpoch, epoch)
+            if isVoter { lastVoteEpoch = max(lastVoteEpoch, epoch) }
             takeOver(from: primary, with: election.basis?.terms.transfers ?? [])
         }
     }
+
+    private var votesNeededFromOthers: Int { nodes.quorum - (hasOwnVote ? 1 : 0) }
 
     /// Whether this node may act on the votes for an election with terms. Only now the primary has no lease for sure,
     /// so the other replicas are asked for their positions again.
     private mutating func confirmVictory(over primary: NodeIndex) -> Bool {
         guard election.basis != nil else { return true }
-        guard countedVoters(election.voters).count >= nodes.quorum else { return false }
+        guard countedVoters(election.voters).count >= votesNeededFromOthers else { return false }
         guard !isElectionManual, !election.hasMajority else { return true }
         election.hasMajority = true
         survey.begin()
@@ -71,6 +74,7 @@ extension ClusterState {
             survey.end()
             return false
         }
+        guard !awaitsOtherCandidate else { return false }
         let obstacle = obstacle(toReplacing: primary)
         // The answers to a new survey usually come within a moment.
         guard obstacle != .missingChanges || !survey.isNew(at: now) else { return false }
@@ -148,7 +152,7 @@ extension ClusterState {
     mutating func receiveVote(from voter: NodeIndex, _ header: BusHeader) {
         nodes[voter].epochAtVote = header.configEpoch
         if renewal.addVote(of: nodes[voter].id, in: header.currentEpoch) { deferred.handOver = true }
-        guard myself.isReplica, nodes[voter].isVotingPrimary,
+        guard myself.isReplica, nodes.isVoter(voter),
             election.addVote(of: nodes[voter].id, in: header.currentEpoch)
         else { return }
         // A vote proves that the voter has heard from this node. So the new primary has a lease at once.

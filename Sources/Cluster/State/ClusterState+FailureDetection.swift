@@ -58,13 +58,13 @@ extension ClusterState {
         deferred.healthCheck = true
         deferred.view = true
         // The reports of a majority may have arrived before this node suspected the node itself.
-        if myself.isVotingPrimary { failIfQuorum(index) }
+        if isVoter { failIfQuorum(index) }
     }
 
     /// Reports suspected nodes to the primaries that collect such reports (see `AuditorReports`). Called at every tick.
     mutating func reportToAuditors() {
         guard configuration.gossipRules == .frugal, gossip.suspectedCount > 0 || !auditorReports.isEmpty,
-            myself.isVotingPrimary, takesPart
+            isVoter, takesPart
         else { return }
         let report = auditorReports.next(
             from: nodes,
@@ -99,9 +99,12 @@ extension ClusterState {
 
     private mutating func failIfQuorum(_ index: NodeIndex) {
         guard nodes[index].isSuspected, !nodes[index].isFailed else { return }
-        let votes = failureReportCount(of: index) + (myself.isVotingPrimary ? 1 : 0)
+        let votes = failureReportCount(of: index) + (isVoter ? 1 : 0)
         guard votes >= nodes.quorum else { return }
-        log(.notice, "Node \(nodes[index].id) is dead (FAIL): \(votes) of \(nodes.voterCount) primaries report it")
+        log(
+            .notice,
+            "Node \(nodes[index].id) is dead (FAIL): \(votes) of \(nodes.voterCount) \(nodes.roll.namesVoters ? "voters" : "primaries") report it"
+        )
         fail(index)
     }
 
@@ -113,7 +116,7 @@ extension ClusterState {
 
     /// Repeats FAIL for a replica that does not know that its primary is dead, because it was down itself.
     mutating func repeatFailure(for replica: NodeIndex, on link: LinkID) {
-        guard myself.isVotingPrimary, let primary = nodes[replica].replicaOf, nodes[primary].isFailed,
+        guard isVoter, let primary = nodes[replica].replicaOf, nodes[primary].isFailed,
             !nodes[replica].flags.contains(.primaryFailed),
             silentSince(primary).map({ now - $0 > configuration.nodeTimeout }) ?? nodes[primary].ip.isEmpty
         else { return }

@@ -108,7 +108,7 @@ extension ClusterState {
             }
             guard index != .myself, !nodes[index].isInHandshake else { continue }
             let isFailing = !entry.flags.isDisjoint(with: [.failed, .suspected])
-            if nodes[sender].isVotingPrimary, index != sender { note(isFailing: isFailing, index, reportedBy: sender) }
+            if nodes.isVoter(sender), index != sender { note(isFailing: isFailing, index, reportedBy: sender) }
             if !isFailing {
                 adoptPongTime(of: index, from: entry, toldBy: sender)
                 adoptAddress(of: index, from: entry)

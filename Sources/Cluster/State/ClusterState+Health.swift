@@ -15,7 +15,7 @@ extension ClusterState {
         deferred.healthCheck = false
         guard healthCheck.begin(isPrimary: myself.isPrimary, at: now) else { return }
         let reachable = nodes.indices.count {
-            nodes[$0].isVotingPrimary && nodes[$0].flags.isDisjoint(with: [.failed, .suspected])
+            nodes.isVoter($0) && nodes[$0].flags.isDisjoint(with: [.failed, .suspected])
         }
         let hasLapsed = lease.takeLapse()
         let findings = HealthCheck.Findings(

@@ -11,10 +11,10 @@ extension ClusterState {
         let former = lease
         let terms = leaseTerms
         if lease.update(terms, at: now), let terms {
-            let voters = nodes.indices.filter { $0 != .myself && nodes[$0].isVotingPrimary }
+            let voters = nodes.indices.filter { $0 != .myself && nodes.isVoter($0) }
             lease.count(voters.compactMap { nodes[$0].contactedAt }, terms, at: now)
             // Ask for one spare contact, so that the lease survives when one or two new voters enlarge the majority.
-            let asked = voters.filter { !hasRival($0) }
+            let asked = voters.filter { !mayHaveLostVote($0) }
             requestContacts(among: asked, needed: min(terms.contactsNeeded + 1, asked.count))
         }
         if lease.end != former.end { add(.renewLease(until: lease.end)) }
@@ -24,7 +24,8 @@ extension ClusterState {
     /// The conditions for this node's lease; nil if this node would need no lease even if it owned slots.
     private var leaseTerms: Lease.Terms? {
         let ownsSlots = myself.isVotingPrimary
-        let needed = (nodes.voterCount + (ownsSlots ? 0 : 1)) / 2
+        // Without a roll, this node becomes one more voter when it gets a slot.
+        let needed = isVoter ? nodes.voterCount / 2 : nodes.roll.namesVoters ? nodes.quorum : (nodes.voterCount + 1) / 2
         guard myself.isPrimary, needed > 0, configuration.hasLeases else { return nil }
         return Lease.Terms(contactsNeeded: needed, ownsSlots: ownsSlots, nodeTimeout: configuration.nodeTimeout)
     }

@@ -16,6 +16,7 @@ extension ClusterState {
             log(.notice, "An administrator makes this node replace node \(nodes[primary].id) without a vote")
             _ = bumpEpochWithoutConsensus()
             takeOver(from: primary)
+            overruleRoll(includesSilent: true)
         case .force:
             log(.notice, "An administrator makes this node ask for votes to replace node \(nodes[primary].id)")
             beginManualFailover(.requestingVotes)

@@ -10,6 +10,7 @@ extension ClusterState {
             identity: identity,
             handOvers: handOverRecord,
             autopilot: autopilot.record,
+            roll: nodes.roll,
             serverVersion: configuration.serverVersion
         ).text(busUsesTLS: configuration.usesTLS)
     }
@@ -85,6 +86,7 @@ extension ClusterState {
         isOwnAddressOld = true
         identity = saved.identity
         autopilot.record = saved.autopilot
+        nodes.roll = saved.roll
         lastVoteEpoch = saved.lastVoteEpoch
         currentEpoch = nodes.indices.reduce(saved.currentEpoch) { max($0, nodes[$1].configEpoch) }
         replication.noteStart()

@@ -73,7 +73,9 @@ extension ClusterState {
         nodes[index].flags.remove(.replica)
         nodes[index].flags.insert(.primary)
         // Its former primary may have voted for a successor of this node, which needs three voters or more.
-        if nodes[index].hasMajorityRules, nodes.voterCount > 2 { nodes[index].contactedAt = nil }
+        if nodes[index].hasMajorityRules, !nodes.roll.namesVoters, nodes.voterCount > 2 {
+            nodes[index].contactedAt = nil
+        }
         if let former {
             replicaLeft(former, except: index)
             nodes[index].flags.insert(.attractsReplicas)

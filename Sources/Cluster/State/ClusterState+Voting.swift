@@ -21,7 +21,9 @@ extension ClusterState {
         if header.handOver.contains(.hasTerms), !configuration.usesClassicHandOvers {
             return receiveRequestWithTerms(from: candidate, header)
         }
-        guard mayVote, let link = nodes[candidate].outbound, links[link].isConnected else { return }
+        guard mayVote, sharesRoll(with: candidate), let link = nodes[candidate].outbound, links[link].isConnected else {
+            return
+        }
         if let reason = refusal(of: candidate, header) {
             let epoch = header.currentEpoch
             return log(.notice, "No vote for node \(nodes[candidate].id) in epoch \(epoch): \(reason)")
@@ -50,7 +52,7 @@ extension ClusterState {
 
     /// Whether this node votes at all. A node that has just started may have been replaced in the meantime, and a node
     /// that sends no packets (see `takesPart`) expects to be replaced, so neither votes.
-    private var mayVote: Bool { myself.isVotingPrimary && takesPart && healthCheck.hasListenedSinceStart(at: now) }
+    private var mayVote: Bool { isVoter && takesPart && healthCheck.hasListenedSinceStart(at: now) }
 
     private func refusal(of candidate: NodeIndex, _ request: BusHeader) -> String? {
         if let reason = refusal(inEpochOf: request) ?? refusal(ofReplica: candidate, request) { return reason }

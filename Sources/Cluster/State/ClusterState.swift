@@ -48,6 +48,8 @@ public struct ClusterState: Sendable {
     /// When this node has started, or has last become a primary.
     var votesSince: Instant
     var renewal = Renewal()
+    /// The epoch of the last `Renewal` that this process has won.
+    var wonEpoch: UInt64?
     /// A config epoch that this node shares with another primary, and gives up by a `Renewal`.
     var collidingEpoch: UInt64?
     var offers = Offers()
@@ -143,6 +145,7 @@ public struct ClusterState: Sendable {
         case .received(let bytes, let link): receive(bytes, on: link)
         case .configured(let configuration):
             let wasAnnounced = self.configuration.announcedIP
+            if configuration.allNodesVote != self.configuration.allNodesVote { deferred.pongBroadcast = true }
             self.configuration = configuration.bounded()
             applyConfiguration(replacing: wasAnnounced)
         case .workersRespond(let workersRespond): setWorkersRespond(workersRespond)

@@ -69,6 +69,8 @@ public struct ClusterNode: Sendable {
     var backedAt: Instant?
     /// Since when the node has refused contacts to this node because of a rival.
     var knowsRivalSince: Instant?
+    /// The node's last message about the voters.
+    var rollMessage: RollMessage?
 
     /// The link that this node opened to the other one, even while the link is being opened.
     var outbound: LinkID?
@@ -116,7 +118,9 @@ public struct ClusterNode: Sendable {
     var hasMajorityRules: Bool { handOverFlags?.contains(.isCapable) == true }
     /// Whether the node has offered its role in its present epoch, because it may have lost changes.
     var yields: Bool { handOverFlags?.contains(.yields) == true && yieldEpoch == configEpoch }
-    /// Whether the node votes in elections, and its failure reports count.
+    /// Whether the node offers to be on the `VoterRoll`; nil before its first packet.
+    var wantsToVote: Bool? { handOverFlags?.contains(.wantsToVote) }
+    /// Whether the node is a primary with slots. These are the voters, unless a `VoterRoll` names others.
     public var isVotingPrimary: Bool { isPrimary && !slots.isEmpty }
 
     /// When a message of the recorded node last reached this node, or another node that reported it in gossip.

@@ -1,8 +1,16 @@
 // Finds the nodes that vote, and the replicas of a primary.
 
 extension NodeTable {
-    /// The number of nodes that may vote: all primaries with slots, including dead ones.
-    var voterCount: Int { indices.count { self[$0].isVotingPrimary } }
+    /// Whether a node votes in elections, and its contacts and failure reports count.
+    func isVoter(_ index: NodeIndex) -> Bool {
+        roll.namesVoters ? roll.voters.contains(self[index].id) : self[index].isVotingPrimary
+    }
+
+    /// The number of nodes that may vote, including dead ones.
+    var voterCount: Int { roll.namesVoters ? roll.voters.count : shardCount }
+
+    /// The number of primaries with slots.
+    var shardCount: Int { indices.count { self[$0].isVotingPrimary } }
 
     /// The number of votes that make a majority.
     var quorum: Int { voterCount / 2 + 1 }

@@ -15,6 +15,8 @@ public struct NodeTable: Sendable {
     private var indicesByID: [NodeID: NodeIndex]
     /// Counts the nodes that were added, removed or renamed.
     public private(set) var membershipCount: UInt64 = 0
+    /// The voters. It also names those that were forgotten, until a majority has taken them off.
+    var roll = VoterRoll()
 
     init(myself: ClusterNode) {
         storage = [myself]

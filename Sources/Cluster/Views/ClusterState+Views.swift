@@ -128,7 +128,7 @@ extension ClusterState {
             nodes.indices.reduce(0) { $0 + (nodes[$1].flags.contains(flag) ? nodes[$1].slots.count : 0) }
         }
         func nodeCount(_ flag: NodeFlags, voting: Bool) -> Int {
-            nodes.indices.count { nodes[$0].flags.contains(flag) && (!voting || nodes[$0].isVotingPrimary) }
+            nodes.indices.count { nodes[$0].flags.contains(flag) && (!voting || nodes.isVoter($0)) }
         }
         let (suspected, failed) = (slotCount(.suspected), slotCount(.failed))
         add("cluster_state", health == .ok ? "ok" : "fail")
@@ -141,7 +141,7 @@ extension ClusterState {
         add("cluster_voting_nodes_pfail", nodeCount(.suspected, voting: true))
         add("cluster_voting_nodes_fail", nodeCount(.failed, voting: true))
         add("cluster_known_nodes", nodes.count)
-        add("cluster_size", nodes.voterCount)
+        add("cluster_size", nodes.shardCount)
         add("cluster_current_epoch", currentEpoch)
         add("cluster_my_epoch", (myself.replicaOf.map { nodes[$0] } ?? myself).configEpoch)
         for (direction, counts) in [("sent", statistics.sent), ("received", statistics.received)] {
@@ -162,7 +162,7 @@ extension ClusterState {
         for (name, value) in membershipFields { add(name, value) }
         add("cluster_secret_refusals", statistics.refusedLinks)
         for (name, value) in trafficFields { add(name, value) }
-        for (name, value) in handOverFields { add(name, value) }
+        for (name, value) in voterFields + handOverFields { add(name, value) }
         return text
     }
 }

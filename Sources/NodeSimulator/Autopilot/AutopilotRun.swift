@@ -49,7 +49,7 @@ public struct AutopilotRun {
             configuration.seeds = seeds.compactMap { SeedNode("\(Simulation.ip(of: $0)):7000") }
             configuration.announcement.availabilityZone = zoneCount == 0 ? "" : "zone\(number % zoneCount)"
             (configuration.replicaWriteQuorum, configuration.manualFailoverTimeout) = (quorum, .seconds(2))
-            configuration.isBusAuthenticated = true
+            (configuration.isBusAuthenticated, configuration.allNodesVote) = (true, sabotage == nil && seed % 4 == 1)
             (configuration.autopilot.isOn, configuration.autopilot.replicaCount) = (true, replicaCount)
             // Half of the first nodes suffice, so that both sides of a partition could form.
             configuration.autopilot.nodeCount = founderCount / 2

@@ -1,5 +1,6 @@
 // Checks the data of a simulated cluster that has recovered.
 
+internal import ApusCluster
 internal import ApusSimulator
 
 extension DataCluster {
@@ -17,6 +18,16 @@ extension DataCluster {
             }
             return checkWrites(to: key, on: owner, since: start) + checkCopies(of: key, on: owner)
         }
+    }
+
+    /// Whether a node waits for no hand-over, and has caught up if it is a replica.
+    func isSettled(_ number: Int) -> Bool {
+        guard !simulation[number].hasUndecidedHandOvers else { return false }
+        guard simulation[number].myself.isReplica else { return true }
+        let process = processes[number]
+        return process.source.map {
+            self[$0].continues(process.data.log) && process.confirmedCount >= process.catchUpCount
+        } ?? false
     }
 
     private func checkWrites(to key: ListKey, on owner: Int, since start: Moment) -> [String] {

@@ -96,18 +96,9 @@ public struct DataRun {
 
     private var isWell: Bool {
         shards.prefix(2).allSatisfy { $0.count { data.simulation[$0].myself.isPrimary } == 1 }
-            && migration?.hasEnded != false && data.simulation.running.allSatisfy(isSettled)
+            && migration?.hasEnded != false && data.simulation.running.allSatisfy(data.isSettled)
             && data.simulation.isServing
             && data.simulation.allKnow(data.simulation.nodeCount) && data.simulation.allNodesAgree
-    }
-
-    private func isSettled(_ number: Int) -> Bool {
-        guard !data.simulation[number].hasUndecidedHandOvers else { return false }
-        guard data.simulation[number].myself.isReplica else { return true }
-        let process = data.processes[number]
-        return process.source.map {
-            data[$0].continues(process.data.log) && process.confirmedCount >= process.catchUpCount
-        } ?? false
     }
 
     // MARK: Episodes

@@ -172,6 +172,7 @@ extension Node {
         _ call: Call
     ) throws(ApplyError) {
         try new.checkAutopilot()
+        try new.checkVoters()
         for name in changed {
             switch name {
             case "appendonly":

@@ -34,6 +34,7 @@ extension Configuration {
         do throws(ApplyError) {
             try readClusterSecretFile()
             try checkAutopilot()
+            try checkVoters()
         } catch {
             throw Refusal("\(error.directive): \(error.reason)")
         }

@@ -41,6 +41,7 @@ extension ClusterConfiguration {
         manualFailoverTimeout = .milliseconds(configuration.clusterManualFailoverTimeoutMilliseconds)
         allowsReplicaMigration = configuration.clusterAllowsReplicaMigration
         migrationBarrier = configuration.clusterMigrationBarrier
+        allNodesVote = configuration.clusterVoters == .all
         needsLease = configuration.clusterPrimaryLease
         heartbeatBytesPerSecond = configuration.clusterHeartbeatBandwidth
         requiresFullCoverage = configuration.clusterRequiresFullCoverage

@@ -247,7 +247,9 @@ import Testing
                 "cluster_meet_last_refusal", "cluster_secret_refusals", "cluster_stats_bytes_pong_sent",
                 "cluster_stats_bytes_meet_sent", "cluster_stats_bytes_ping_received",
                 "cluster_stats_bytes_pong_received", "cluster_heartbeat_bandwidth", "cluster_news_age_ms_median",
-                "cluster_news_age_ms_max", "cluster_news_oldest_node", "cluster_handover_rules",
+                "cluster_news_age_ms_max", "cluster_news_oldest_node", "cluster_voters_rule", "cluster_voters_count",
+                "cluster_voters_obstacle",
+                "cluster_handover_rules",
                 "cluster_handover_pending", "cluster_handover_open_votes", "cluster_handover_obstacle",
             ]
         )
