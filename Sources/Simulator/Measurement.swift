@@ -84,6 +84,19 @@ public struct Measurement {
         return (known, knowing)
     }
 
+    /// Makes a change of CLUSTER EVERYWHERE, and returns the time until all members have it; nil if `limit` passes first.
+    public mutating func timeToShare(limit: Duration = .seconds(10)) throws(SharingRefusal) -> Duration? {
+        let start = cluster.now
+        _ = try cluster.administer(0) { (state, now) throws(SharingRefusal) in
+            try state.share([SharedKey(.setting, Array("hz".utf8)): Array("20".utf8)], at: now)
+        }
+        while (0..<nodeCount).contains(where: { cluster[$0].sharedTable.digest != cluster[0].sharedTable.digest }) {
+            guard cluster.now - start < limit else { return nil }
+            cluster.run(for: .milliseconds(1))
+        }
+        return cluster.now - start
+    }
+
     /// Crashes `victims`, and returns the time until all other primaries have marked them as dead; nil if `limit`
     /// passes first.
     public mutating func timeToFail(_ victims: [Int], silently: Bool, limit: Duration = .seconds(120)) -> Duration? {

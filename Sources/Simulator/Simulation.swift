@@ -37,6 +37,8 @@ public struct Simulation {
     struct Disk {
         var written: String?
         var synced: String?
+        /// The file of the shared entries, which is always synced.
+        var shared: [UInt8]?
     }
 
     enum Event {
@@ -203,6 +205,9 @@ public struct Simulation {
         } else {
             nodes[number].state = ClusterState(configuration: configurations[number], random: seed, at: now)
         }
+        if let table = nodes[number].disk.shared.flatMap(SharedTable.init(file:)) {
+            nodes[number].state?.restore(table)
+        }
         if !keepsHistory { nodes[number].disk.written = nil }
         nodes[number].incarnation += 1
         nodes[number].effects = []
@@ -305,6 +310,7 @@ public struct Simulation {
                 watch.checkDeparture(bytes, of: number, claimingSlots: claimsSlots, at: now)
             }
             send(bytes, on: link, of: number)
+        case .adoptSharedTable: adoptSharedTable(of: number)
         case .record: return
         case .resolve: return  // Seeds have literal addresses here.
         default:

@@ -1,4 +1,5 @@
-// The subcommand `autopilot`: measures the time of planning, and the traffic of an autopilot that has nothing to do.
+// The subcommand `autopilot`: measures the time of planning, the traffic of an autopilot that has nothing to do, and
+// the time in which a shared change spreads.
 
 import ApusCluster
 import ApusSimulator
@@ -7,7 +8,7 @@ import ArgumentParser
 struct AutopilotTool: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "autopilot",
-        abstract: "Measures the planning for 1,000 nodes, and the bytes of an idle autopilot on the bus."
+        abstract: "Measures planning, the bytes of an idle autopilot, and the spread of CLUSTER EVERYWHERE."
     )
 
     func run() throws {
@@ -17,6 +18,12 @@ struct AutopilotTool: ParsableCommand {
         for count in [6, 50, 200] {
             let (off, on) = (traffic(of: count, isOn: false), traffic(of: count, isOn: true))
             print("| \(count) | \(Int(off)) | \(Int(on)) | \((on / off * 100).rounded() / 100) |")
+        }
+        print("\n| nodes | ms until all have a change of CLUSTER EVERYWHERE |\n| ---: | ---: |")
+        for count in [6, 50, 200] {
+            var measurement = Measurement(nodeCount: count, seed: 1) { $1.isBusAuthenticated = true }
+            measurement.run(for: .seconds(30))
+            print("| \(count) | \(try measurement.timeToShare().map { "\(Int($0 / .milliseconds(1)))" } ?? "never") |")
         }
     }
 

@@ -20,7 +20,7 @@ SAMPLES = [
     "GEORADIUS k 0 0 1 m", "GEORADIUS k 0 0 1 m STORE d", "GEORADIUSBYMEMBER k a 1 m STOREDIST d", "GEOSEARCHSTORE d k BYRADIUS 1 m",
 ]
 #: Commands that only Apus has.
-OWN = {"cluster|autopilot", "cluster|drain", "cluster|plan", "cluster|events", "cluster|subscribe-topology", "cluster|unsubscribe-topology", "metrics"}
+OWN = {"cluster|autopilot", "cluster|drain", "cluster|everywhere", "cluster|plan", "cluster|events", "cluster|subscribe-topology", "cluster|unsubscribe-topology", "metrics"}
 #: Commands that only Redis 8 has.
 NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himport", *(f"himport|{name}" for name in ("prepare", "set", "discard", "discardall", "help"))}
 #: Commands that Valkey has from 9.2 on.

@@ -80,6 +80,7 @@ extension ClusterState {
         if case .departing = autopilot.task { add(.limitConfirmations(to: nil)) }
         autopilot = Autopilot()
         autopilot.record.hasLeft = hasLeft
+        resetSharing()
         withdrawOffers()
         (renewal, postponedRequest, collidingEpoch) = (Renewal(), nil, nil)
         (nodes.roll, wonEpoch) = (VoterRoll(), nil)

@@ -17,6 +17,8 @@ struct MembershipMark: Equatable, Sendable {
         static let refusesMeet = Flags(rawValue: 0x20)
         /// The sender has no link from the receiver.
         static let lacksLink = Flags(rawValue: 0x40)
+        /// The sender understands CLUSTER EVERYWHERE, and its bus is authenticated.
+        static let sharesState = Flags(rawValue: 0x80)
     }
 
     var cluster: ClusterID?

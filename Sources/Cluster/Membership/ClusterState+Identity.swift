@@ -16,6 +16,7 @@ extension ClusterState {
         var mark = MembershipMark(cluster: identity.cluster)
         if isFree { mark.flags.insert(.isFree) }
         if mayHoldKeys { mark.flags.insert(.holdsKeys) }
+        if configuration.isBusAuthenticated { mark.flags.insert(.sharesState) }
         return mark
     }
 

@@ -92,6 +92,10 @@ public enum ClusterEffect: Equatable, Sendable {
     case measureSlots
     /// Confirm no greater offset than this to the primary; nil ends the limit.
     case limitConfirmations(to: UInt64?)
+    /// Save `sharedTable`, put its new entries into force, and call `noteApplied`.
+    case adoptSharedTable
+    /// The members have answered a change of `share`, or the time for that is over.
+    case sharingDidEnd(number: UInt64, SharingReport)
     case log(LogLevel, String)
     /// Add the incident to the node's `Timeline`.
     case record(Incident)

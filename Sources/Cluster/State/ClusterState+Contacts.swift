@@ -59,6 +59,7 @@ extension ClusterState {
         if let message = HandOverMessage(message) { return receive(message, from: sender, nil, on: link) }
         if let message = AutopilotMessage(message) { return receive(message, from: sender, on: link) }
         if let message = RollMessage(message) { return receive(message, from: sender, on: link) }
+        if let message = SharedMessage(message) { return receive(message, from: sender, on: link) }
         guard let query = ContactQuery(message) else { return }  // This server has no modules.
         switch query.kind {
         case .question:

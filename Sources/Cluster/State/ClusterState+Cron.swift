@@ -24,6 +24,7 @@ extension ClusterState {
         followSuccessor()
         tickHandOvers()
         tickAutopilot()
+        tickSharing()
         if myself.isReplica {
             leaveReplicaChain()
             advanceElection()

@@ -108,6 +108,7 @@ extension ClusterState {
     mutating func adopt(_ header: BusHeader, from index: NodeIndex) {
         nodes[index].bytesReceived = now
         nodes[index].holdsKeys = header.membership?.flags.contains(.holdsKeys)
+        nodes[index].sharesState = header.membership?.flags.contains(.sharesState) ?? false
         noteOffset(header.replicationOffset, of: index)
         nodes[index].leastOffsetAsPrimary =
             header.replicaOf == nil ? min(header.replicationOffset, nodes[index].leastOffsetAsPrimary ?? .max) : nil

@@ -59,6 +59,7 @@ public struct ClusterState: Sendable {
     var obstacle: String?
 
     var autopilot = Autopilot()
+    var sharing = Sharing()
 
     var lease = Lease()
     var workersRespond = true
@@ -181,6 +182,7 @@ public struct ClusterState: Sendable {
             effects.append(.saveNodesConfiguration(durably: deferred.durableSave))
             isSyncDue = !deferred.durableSave
         }
+        if exchange(&sharing.hasChanged, with: false) { effects.append(.adoptSharedTable) }
         let change = changeOfReplication()
         // Replication must stop before clients may write here, or the former primary could overwrite their data. The
         // slot map must be published before other nodes send clients here, and before the keys of lost slots are

@@ -38,6 +38,8 @@ public struct ClusterLink: Sendable {
     var hasFormerSecret = false
     /// Whether a `ContactQuery` was sent on this link to find out if the peer answers them.
     var hasTriedContactQuery = false
+    /// Whether the digest of the shared entries was sent on this link.
+    var hasToldDigest = false
     var inbox = BusInbox()
     /// When the unanswered PINGs and MEETs were sent, oldest first. PONGs come in the same order.
     var unansweredSince: [Instant] = []

@@ -84,6 +84,8 @@ public struct ClusterNode: Sendable {
     var holdsKeys: Bool?
     /// Whether the node has shown this node's present `cluster-secret`.
     var knowsSecret = false
+    /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.
+    var sharesState: Bool?
 
     init(
         id: NodeID,

@@ -72,10 +72,16 @@ public struct UserTable: Sendable {
     public var file: [UInt8] { all.flatMap { $0.line + [UInt8(ascii: "\n")] } }
 
     /// Replaces all users by those in `file`.
-    public mutating func load(_ file: [UInt8], _ context: RuleContext) throws(Refusal) {
+    ///
+    /// - Parameter isKept: whether a user stays, with its connections, even if the file lacks it.
+    public mutating func load(
+        _ file: [UInt8],
+        _ context: RuleContext,
+        keeping isKept: ([UInt8]) -> Bool = { _ in false }
+    ) throws(Refusal) {
         let users = try Self.users(in: file, context)
         // A user that stays keeps its number, and so its connections. Redis 7.0 closes them.
-        others = context.followsRedis70 ? [:] : others.filter { users[$0.key] != nil }
+        others = others.filter { isKept($0.key) || !context.followsRedis70 && users[$0.key] != nil }
         defaultUser = .standard(context)
         for user in users.values { store(user) }
     }

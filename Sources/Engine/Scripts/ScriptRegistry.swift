@@ -18,7 +18,8 @@ public final class ScriptRegistry: Sendable {
 
     private struct State {
         var scripts = ScriptCache()
-        var libraries = Libraries()
+        var libraries = Libraries() { didSet { libraryVersion &+= 1 } }
+        var libraryVersion = 0
         /// The libraries of data that are being loaded beside the present ones.
         var staged = Libraries()
         var evictionCount = 0
@@ -107,6 +108,11 @@ public final class ScriptRegistry: Sendable {
 
     /// The source of each library, for files.
     public var librarySources: [[UInt8]] { libraries.all.map(\.source) }
+
+    /// Changes whenever the libraries do.
+    public var libraryVersion: Int { state.withLock { $0.libraryVersion } }
+
+    public func source(ofLibrary name: String) -> [UInt8]? { libraries[name]?.source }
 
     func changeLibraries<Failure>(isStaged: Bool = false, _ body: (inout Libraries) throws(Failure) -> Void)
         throws(Failure)

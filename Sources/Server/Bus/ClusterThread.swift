@@ -43,6 +43,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private var hasBusyWorker = false
     private var tickCount = 0
     private var usageMeter = UsageMeter()
+    lazy var keeper = SharedStateKeeper(configuration)
     /// Whether the last published message of another node was dropped.
     private var dropsMessages = false
 
@@ -127,6 +128,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         network.tick()
         tickCount += 1
         if tickCount % 20 == 0, source != nil { noteContact() }
+        if tickCount % 10 == 0, keeper.saveFailure != nil { keeper.save(state.sharedTable, node.log) }
         if configuration.autopilot.isOn { state.handle(.usage(usageMeter.usage(of: node, at: monotonic)), at: now) }
         state.handle(.tick, at: now)
         if tickCount % 5 == 1 {
@@ -246,6 +248,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
                 offset.map(Int64.init(clamping:)) ?? .max,
                 ordering: .sequentiallyConsistent
             )
+        case .adoptSharedTable: keeper.adopt(state.sharedTable, on: node)
+        case .sharingDidEnd(let number, let report): keeper.finish(number, with: report)
         case .log(let level, let text): node.log.write(Log.Level(level)) { text }
         case .record(let incident): timeline.add(incident, at: now)
         }

@@ -126,6 +126,7 @@ extension Node {
                 state = ClusterState(configuration: clusterConfiguration, random: random, at: now)
                 log.notice("No cluster configuration found, I'm \(state.myself.id)")
             }
+            state.restore(sharedState.table.withLock { $0 })
             return ClusterThread(node: self, port: port, file: file, state: state, clockOffset: offset, configuration)
         } catch let error as StartFailure {
             throw error

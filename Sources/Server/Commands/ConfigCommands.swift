@@ -69,7 +69,7 @@ enum ConfigCommands {
         }
         do throws(ChangeError) {
             let former = ClusterConfiguration(call.node.configuration.current)
-            try call.node.changeConfiguration(pairs, by: call)
+            try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call)
             // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
             if call.isClusterEnabled, ClusterConfiguration(call.node.configuration.current) != former {
                 try? call.askCluster(isChange: true) { _, _ in }
@@ -141,8 +141,9 @@ enum ConfigCommands {
 
 extension Node {
     /// Changes directives and applies them to all partitions, which must be locked. The caller must notify the workers.
-    func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError) {
-        let isLocal = call.client?.isLocal ?? false
+    func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], isLocal: Bool, by call: Call)
+        throws(ChangeError)
+    {
         let result = configuration.withLock { configuration -> Result<Configuration, ChangeError> in
             // The change is made on a copy, because the old configuration is still needed below.
             var changed = configuration

@@ -23,7 +23,7 @@ extension LoadingEnvironment {
 }
 
 extension Configuration {
-    /// Reads the file with the cluster's secret, and throws if a node cannot run with this configuration.
+    /// Reads the shared settings and the cluster's secret, and throws if a node cannot run with this configuration.
     package mutating func prepareForStart() throws(Refusal) {
         // Partitions return chunks of 16 KiB to the kernel. With larger pages, it would also erase the chunks beside them.
         guard SystemMemory.pageByteCount <= 16 << 10 else {
@@ -31,6 +31,7 @@ extension Configuration {
                 "The pages of this kernel have \(SystemMemory.pageByteCount >> 10) KiB, but \(Product.name) needs 16 KiB or less."
             )
         }
+        if isClusterEnabled { adopt(try SharedStateFile(self).load()) }
         do throws(ApplyError) {
             try readClusterSecretFile()
             try checkAutopilot()

@@ -19,12 +19,20 @@ extension Node {
         host: any NodeHost
     ) throws(StartFailure) -> Node {
         let table = CommandFamilies.table(for: configuration)
-        return try Node(configuration: configuration, path: path, table: table, log: log, host: host)
+        let node = try Node(configuration: configuration, path: path, table: table, log: log, host: host)
+        node.sharedState.apply.withLock { [applier = SharedStateApplier()] in $0 = { applier.applyTable($0) } }
+        return node
     }
 
-    /// Reads the users and the certificates.
+    /// Reads the shared entries, the users and the certificates.
     package func loadCredentials() throws(StartFailure) {
         let configuration = configuration.current
+        do throws(Refusal) {
+            let table = cluster == nil ? SharedTable() : try SharedStateFile(configuration).load()
+            sharedState.table.withLock { $0 = table }
+        } catch {
+            throw StartFailure(error.reason)
+        }
         do throws(Refusal) { try loadUsers(configuration) } catch {
             throw StartFailure(
                 "Aborting \(Product.name) startup because of ACL errors: \(error.reason)",

@@ -1,5 +1,6 @@
 // Loads and saves the users of the node, and applies changes of them to the clients.
 
+internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 internal import Glibc
@@ -10,11 +11,14 @@ extension Node {
 
     func user(named name: [UInt8]) -> User? { users.withLock { $0[name] } }
 
-    /// Reads the ACL file, or the `user` lines if there is none.
+    /// Reads the ACL file, or the `user` lines if there is none. Shared users replace those with their names.
     func loadUsers(_ configuration: Configuration) throws(Refusal) {
         let (path, context) = (configuration.usersFile, RuleContext(core.table, configuration))
         guard !path.isEmpty else {
-            return try users.withLock { users throws(Refusal) in try users.loadDeclarations(context) }
+            return try users.withLock { users throws(Refusal) in
+                try users.loadDeclarations(context)
+                users.adopt(sharedState.table.withLock { $0 }, context)
+            }
         }
         guard configuration.users.isEmpty else {
             throw Refusal("The configuration has both 'user' lines and an 'aclfile'. Use only one of them.")
@@ -23,7 +27,11 @@ extension Node {
             let reason = unsafe String(cString: strerror(errno))
             throw Refusal("Error loading ACLs, opening file '\(path)': \(reason)")
         }
-        try users.withLock { users throws(Refusal) in try users.load(file, context) }
+        try users.withLock { users throws(Refusal) in
+            let shared = sharedState.table.withLock { $0 }
+            try users.load(file, context) { shared[SharedKey(.user, $0)] != nil }
+            users.adopt(shared, context)
+        }
         for (line, number) in zip(SavedText.lines(of: file, hasQuotes: false), 1...) where !SavedText.isComment(line) {
             if let doubt = SavedText.likelyMistake(in: line) {
                 log.warning("Check line \(number) of \(path). \(doubt)")

@@ -36,6 +36,7 @@ package final class Node: @unchecked Sendable {
     /// The channel for requests to the cluster's thread; nil without cluster mode.
     let cluster: ClusterPort?
     var nodesFile: NodesFile?
+    let sharedState = SharedStateStore()
 
     let configuration: ConfigurationStore
     /// Each client has a copy of its user. Do not lock `configuration` while this is locked.

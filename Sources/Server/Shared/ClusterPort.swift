@@ -23,6 +23,11 @@ protocol ClusterContext: AnyObject {
     func nodesText(for view: ClientView) -> String
     /// Cached replies about the topology.
     var replies: ClusterReplyCache { get }
+    /// Changes shared entries on all members, and calls `completion` with their answers.
+    func share(_ values: [SharedKey: [UInt8]?], then completion: @escaping (SharingReport) -> Void)
+        throws(SharingRefusal)
+    /// Records that the workers have applied shared entries.
+    func noteApplied(_ outcomes: [SharedOutcome])
 }
 
 /// Work for the cluster's thread.

@@ -29,9 +29,16 @@ package enum Files {
 
     /// Replaces the file at `path` by one with `bytes`. Readers find either the old file or the new one. With
     /// `syncing`, this is also true after a crash, because the file and its directory are synced.
-    package static func replace(_ path: String, with bytes: [UInt8], syncing: Bool = true) throws(SystemError) {
+    ///
+    /// - Parameter mode: the permissions if there is no old file.
+    package static func replace(
+        _ path: String,
+        with bytes: [UInt8],
+        syncing: Bool = true,
+        mode: UInt32 = 0o644
+    ) throws(SystemError) {
         let temporary = "\(path).tmp-\(getpid())-\(Clock.monotonicNanoseconds())"
-        let file = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
+        let file = unsafe open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode)
         guard file >= 0 else { throw SystemError("open \(temporary)") }
         var isOpen = true
         defer { if isOpen { close(file) } }

@@ -1,0 +1,68 @@
+// The newest known version of each shared entry. Tables that have seen the same entries are equal, in any order.
+//
+// The file has the line "apus shared state 1", a list of entries (`SharedCoding`), and a CRC-64 of all that.
+
+internal import ApusProtocol
+
+public struct SharedTable: Equatable, Sendable {
+    public static let nameByteLimit = 256
+    /// The limit for the names and values of one change.
+    public static let changeByteLimit = 1 << 20
+    /// These two limit new changes. Entries of other nodes are always merged, or the tables could stay different.
+    public static let byteLimit = 8 << 20
+    public static let entryLimit = 10_000
+
+    private static let signature = Array("apus shared state 1\n".utf8)
+
+    private var byKey: [SharedKey: SharedEntry] = [:]
+    /// Equal for equal tables, and 0 for the empty one.
+    public private(set) var digest: UInt64 = 0
+    private(set) var byteCount = 0
+    private(set) var greatestCounter: UInt64 = 0
+
+    public init() {}
+
+    public var isEmpty: Bool { byKey.isEmpty }
+    /// The number of entries, including tombstones.
+    public var count: Int { byKey.count }
+    /// All entries, oldest first.
+    public var entries: [SharedEntry] { byKey.values.sorted { ($0.version, $0.key) < ($1.version, $1.key) } }
+    var versions: [SharedKey: SharedVersion] { byKey.mapValues(\.version) }
+
+    public subscript(key: SharedKey) -> SharedEntry? { byKey[key] }
+
+    /// Stores the entries that are newer than the present ones. Returns whether there were any.
+    @discardableResult
+    mutating func merge(_ entries: [SharedEntry]) -> Bool {
+        var hasChanged = false
+        for entry in entries {
+            let former = byKey[entry.key]
+            guard former.map({ $0.version < entry.version }) ?? true else { continue }
+            byKey[entry.key] = entry
+            digest ^= (former?.fingerprint ?? 0) ^ entry.fingerprint
+            byteCount += entry.byteCount - (former?.byteCount ?? 0)
+            greatestCounter = max(greatestCounter, entry.version.counter)
+            hasChanged = true
+        }
+        return hasChanged
+    }
+
+    // MARK: The file
+
+    public var file: [UInt8] {
+        var writer = SharedWriter(bytes: Self.signature)
+        writer.write(entries)
+        writer.write(writer.bytes.withBytes { CRC64.checksum(of: $0) })
+        return writer.bytes
+    }
+
+    /// Nil if the file is damaged, or has another format.
+    public init?(file: [UInt8]) {
+        guard file.starts(with: Self.signature) else { return nil }
+        var reader = SharedReader(rest: file[Self.signature.count...])
+        guard let entries = try? reader.entries(), let checksum = try? reader.number(), reader.rest.isEmpty,
+            checksum == Array(file.dropLast(8)).withBytes({ CRC64.checksum(of: $0) })
+        else { return nil }
+        merge(entries)
+    }
+}

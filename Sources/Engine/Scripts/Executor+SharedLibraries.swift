@@ -1,0 +1,92 @@
+// Checks and loads the libraries that all nodes of a cluster share.
+
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import ApusScripting
+
+extension Executor {
+    /// A library as it must be on every node.
+    public struct SharedLibrary: Sendable {
+        let name: String
+        /// Nil if the library must not exist.
+        let source: [UInt8]?
+
+        public init(name: String, source: [UInt8]?) { (self.name, self.source) = (name, source) }
+    }
+
+    public enum LibraryCheck: Sendable {
+        case valid(name: String)
+        /// The error of FUNCTION LOAD, with its code.
+        case invalid(String)
+    }
+
+    /// Makes the checks of FUNCTION LOAD REPLACE, and loads nothing. No script may be running on this worker.
+    public func checkLibrary(_ source: [UInt8]) -> LibraryCheck {
+        do throws(ScriptError) {
+            var libraries = core.scripts.libraries
+            let library = try compileLibrary(source, isKnown: false)
+            try libraries.insert(library)
+            return .valid(name: library.name)
+        } catch {
+            return .invalid(error.text)
+        }
+    }
+
+    /// Loads and deletes libraries as FUNCTION does, so that replicas and the append-only file get the changes.
+    ///
+    /// - Parameter shared: newest first. Of two libraries with the same function, only the first is loaded.
+    /// - Returns: the errors by the name of the library; nil if this node must not write now.
+    public func adopt(_ shared: [SharedLibrary]) -> [String: String]? {
+        var failures: [String: String]?
+        withPartitions(core.partitions.all) {
+            confirmConditions()
+            let conditions = core.conditions.current
+            guard !conditions.isReplica, !conditions.isLoading, !conditions.isStaging, !isHeldBack(.write) else {
+                return
+            }
+            let present = core.scripts.libraries
+            let result = merge(shared, into: present)
+            failures = result.failures
+            let changed = shared.map(\.name).filter { present[$0] !== result.libraries[$0] }
+            guard !changed.isEmpty else { return }
+            core.scripts.changeLibraries { $0 = result.libraries }
+            // All deletions come first, because a function may have moved to another library.
+            for name in changed where present[name] != nil { call.propagate("FUNCTION", "DELETE" as String, name) }
+            for library in changed.compactMap({ result.libraries[$0] }) {
+                library.source.withBytes { call.propagate("FUNCTION", "LOAD" as String, "REPLACE" as String, $0) }
+            }
+            core.addChanges(changed.count)
+        }
+        return failures
+    }
+
+    private func merge(_ shared: [SharedLibrary], into present: Libraries) -> (
+        libraries: Libraries, failures: [String: String]
+    ) {
+        var (libraries, failures) = (present, [String: String]())
+        for wanted in shared { libraries.remove(wanted.name) }
+        for wanted in shared {
+            guard let source = wanted.source else { continue }
+            // The former version stays if the new one does not compile here.
+            var library = present[wanted.name]
+            do throws(ScriptError) {
+                if library?.source != source {
+                    let compiled = try compileLibrary(source, isKnown: true)
+                    guard compiled.name == wanted.name else { throw ScriptError("The library has another name") }
+                    library = compiled
+                }
+            } catch {
+                failures[wanted.name] = error.text
+            }
+            do throws(ScriptError) { if let library { try libraries.insert(library) } } catch {
+                failures[wanted.name] = error.text
+            }
+        }
+        return (libraries, failures)
+    }
+
+    private func compileLibrary(_ source: [UInt8], isKnown: Bool) throws(ScriptError) -> Program {
+        try source.withBytes { source throws(ScriptError) in try scriptRunner.loadLibrary(source, isKnown: isKnown) }
+    }
+}
