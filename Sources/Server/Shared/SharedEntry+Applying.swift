@@ -61,7 +61,10 @@ extension Array<SharedEntry> {
 extension Configuration {
     /// Changes directives with the checks of CONFIG SET that need no running node.
     mutating func changeWithoutNode(_ pairs: [SharedEntry].Pairs) throws(ChangeError) {
-        try change(pairs, allowsProtected: false) { (_, new, _) throws(ApplyError) in try new.checkAutopilot() }
+        try change(pairs, allowsProtected: false) { (_, new, _) throws(ApplyError) in
+            try new.checkAutopilot()
+            try new.checkVoters()
+        }
     }
 
     /// Lets the shared settings replace those of the configuration file. The applier reports the entries that fail.
