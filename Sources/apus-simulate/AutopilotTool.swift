@@ -14,16 +14,11 @@ struct AutopilotTool: ParsableCommand {
     func run() throws {
         print("\n| planning for 1,000 nodes on 100 hosts | ms |\n| --- | ---: |")
         try timePlanning()
+        try timeSharing()
         print("\n| nodes | bytes per second and node | with an idle autopilot | ratio |\n| ---: | ---: | ---: | ---: |")
         for count in [6, 50, 200] {
             let (off, on) = (traffic(of: count, isOn: false), traffic(of: count, isOn: true))
             print("| \(count) | \(Int(off)) | \(Int(on)) | \((on / off * 100).rounded() / 100) |")
-        }
-        print("\n| nodes | ms until all have a change of CLUSTER EVERYWHERE |\n| ---: | ---: |")
-        for count in [6, 50, 200] {
-            var measurement = Measurement(nodeCount: count, seed: 1) { $1.isBusAuthenticated = true }
-            measurement.run(for: .seconds(30))
-            print("| \(count) | \(try measurement.timeToShare().map { "\(Int($0 / .milliseconds(1)))" } ?? "never") |")
         }
     }
 
@@ -45,6 +40,15 @@ struct AutopilotTool: ParsableCommand {
         show("a round without a step") { _ = layout.autopilotStep(replicaCount: 1) }
         layout.members += members.suffix(2)
         show("a round that begins a shard") { _ = layout.autopilotStep(replicaCount: 1) }
+    }
+
+    private func timeSharing() throws {
+        print("\n| nodes | ms until all have a change of CLUSTER EVERYWHERE |\n| ---: | ---: |")
+        for count in [6, 50, 200] {
+            var measurement = Measurement(nodeCount: count, seed: 1) { $1.isBusAuthenticated = true }
+            measurement.run(for: .seconds(2))
+            print("| \(count) | \(try measurement.timeToShare().map { "\(Int($0 / .milliseconds(1)))" } ?? "never") |")
+        }
     }
 
     private func show(_ title: String, _ body: () throws -> Void) rethrows {
