@@ -162,6 +162,7 @@ public struct Configuration: Sendable {
     public var clusterSeeds: [SeedNode] = []
     public var clusterSecret: [UInt8] = []
     public var autopilot = AutopilotOptions()
+    public var singleShard = SingleShardOptions()
     public var clusterSecretFile = ""
     /// The lines of `clusterSecretFile`, which the server reads.
     public var clusterSecretLines: [[UInt8]] = []

@@ -140,7 +140,8 @@ extension Directive {
     /// The directives by subject.
     package static let groups: [(title: String, directives: [Directive])] = [
         ("Network", network), ("Process", process), ("Limits", limits), ("Keys and values", keyspace),
-        ("Observation", observation), ("Cluster", cluster), ("Autopilot", autopilot), ("Replication", replication),
+        ("Observation", observation), ("Cluster", cluster), ("Autopilot", autopilot), ("One shard", singleShard),
+        ("Replication", replication),
         ("Persistence", persistence),
         ("Access", access), ("TLS", transportSecurity), ("HTTP", http), ("For tests", internals),
     ]

@@ -45,6 +45,10 @@ extension Kind where Value == String {
         text { AnnouncedText.isName($0) ? nil : "Announced human node name contained invalid character" }
     }
 
+    static var sentinelName: Kind {
+        text(whenEmpty: .value) { AnnouncedText.isName($0) ? nil : "The name contains an invalid character" }
+    }
+
     static var availabilityZone: Kind {
         text { AnnouncedText.isName($0) ? nil : "Availability zone contained invalid character" }
     }

@@ -256,3 +256,15 @@ def test_an_idle_cluster_stays_idle(start):
     states = {time.sleep(0.5) or plan(nodes[0])["state"] for _ in range(12)}
 
     assert states == {"idle"}
+
+
+def test_with_cross_slot_commands_the_cluster_forms_and_stays_one_shard(start):
+    fleet = Fleet(start, 4, "--cluster-allow-cross-slot", "yes")
+    nodes = fleet.add(4) + fleet.add(2)
+
+    wait_for(lambda: all(len(node.nodes()) == 6 and plan(node)["state"] == "idle" for node in nodes), 60)
+    time.sleep(3)  # The coordinator has planned again with all six nodes.
+
+    assert list(tool.shares(nodes[0]).values()) == [16384]
+    assert sum(not tool.is_primary(node) for node in nodes) == 1
+    assert all("cluster-allow-cross-slot allows no further shard" in plan(node)["reason"] for node in nodes)

@@ -49,6 +49,24 @@ struct Draft {
         do { for step in try Planner.plan(layout, for: goal) { add(step) } } catch {
             throw AdminError(error.description)
         }
+        try requireNoFurtherShard()
+    }
+
+    /// The nodes would refuse the plan halfway, or not at all if they get their slots before they have met.
+    private func requireNoFurtherShard() throws {
+        let owners = layout.members.filter { !$0.slots.isEmpty }
+        let movesToNewOwner =
+            !survey.owners.isEmpty
+            && steps.contains { step in
+                if case .move(_, _, let target) = step { survey[target]?.line.slots.isEmpty ?? true } else { false }
+            }
+        guard movesToNewOwner || owners.count > max(1, survey.owners.count),
+            let node = (survey.nodes + newcomers).first(where: { !$0.clusterInfo["cluster_allow_cross_slot"].isEmpty })
+        else { return }
+        throw AdminError(
+            "\(node.address) has cluster-allow-cross-slot, which keeps the cluster at one shard. "
+                + "Make all other nodes replicas of its primary."
+        )
     }
 
     /// - Parameter replicas: the nodes whose links the change waits for, besides those that its steps make replicas.

@@ -31,6 +31,7 @@ public enum ClusterError: Error, Equatable, Sendable {
     case cannotReplicateMyself
     case cannotReplicateReplica
     case notEmptyEnoughToReplicate
+    case secondShard
 
     // Atomic slot migration
     case syntax
@@ -95,6 +96,8 @@ public enum ClusterError: Error, Equatable, Sendable {
         case .cannotReplicateMyself: "Can't replicate myself"
         case .cannotReplicateReplica: "I can only replicate a master, not a replica."
         case .notEmptyEnoughToReplicate: "To set a master the node must be empty and without assigned slots."
+        case .secondShard:
+            "cluster-allow-cross-slot keeps this cluster at one shard, because commands may use keys of any slots."
 
         case .syntax: "syntax error"
         case .migrationOnReplica: "Slot migration can only be used on primary nodes."

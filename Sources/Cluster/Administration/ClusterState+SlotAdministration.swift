@@ -19,6 +19,7 @@ extension ClusterState {
             guard !seen.contains(slot) else { throw .slotGivenTwice(slot) }
             seen.insert(slot)
         }
+        try checkMayOwnSlots(.myself)
         for slot in added {
             slots.importing[slot] = nil
             setOwner(of: slot, to: .myself)
@@ -56,10 +57,13 @@ extension ClusterState {
         switch action {
         case .migrating(let target):
             guard slots.owner(of: slot) == .myself else { throw .notSlotOwner(slot) }
-            slots.migrating[slot] = try openSlotPeer(named: target)
+            let peer = try openSlotPeer(named: target)
+            try checkMayOwnSlots(peer)
+            slots.migrating[slot] = peer
             record(.moving, .myself, slots.migrating[slot], slots: SlotSet([slot]))
         case .importing(let source):
             guard slots.owner(of: slot) != .myself else { throw .alreadySlotOwner(slot) }
+            try checkMayOwnSlots(.myself)
             slots.importing[slot] = try openSlotPeer(named: source)
         case .stable:
             if let target = slots.migrating[slot] { record(.stayed, .myself, target, slots: SlotSet([slot])) }
@@ -67,6 +71,8 @@ extension ClusterState {
         case .node(let text, let holdsKeys):
             let owner = try node(named: text)
             guard nodes[owner].isPrimary else { throw .targetNotPrimary }
+            // A move that has begun must end, because some of its keys have moved.
+            if slots.migrating[slot] == nil, slots.importing[slot] == nil { try checkMayOwnSlots(owner) }
             assign(slot, to: owner, holdsKeys: holdsKeys)
             guard slots.owner(of: slot) == owner else { throw .slotHoldsKeys(slot) }
         }

@@ -46,6 +46,7 @@ extension ClusterState {
             guard let target = NodeID(name) else { throw .invalidNodeName(name) }
             guard let index = nodes.index(of: target) else { throw .unknownNodeName(name) }
             guard index != .myself else { throw .targetIsThisNode }
+            try checkMayOwnSlots(index)
             let endpoint = nodes[index].endpoint
             requests.append(
                 SlotExportRequest(
@@ -70,6 +71,7 @@ extension ClusterState {
         guard request.target ?? myself.id == myself.id else { throw .otherTarget }
         guard let source = nodes.index(of: request.source) else { throw .unknownSource }
         guard try owner(of: request.ranges) == source else { throw .otherOwner }
+        try checkMayOwnSlots(.myself)
         guard !moving.overlaps(request.ranges.slots), !imports.slots.overlaps(request.ranges.slots) else {
             throw .slotIsImported
         }

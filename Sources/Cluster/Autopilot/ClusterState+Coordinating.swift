@@ -57,7 +57,8 @@ extension ClusterState {
             return (AutopilotStatus(state: .forming, reason: proposeFormation(coordinator.reports)), true)
         }
         guard let decision = coordinator.decide(fleet(coordinator.reports), configuration, at: now) else {
-            return (AutopilotStatus(state: .idle), false)
+            let limit = "cluster-allow-cross-slot allows no further shard, so further nodes are spares."
+            return (AutopilotStatus(state: .idle, reason: configuration.allowsCrossSlot ? limit : ""), false)
         }
         switch decision.step {
         case nil:

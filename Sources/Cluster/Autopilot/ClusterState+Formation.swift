@@ -26,7 +26,10 @@ extension ClusterState {
             return "\(seatCount) of \(seeds.count) seeds have met, which is no majority."
         }
 
-        let shardCount = min(founders.count / (settings.replicaCount + 1), slotCount)
+        let shardCount = min(
+            founders.count / (settings.replicaCount + 1),
+            configuration.allowsCrossSlot ? 1 : slotCount
+        )
         var parts: [NodeID: Promise.Part] = [:]
         for (rank, shard) in Placement.shards(of: founders.map(place(of:)), count: shardCount).enumerated() {
             let share = SlotSet(slotCount * rank / shardCount..<slotCount * (rank + 1) / shardCount)

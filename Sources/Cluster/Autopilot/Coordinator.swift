@@ -49,7 +49,8 @@ struct Coordinator: Sendable {
         let policy = Policy(
             fleet,
             replicaCount: configuration.autopilot.replicaCount,
-            writeQuorum: configuration.replicaWriteQuorum
+            writeQuorum: configuration.replicaWriteQuorum,
+            mayAddShards: !configuration.allowsCrossSlot
         )
         let needed = policy.next()
         let absent = fleet.shards.lazy.flatMap(\.others).first { $0.stays && !$0.has(.isInStep) }
@@ -61,6 +62,8 @@ struct Coordinator: Sendable {
                     .wait("\($0.name) \($0.isUp ? "has not copied its primary yet" : "is dead, and may return").")
                 }
         }
+        // Balancing would work against an administrator who merges shards that exist all the same.
+        guard !configuration.allowsCrossSlot else { return needed }
         let optional = improvement(of: Balancer(fleet), configuration, at: now)
         return optional?.step != nil ? optional.map { paced($0, at: now) } : needed ?? optional
     }

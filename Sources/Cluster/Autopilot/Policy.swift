@@ -13,6 +13,8 @@ struct Policy {
     let fleet: Fleet
     let replicaCount: Int
     let writeQuorum: Int
+    /// False with `cluster-allow-cross-slot`.
+    let mayAddShards: Bool
     /// The shard whose slots go to the others.
     private let dissolving: Shard?
     private let lasting: [Shard]
@@ -20,7 +22,8 @@ struct Policy {
     /// A move is the work that a fault repeats, and the time that a pause has to wait for.
     static let moveLimits = (slots: 1024, bytes: 256 << 20)
 
-    init(_ fleet: Fleet, replicaCount: Int, writeQuorum: Int) {
+    init(_ fleet: Fleet, replicaCount: Int, writeQuorum: Int, mayAddShards: Bool = true) {
+        self.mayAddShards = mayAddShards
         (self.fleet, self.replicaCount, self.writeQuorum) = (fleet, replicaCount, writeQuorum)
         let count = fleet.shards.count
         let nodeCount = fleet.shards.reduce(0) { $0 + $1.stayingCount } + fleet.loose.count(where: \.isAvailable)
@@ -157,7 +160,7 @@ struct Policy {
     // MARK: Growing
 
     private func grow() -> Decision? {
-        guard dissolving == nil else { return nil }
+        guard mayAddShards, dissolving == nil else { return nil }
         let fair = slotCount / fleet.shards.count
         if let shard = lasting.first(where: { $0.primary.has(.isGrowing) && $0.slots.count < fair }) {
             guard shard.copies.count >= writeQuorum else {

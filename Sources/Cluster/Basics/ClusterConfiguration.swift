@@ -88,6 +88,10 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var autopilot = AutopilotSettings()
     /// `cluster-voters all`.
     public var allNodesVote = false
+    /// Whether the cluster stays one shard, and commands may use several slots (`cluster-allow-cross-slot`).
+    public var allowsCrossSlot = false
+    /// The name of that shard for Sentinel's clients; empty if they are not served (`cluster-sentinel-name`).
+    public var sentinelName = ""
 
     /// The rules for which nodes heartbeats mention, and how often heartbeats are sent.
     public var gossipRules = GossipRules.frugal

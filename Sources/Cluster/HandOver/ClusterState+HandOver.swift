@@ -28,6 +28,7 @@ extension ClusterState {
             nodes[index].rollMessage = nil
         }
         if nodes[index].handOverFlags != flags, index == myself.replicaOf { deferred.election = true }
+        if configuration.allowsCrossSlot, nodes[index].handOverFlags != flags { deferred.slotMap = true }
         nodes[index].handOverFlags = flags
         if flags.contains(.yields) { nodes[index].yieldEpoch = header.configEpoch }
         if isCapable, !header.handOver.contains(.isCandidate) { noteEndOfCandidacy(header, of: index) }

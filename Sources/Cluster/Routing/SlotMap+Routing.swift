@@ -41,6 +41,8 @@ public enum Route: Equatable, Sendable {
     case unassigned
     case down
     case downForWrites
+    /// A client of Sentinel writes to a node that is not a working primary.
+    case readOnly
 }
 
 extension SlotMap {
@@ -51,6 +53,7 @@ extension SlotMap {
     ///
     /// - Parameter presence: counts the command's keys without changing or expiring them. Called for open slots only.
     public func route(_ slot: Int, _ traits: RequestTraits, presence: () -> KeyPresence) -> Route {
+        if refusesAsReadOnly(traits) { return .readOnly }
         guard let owner = owner(of: slot) else { return .unassigned }
         if let refusal = refusalWhenDown(traits) { return refusal }
         if !traits.contains(.shardPubSub) {
@@ -74,7 +77,8 @@ extension SlotMap {
         }
 
         if owner == .myself { return .here }
-        let mayRead = traits.contains(.readOnlyClient) || traits.contains(.shardPubSub)
+        // The clients of Sentinel read from replicas without sending READONLY.
+        let mayRead = !traits.isDisjoint(with: [.readOnlyClient, .shardPubSub]) || singleShard.sentinelName != nil
         if mayRead, !traits.contains(.write), !isPrimary, owner == primary { return .here }
         return .moved(owner)
     }
@@ -97,6 +101,8 @@ extension SlotMap {
         case .unassigned: "CLUSTERDOWN Hash slot not served"
         case .down: "CLUSTERDOWN The cluster is down"
         case .downForWrites: "CLUSTERDOWN The cluster is down and only accepts read commands"
+        case .readOnly where isPrimary: "READONLY You can't write while the cluster is down."
+        case .readOnly: "READONLY You can't write against a read only replica."
         }
     }
 

@@ -37,6 +37,7 @@ public final class SlotMap: Sendable {
     public let preferredEndpoint: EndpointType
     /// A hash that is equal on all nodes that agree about slot owners, their replicas and their addresses.
     public let topologyHash: UInt64
+    public let singleShard: SingleShard
     /// The nodes that must not copy this one, because they may have the only data of their shard.
     private let barredReplicas: [NodeID]
 
@@ -52,6 +53,7 @@ public final class SlotMap: Sendable {
         allowsShardPubSubWhenDown = state.configuration.allowsShardPubSubWhenDown
         preferredEndpoint = state.configuration.preferredEndpoint
         topologyHash = state.topologyHash
+        singleShard = SingleShard(state)
         barredReplicas = state.identity.formerMembers + state.lateCopies
         owners = state.slots.owners
         migrating = state.slots.migrating.mapValues(\.rawValue)
@@ -81,6 +83,7 @@ public final class SlotMap: Sendable {
         allowsShardPubSubWhenDown = map.allowsShardPubSubWhenDown
         preferredEndpoint = map.preferredEndpoint
         topologyHash = map.topologyHash
+        singleShard = map.singleShard.withoutLease
         barredReplicas = map.barredReplicas
         owners = map.owners
         migrating = map.migrating
@@ -94,7 +97,7 @@ public final class SlotMap: Sendable {
         (endpoints, owners, migrating, importing) = ([], Array(repeating: .max, count: slotCount), [:], [:])
         (isPrimary, primary, health) = (true, nil, .ok)
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
-        (preferredEndpoint, topologyHash, barredReplicas) = (.ip, 0, [])
+        (preferredEndpoint, topologyHash, barredReplicas, singleShard) = (.ip, 0, [], SingleShard())
         (undecided, readable) = ((SlotSet(), SlotSet()), SlotSet())
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue

@@ -159,6 +159,9 @@ extension ClusterState {
         add("total_cluster_links_buffer_limit_exceeded", statistics.overflowedLinks)
         add("cluster_topology_hash", topologyText)
         add("cluster_forget_pending", removedNodes.unconfirmedCount)
+        if configuration.allowsCrossSlot {
+            add("cluster_allow_cross_slot", crossSlotObstacle == nil ? "yes" : "no-effect")
+        }
         for (name, value) in membershipFields { add(name, value) }
         add("cluster_secret_refusals", statistics.refusedLinks)
         for (name, value) in trafficFields { add(name, value) }

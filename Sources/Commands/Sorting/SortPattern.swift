@@ -43,10 +43,10 @@ struct SortPattern {
         name.append(text[asterisk + 1..<end])
     }
 
-    /// Whether the pattern's text proves that its keys are in the slot of the sorted key. Always true outside cluster
-    /// mode.
-    func staysInSlot(of call: Call) -> Bool {
-        !call.isClusterEnabled || (hasFixedSlot && hashSlot(of: text) == call.key(1).slot)
+    /// Whether `call` may use the pattern's keys. In a cluster without `cluster-allow-cross-slot`, its text must prove that
+    /// they are in the slot of the sorted key.
+    func isInReach(of call: Call) -> Bool {
+        call.host.mayUseAnySlot || (hasFixedSlot && hashSlot(of: text) == call.key(1).slot)
     }
 
     /// Whether the pattern alone determines the slot of its keys: no glob character stands before the end of its hash

@@ -41,7 +41,7 @@ struct SortRequest {
                 index += 1
             } else if word.isWord("GET"), left >= 1 {
                 let pattern = SortPattern(arguments[index + 1])
-                guard pattern.isElement || pattern.staysInSlot(of: call) else {
+                guard pattern.isElement || pattern.isInReach(of: call) else {
                     throw .text(
                         "ERR GET option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
                     )
@@ -60,7 +60,7 @@ struct SortRequest {
 
     private mutating func setWeight(_ call: Call, _ pattern: SortPattern) throws(CommandError) {
         guard pattern.hasAsterisk else { return isSorted = false }
-        guard pattern.staysInSlot(of: call) else {
+        guard pattern.isInReach(of: call) else {
             throw .text(
                 "ERR BY option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
             )

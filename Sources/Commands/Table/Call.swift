@@ -20,6 +20,8 @@ public protocol CallHost: AnyObject {
     func didFlush(_ database: Int?)
     /// Whether the node runs in cluster mode.
     var isClusterEnabled: Bool { get }
+    /// Whether a command that reaches beyond its keys may use keys of other slots.
+    var mayUseAnySlot: Bool { get }
     /// Whether the user's ACL rules let the command read every key, as SORT with BY or GET requires.
     var mayReadAllKeys: Bool { get }
     /// Whether `compatible-version` is 7.0.
@@ -46,6 +48,7 @@ extension CallHost {
     public var isReplaying: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public func report(_ text: String) {}
+    public var mayUseAnySlot: Bool { !isClusterEnabled }
     public var mayReadAllKeys: Bool { true }
     public var followsRedis70: Bool { false }
 }

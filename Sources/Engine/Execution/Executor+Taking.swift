@@ -94,7 +94,7 @@ extension Executor {
     }
 
     /// Whether every key of the call hashes to `slot`.
-    private static func hasOnlyKeys(of slot: Int, _ command: Command, _ arguments: Arguments) -> Bool {
+    static func hasOnlyKeys(of slot: Int, _ command: Command, _ arguments: Arguments) -> Bool {
         var isSame = true
         command.forEachKey(in: arguments) { isSame = isSame && hashSlot(of: arguments[$0]) == slot }
         return isSame
@@ -118,13 +118,13 @@ extension Executor {
             guard index < arguments.count, let cursor = ScanCursor(arguments[index]) else { return .only(0) }
             return .only(cursor.partition(of: partitions.count))
         case .script:
-            guard isClusterEnabled, partitions.isShared, let script = session?.script,
+            guard partitions.isShared, !allowsCrossSlot, let script = session?.script,
                 !script.program.needsAllPartitions.load(ordering: .relaxed),
                 script.flags?.contains(.allowCrossSlotKeys) != true,
                 let first = command.allKeyPositions(in: arguments).first
             else { return partitions.all }
             return .only(partitions.partition(ofSlot: hashSlot(of: arguments[first])))
-        case .keysAndBeyond(let reachesBeyond) where !isClusterEnabled && reachesBeyond(arguments):
+        case .keysAndBeyond(let reachesBeyond) where allowsCrossSlot && reachesBeyond(arguments):
             return partitions.all
         case .keys, .keysAndBeyond:
             var needed = PartitionSet.none
@@ -284,6 +284,15 @@ struct Redirection {
 }
 
 extension Executor {
+    /// Whether a command may use keys of several slots. Those of a file or of the primary always may, because they can
+    /// have run with `cluster-allow-cross-slot`.
+    var allowsCrossSlot: Bool { slotMap?.singleShard.allowsCrossSlot ?? true }
+
+    /// The directive may have been set after the command, or its transaction, has chosen its partitions.
+    public var mayUseAnySlot: Bool {
+        !isClusterEnabled || allowsCrossSlot && call.hold.set.isSuperset(of: core.partitions.all)
+    }
+
     /// Returns the redirection or error for a command whose keys this node does not serve. Returns nil if it serves
     /// them, or if the command has no keys.
     func redirection(
@@ -292,12 +301,22 @@ extension Executor {
         _ session: Session,
         by map: SlotMap
     ) -> Redirection? {
+        if map.singleShard.servesAllKeys { return nil }
         let keys = routedKeys(of: command, arguments, session)
         guard let slot = keys.first?.key.slot else { return nil }
-        guard keys.allSatisfy({ $0.key.slot == slot }) else {
-            return Redirection(route: nil, text: SlotMap.crossSlotError)
+        if keys.allSatisfy({ $0.key.slot == slot }) { return redirection(of: command, on: keys, session, by: map) }
+        guard map.singleShard.allowsCrossSlot else { return Redirection(route: nil, text: SlotMap.crossSlotError) }
+        for key in keys {
+            if let redirection = redirection(of: command, on: [key], session, by: map) { return redirection }
         }
+        return nil
+    }
 
+    /// - Parameter keys: at least one, all in the same slot.
+    private func redirection(of command: Command, on keys: [RoutedKey], _ session: Session, by map: SlotMap)
+        -> Redirection?
+    {
+        let slot = keys[0].key.slot
         var traits: RequestTraits = []
         let flags = session.flags(of: command)
         if flags.contains(.write) { traits.insert(.write) }

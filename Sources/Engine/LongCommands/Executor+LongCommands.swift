@@ -53,8 +53,8 @@ extension Executor {
     }
 
     private func ownsSlot(of long: LongCommand) -> Bool {
-        guard let slotMap, let key = long.keys.first else { return true }
-        return slotMap.isMine(key.slot)
+        guard let slotMap, !long.keys.isEmpty else { return true }
+        return long.keys.contains { slotMap.isMine($0.slot) }
     }
 
     /// Completes a long command: moves the borrowed values back, reports its changes, and sends the reply.

@@ -114,13 +114,17 @@ extension ScriptRunner: ScriptHost {
         guard let slot, let map = executor.slotMap else { return nil }
         // The script was admitted for its own slot. But keys of a migrating slot may have left, and a cluster that is
         // down allows only reads.
+        let mustFinish = present.hasWritten && map.health == .fail
         let isAdmitted =
-            isOwnSlot && (map.servesHere(slot) || !map.isMine(slot) || present.hasWritten && map.health == .fail)
+            isOwnSlot && (map.servesHere(slot) || !map.isMine(slot) || mustFinish)
+            || mustFinish && executor.allowsCrossSlot
         if !isAdmitted, let redirection = executor.redirection(of: command, arguments, session, by: map) {
             return Self.refusal(for: redirection)
         }
         if present.slot == nil { run?.slot = slot }
-        guard present.flags?.contains(.allowCrossSlotKeys) == false, slot != run?.slot else { return nil }
+        guard present.flags?.contains(.allowCrossSlotKeys) == false, slot != run?.slot, !executor.allowsCrossSlot else {
+            return nil
+        }
         return "ERR Script attempted to access keys that do not hash to the same slot"
     }
 
@@ -128,6 +132,7 @@ extension ScriptRunner: ScriptHost {
         switch redirection.route {
         case .down?: "ERR Script attempted to execute a command while the cluster is down"
         case .downForWrites?: "ERR Script attempted to execute a write command while the cluster is down and readonly"
+        case .readOnly?: redirection.text
         default: "ERR Script attempted to access a non local key in a cluster node"
         }
     }

@@ -251,11 +251,15 @@ extension Executor {
         guard let slotMap, case .keys(let wait) = session.suspension, let first = wait.items.first else { return }
         let slot = first.bytes.withBytes { hashSlot(of: $0) }
         guard !slotMap.waitsForHandOver(slot) else { return }
+        guard allowsCrossSlot || Self.hasOnlyKeys(of: slot, wait.command, wait.arguments) else {
+            _ = unblock(session) { $0.error(SlotMap.crossSlotError) }
+            return
+        }
         var traits: RequestTraits = .asking
         if wait.command.flags.contains(.write) { traits.insert(.write) }
         if session.isReadOnly { traits.insert(.readOnlyClient) }
         // A migrating slot is still served. While the cluster is down, the awaited write may never come.
-        let isDown = slotMap.health == .fail
+        let isDown = slotMap.health == .fail && !slotMap.refusesAsReadOnly(traits)
         let route = isDown ? .down : slotMap.route(slot, traits) { KeyPresence(distinctCount: 1, missingCount: 0) }
         guard let refusal = slotMap.errorText(route, slot: slot, for: session.view) else { return }
         _ = unblock(session) { $0.error(refusal) }

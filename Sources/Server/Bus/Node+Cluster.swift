@@ -11,6 +11,8 @@ internal import Synchronization
 extension Node {
     /// Publishes `map` to the workers, which notify their subscribed clients of the differences. Thread: the cluster's.
     func publish(_ map: SlotMap) {
+        // An export cannot pass on a change of several slots. One may have begun just before the directive was set.
+        if map.singleShard.allowsCrossSlot, map.hasSlots { _ = slotMigrations.cancelExports() }
         let previous = core.conditions.change { conditions -> SlotMap? in
             defer { conditions.slotMap = map }
             return conditions.slotMap

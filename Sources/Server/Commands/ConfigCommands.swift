@@ -165,6 +165,11 @@ extension Node {
         apply(try result.get(), call.executor)
     }
 
+    private var crossSlotObstacle: String? {
+        guard (try? slotMigrations.requireNone()) != nil else { return "slots are moving to another shard" }
+        return core.conditions.current.slotMap?.singleShard.obstacle
+    }
+
     /// Applies new values that need changes outside the configuration, such as listening sockets.
     private func hold(
         _ old: Configuration,
@@ -174,6 +179,7 @@ extension Node {
     ) throws(ApplyError) {
         try new.checkAutopilot()
         try new.checkVoters()
+        try new.checkCrossSlot(obstacle: old.singleShard.allowsCrossSlot ? nil : crossSlotObstacle)
         for name in changed {
             switch name {
             case "appendonly":

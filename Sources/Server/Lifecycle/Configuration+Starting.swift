@@ -36,6 +36,7 @@ extension Configuration {
             try readClusterSecretFile()
             try checkAutopilot()
             try checkVoters()
+            try checkCrossSlot()
         } catch {
             throw Refusal("\(error.directive): \(error.reason)")
         }

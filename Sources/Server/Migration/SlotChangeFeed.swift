@@ -35,7 +35,7 @@ final class CommandSlots: @unchecked Sendable {
         )
         guard requests.count > 0, let found = table.command(recordedAs: requests[0]) else { return .nothing }
         if case .allValues = found.scope { return .everything }
-        // In a cluster, all keys of a command are in one slot.
+        // While slots move, all keys of a command are in one slot.
         var slot: Int?
         found.forEachKey(in: requests[0]) { if slot == nil { slot = hashSlot(of: requests[0][$0]) } }
         return slot.map { .slot($0) } ?? .nothing

@@ -29,6 +29,8 @@ extension ClusterConfiguration {
         autopilot.replicaCount = configuration.autopilot.replicaCount
         autopilot.replacementDelay = .seconds(configuration.autopilot.replacementSeconds)
         autopilot.balancingDelay = .seconds(configuration.autopilot.balancingSeconds)
+        allowsCrossSlot = configuration.singleShard.allowsCrossSlot
+        sentinelName = configuration.singleShard.sentinelName
         let interval = configuration.clusterPingIntervalMilliseconds
         pingInterval = interval > 0 ? .milliseconds(interval) : nil
         allowsShardPubSubWhenDown = configuration.clusterAllowsShardPubSubWhenDown
