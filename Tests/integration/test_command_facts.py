@@ -21,6 +21,11 @@ SAMPLES = [
 ]
 #: Commands that only Apus has.
 OWN = {"cluster|autopilot", "cluster|drain", "cluster|everywhere", "cluster|plan", "cluster|events", "cluster|subscribe-topology", "cluster|unsubscribe-topology", "metrics"}
+#: Redis and Valkey have these only in Sentinel mode. test_sentinel.py compares their replies.
+OWN |= {"sentinel", *(f"sentinel|{name}" for name in (
+    "get-master-addr-by-name", "get-primary-addr-by-name", "master", "primary", "masters", "primaries", "replicas", "slaves",
+    "sentinels", "myid", "ckquorum", "failover", "help",
+))}
 #: Commands that only Redis 8 has.
 NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himport", *(f"himport|{name}" for name in ("prepare", "set", "discard", "discardall", "help"))}
 #: Commands that Valkey has from 9.2 on.

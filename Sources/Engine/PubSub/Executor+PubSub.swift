@@ -56,12 +56,14 @@ extension Executor {
     }
 
     /// Pushes a published message to its subscribers on this worker.
-    func deliver(_ delivery: ChannelRegistry.Delivery) {
+    ///
+    /// - Parameter view: the kind of connection that the message is for; nil for all.
+    func deliver(_ delivery: ChannelRegistry.Delivery, for view: ClientView? = nil) {
         core.channels.didReceive(delivery)
         guard !delivery.list.subscriptions.isEmpty else { return }
         let frame = delivery.content.frame()
         for subscription in delivery.list.subscriptions where subscription.start < delivery.number {
-            host.push(frame, to: subscription.session)
+            if view == nil || view == subscription.session.view { host.push(frame, to: subscription.session) }
         }
     }
 
@@ -128,6 +130,19 @@ extension Core {
             }
         }
         return true
+    }
+
+    /// Delivers a message with addresses of nodes, which depend on the subscriber's connection. Thread: any.
+    public func deliver(to channel: String, _ message: (ClientView) -> String) {
+        for view in [false, true].flatMap({ tls in [false, true].map { ClientView(usesTLS: tls, isIPv6: $0) } }) {
+            Array(channel.utf8).withBytes { channel in
+                Array(message(view).utf8).withBytes { message in
+                    _ = channels.publish(message, to: channel, sharded: false) { delivery, worker in
+                        post(.performWithoutKeys { $0.deliver(delivery, for: view) }, to: worker)
+                    }
+                }
+            }
+        }
     }
 }
 

@@ -33,6 +33,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// Counts the pauses for failovers.
     private var pauseCount = 0
     private var watchdog: Watchdog
+    private var singleShard = SingleShardWatch()
     /// The difference between the wall clock and the time since boot, both at the start. `now` is the time since boot
     /// plus this offset. So no peer seems dead when someone sets the wall clock. The time since boot includes
     /// suspensions of the machine, so a lease can expire during one.
@@ -215,7 +216,10 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             file.write(Array(state.nodesConfiguration.utf8))
             if durably { file.sync() }
         case .syncNodesConfiguration: file.syncInBackground()
-        case .publishSlotMap: node.publish(state.slotMap)
+        case .publishSlotMap:
+            let map = state.slotMap
+            node.publish(map)
+            singleShard.follow(map, on: node)
         case .openLink(let link, let ip, let port): network.open(link, to: ip, port: Int(port))
         case .resolve(let seed): resolve(seed)
         case .closeLink(let link): network.close(link)

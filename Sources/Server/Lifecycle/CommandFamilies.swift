@@ -37,6 +37,7 @@ package enum CommandFamilies {
         ServerCommands.all,
         CommandCommand.all,
         ClusterCommands.all,
+        SentinelCommands.all,
         DebugCommands.all,
     ]
 
