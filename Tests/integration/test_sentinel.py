@@ -190,6 +190,13 @@ def test_a_primary_without_a_majority_sends_its_clients_away(start):
     assert fields(primary.call("SENTINEL", "MASTER", "mymaster"))["flags"] == "s_down,master"
 
 
+def test_a_primary_without_its_write_quorum_lets_clients_retry(start):
+    (node,) = form(start, "--replica-write-quorum", 1)
+    with node.wire() as wire:
+        assert wire.call("SET", "a", 1) == "READONLY Not enough good replicas to write."
+        assert wire.pipeline([["READONLY"], ["SET", "a", 1]])[1].startswith("NOREPLICAS")
+
+
 def succeeds(action):
     """Whether `action` meets no error of a connection. Errors in replies, such as MOVED, fail the test."""
     try:
@@ -236,9 +243,14 @@ def test_celery_follows_when_the_primary_is_killed(start):
         def square(number):
             return number * number
 
-        with celery.contrib.testing.worker.start_worker(application, perform_ping_check=False, shutdown_timeout=30):
+        def worker(queue):
+            return celery.contrib.testing.worker.start_worker(
+                application, perform_ping_check=False, shutdown_timeout=30, queues=[queue]
+            )
+
+        with worker("celery"):
             assert square.delay(3).get(timeout=30) == 9
-            waiting = square.apply_async([4], countdown=3)
+            waiting = square.apply_async([4], queue="later")
 
             old.kill()
 
@@ -246,4 +258,5 @@ def test_celery_follows_when_the_primary_is_killed(start):
                 lambda: nodes[1].call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster") in map(address, nodes[1:]), 60
             )
             assert square.delay(5).get(timeout=60) == 25
+        with worker("later"):
             assert waiting.get(timeout=60) == 16

@@ -6,7 +6,7 @@ extension ClusterState {
 
     /// Why the cluster cannot serve commands on several slots, even with the directive; nil if it can.
     var crossSlotObstacle: String? {
-        if case let count = slotOwners.count, count > 1 { return "the cluster has \(count) shards" }
+        if case let count = nodes.shardCount, count > 1 { return "the cluster has \(count) shards" }
         guard slots.migrating.isEmpty, slots.importing.isEmpty, offers.slots.isEmpty else {
             return "slots are moving to another shard"
         }

@@ -46,7 +46,7 @@ extension ClusterState {
         let members = nodes.sorted(
             nodes.indices.filter { nodes[$0].flags.isDisjoint(with: [.handshake, .withoutAddress]) }
         )
-        let usable = members.filter { nodes[$0].isVotingPrimary && !member($0).isDown }
+        let usable = members.filter { nodes.isVoter($0) && !member($0).isDown }
         return SentinelView(
             primary: primary,
             replicas: members.filter { nodes[$0].replicaOf == owner }.map(member),

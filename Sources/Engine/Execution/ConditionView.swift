@@ -146,7 +146,9 @@ struct ConditionView {
         guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
         let writes = session.flags(of: command).contains(.write)
         if let writeRefusal, writes || writeRefusal.isAboutDisk && command.traits.contains(.reportsDiskFailure) {
-            return writeRefusal.text
+            // After a failover, the replicas need a moment to connect. Sentinel's clients retry only after READONLY.
+            let retries = writeRefusal == .tooFewReplicas && slotMap?.singleShard.sentinelName != nil
+            return retries && !session.isReadOnly ? "READONLY Not enough good replicas to write." : writeRefusal.text
         }
         if obstacles.contains(.readOnly), writes { return "READONLY You can't write against a read only replica." }
         let needsFreshData = obstacles.contains(.stale) && session.runs(command) { !$0.flags.contains(.stale) }
