@@ -73,7 +73,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0")
     ],
     targets: [
-        cFloor("CSystem", linking: "jemalloc"),
+        cFloor("CSystem", linking: "jemalloc", ":libxxhash.a"),
         cFloor("CProcess", on: "CSystem"),
         // The static library of LuaJIT is faster than the shared one.
         cFloor("CLua", linking: ":libluajit-5.1.a"),
@@ -87,7 +87,7 @@ let package = Package(
         floor("Simulator", on: ["Protocol", "Cluster"], settings: fastInTests),
         floor("Persistence", on: ["Protocol", "Keyspace"]),
         floor("Configuration", on: ["Protocol", "Cluster"], settings: small),
-        floor("Commands", on: ["Protocol", "Keyspace", "Persistence"]),
+        floor("Commands", on: ["CSystem", "Protocol", "Keyspace", "Persistence"]),
         floor("Engine", on: belowEngine + ["CSystem", "Scripting"]),
         floor("Server", on: belowEngine + ["CSystem", "COpenSSL", "Engine"]),
         floor("NodeSimulator", on: belowEngine + ["Simulator", "Engine"]),

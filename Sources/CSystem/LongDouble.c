@@ -1,6 +1,7 @@
 // Arithmetic with `long double`, for Swift's `LongDouble`.
 #include "CSystem.h"
 
+#include <float.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,6 +32,12 @@ int apus_long_double_format(char *text, size_t capacity, apus_long_double number
 apus_long_double apus_long_double_sum(apus_long_double left, apus_long_double right) {
     return pack(unpack(left) + unpack(right));
 }
+
+apus_long_double apus_long_double_negated(apus_long_double number) { return pack(-unpack(number)); }
+
+apus_long_double apus_long_double_greatest(void) { return pack(LDBL_MAX); }
+
+bool apus_long_double_is_less(apus_long_double left, apus_long_double right) { return unpack(left) < unpack(right); }
 
 bool apus_long_double_is_finite(apus_long_double number) { return isfinite(unpack(number)); }
 

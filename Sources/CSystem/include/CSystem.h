@@ -1,4 +1,4 @@
-// The C functions that the server needs: processor instructions, jemalloc, and some system calls.
+// The C functions that the server needs: processor instructions, jemalloc, xxHash, and some system calls.
 #pragma once
 
 #include <stdbool.h>
@@ -7,6 +7,7 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <jemalloc/jemalloc.h>
+#include <xxhash.h>
 
 /// Prefetches the cache line at `address`. Any address is allowed.
 static inline void apus_prefetch(const void *address) { __builtin_prefetch(address); }
@@ -100,6 +101,9 @@ apus_long_double apus_long_double_parse(const char *text, char **end);
 /// Like `snprintf` with 17 digits after the point.
 int apus_long_double_format(char *text, size_t capacity, apus_long_double number);
 apus_long_double apus_long_double_sum(apus_long_double left, apus_long_double right);
+apus_long_double apus_long_double_negated(apus_long_double number);
+apus_long_double apus_long_double_greatest(void);
+bool apus_long_double_is_less(apus_long_double left, apus_long_double right);
 bool apus_long_double_is_finite(apus_long_double number);
 bool apus_long_double_is_nan(apus_long_double number);
 bool apus_long_double_is_zero(apus_long_double number);
