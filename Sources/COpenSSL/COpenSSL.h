@@ -5,6 +5,7 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>
+#include <openssl/sha.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
@@ -35,4 +36,15 @@ static inline EVP_MAC_CTX *apus_new_hmac(const unsigned char *key, size_t length
     if (context && EVP_MAC_init(context, key, length, parameters) == 1) return context;
     EVP_MAC_CTX_free(context);
     return NULL;
+}
+
+/// Stores the 20 bytes of a SHA-1 digest. The newer functions would initialize OpenSSL, and allocate in each call.
+static inline void apus_sha1(const void *bytes, size_t count, void *digest) {
+#pragma clang diagnostic push
+#pragma clang diagnostic ignored "-Wdeprecated-declarations"
+    SHA_CTX context;
+    SHA1_Init(&context);
+    SHA1_Update(&context, bytes, count);
+    SHA1_Final((unsigned char *)digest, &context);
+#pragma clang diagnostic pop
 }

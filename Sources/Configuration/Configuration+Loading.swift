@@ -142,6 +142,10 @@ private struct Loader {
             note(withoutEffect: name)
         case ("list-max-ziplist-entries", 1), ("list-max-ziplist-value", 1), ("lua-replicate-commands", 1):
             note(withoutEffect: name)  // Redis has removed these directives, but still accepts them
+        case (_, 1...) where Directive.module(ofSetting: name) != nil:
+            note(withoutEffect: name)
+        case (_, 1...) where name.dropFirst().dropLast().contains("."):
+            throw Refusal("Bad directive: a name with a dot is a setting of a module, and Apus cannot load modules")
         case ("sentinel", _):
             throw Refusal("sentinel directive while not in sentinel mode")
         default:

@@ -87,6 +87,8 @@ private struct Rewriter {
                 lines.append(line)
             case "rename-command", "loadmodule":
                 lines.append(line)
+            case let name? where Directive.module(ofSetting: name) != nil:
+                lines.append(line)
             default:
                 lines.append(Self.unreadableMark + line)
             }

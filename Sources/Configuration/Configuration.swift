@@ -117,6 +117,8 @@ public struct Configuration: Sendable {
     // Observation
     public var slowlogLogSlowerThanMicroseconds = 10_000
     public var slowlogMaxLength = 128
+    public var slowlogArgumentCount = 32
+    public var slowlogArgumentByteCount = 128
     /// COMMANDLOG keeps requests and replies above these sizes; −1 means none.
     public var largeRequestByteCount = 1 << 20
     public var largeReplyByteCount = 1 << 20

@@ -11,12 +11,19 @@ extension Directive {
         case "active-defrag-max-scan-fields": "active-defrag-cycle-us limits each slice of defragmentation"
         case "aof-rewrite-incremental-fsync", "rdb-save-incremental-fsync":
             "files are always synced while they are written"
+        case "aof-load-corrupt-tail-max-size": "a damaged append-only file is only cut off by `apus check aof --fix`"
+        case "array-slice-size", "array-sparse-kmax", "array-sparse-kmin": "Apus does not have arrays"
         case "client-default-resp", "debug-context", "enable-debug-assert", "use-exit-on-panic":
             "it only serves the tests of other servers"
+        case "cluster-compatibility-sample-ratio": "Apus does not count the commands that a cluster would refuse"
+        case "cluster-slot-migration-handoff-max-lag-bytes", "cluster-slot-migration-max-archived-tasks",
+            "cluster-slot-migration-sync-buffer-drain-timeout", "cluster-slot-migration-write-pause-timeout":
+            "it belongs to CLUSTER MIGRATION, and Apus moves slots with CLUSTER MIGRATESLOTS"
         case "cluster-config-save-behavior": "a node that cannot save nodes.conf always ends, so it never votes twice"
         case "cluster-message-gossip-perc": "gossip is chosen by its news, and cluster-heartbeat-bandwidth limits it"
         case "crash-memcheck-enabled": "a crash report does not test the memory, which other threads still use"
-        case "dual-channel-replication-enabled": "a replica gets the snapshot and the changes over one connection"
+        case "dual-channel-replication-enabled", "repl-rdb-channel", "replica-full-sync-buffer-limit":
+            "a replica gets the snapshot and the changes over one connection"
         case "dynamic-hz": "clients are checked once per second, whatever their number is"
         case "enable-module-command", "loadmodule": "Apus cannot load modules"
         case "events-per-io-thread", "io-threads-always-active", "io-threads-do-reads":
@@ -24,6 +31,9 @@ extension Directive {
         case "wakeup-gathering-usec": "a request is always served as soon as it arrives"
         case "extended-redis-compatibility": "replies always name Redis where clients expect it"
         case "ignore-warnings": "Apus does not fork, so no check of the kernel prevents its start"
+        case "key-memory-histograms": "INFO has no histograms of the memory of keys"
+        case "lazyexpire-nested-arbitrary-keys":
+            "SCAN and RANDOMKEY treat expired keys alike in and outside transactions"
         case "list-max-ziplist-entries", "list-max-ziplist-value", "lua-replicate-commands": "Redis has removed it, too"
         case "loading-process-events-interval-bytes": "clients are served at any time while data are loaded"
         case "locale-collate": "texts are always compared by their bytes, so all nodes sort in the same way"
@@ -32,10 +42,11 @@ extension Directive {
         case "min-io-threads-avoid-copy-reply", "min-string-size-avoid-copy-reply",
             "min-string-size-avoid-copy-reply-threaded":
             "values are always copied into replies, because other workers may change them"
-        case "prefetch-batch-max-size": "the keys of up to 32 requests are always prefetched"
+        case "lookahead", "prefetch-batch-max-size": "the keys of up to 32 requests are always prefetched"
         case "rdma-bind", "rdma-completion-vector", "rdma-port", "rdma-rx-size": "Apus does not support RDMA"
         case "sanitize-dump-payload": "each value is always checked completely"
-        default: nil
+        case "vset-force-single-threaded-execution": "Apus does not have vector sets"
+        default: module(ofSetting: name).map { "it is a setting of the module \($0), which Apus does not have" }
         }
     }
 }

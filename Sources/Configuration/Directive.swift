@@ -143,7 +143,8 @@ extension Directive {
         ("Observation", observation), ("Cluster", cluster), ("Autopilot", autopilot), ("One shard", singleShard),
         ("Replication", replication),
         ("Persistence", persistence),
-        ("Access", access), ("TLS", transportSecurity), ("HTTP", http), ("For tests", internals),
+        ("Access", access), ("TLS", transportSecurity), ("HTTP", http), ("Of Redis 8", ofRedis8),
+        ("For tests", internals),
     ]
 
     /// All directives, in the order in which CONFIG GET and CONFIG REWRITE list them.

@@ -92,7 +92,9 @@ extension Directive {
         Directive("rdb-version-check", \.dumpVersionCheck, .choice)
             .meaning("With `relaxed`, a file of a newer RDB version is read as long as all its contents are known."),
         Directive("rdb-min-version", \.leastDumpVersion, .choice)
-            .meaning("The lowest RDB version that is written; expiring hash fields always need 80."),
+            .meaning(
+                "The RDB version of files; 12 and 14 are only for Redis, and expiring hash fields raise 10 and 11 to 80."
+            ),
         Directive("rdb-skip-module-data", \.skipsModuleData, .boolean)
             .meaning("Skips the keys of modules when a file is loaded, instead of refusing the file."),
         .ignored("sanitize-dump-payload", .word("no", "yes", "clients"), "no"),

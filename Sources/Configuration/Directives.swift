@@ -267,6 +267,10 @@ extension Directive {
             aliases: ["commandlog-slow-execution-max-len"]
         )
         .meaning("The number of entries in the slow log."),
+        Directive("slowlog-entry-max-argc", \.slowlogArgumentCount, .integer(2...Int(Int32.max)))
+            .meaning("The number of arguments that an entry of the slow log or of COMMANDLOG keeps."),
+        Directive("slowlog-entry-max-string-len", \.slowlogArgumentByteCount, .integer(1...Int.max))
+            .meaning("The bytes of each argument that an entry of the slow log or of COMMANDLOG keeps."),
         Directive(
             "latency-monitor-threshold",
             \.latencyMonitorThresholdMilliseconds,

@@ -79,6 +79,8 @@ public enum AppendSync: String, Choice {
 public enum DumpVersion: String, Choice {
     case redis7 = "10"
     case valkey8 = "11"
+    case redis74 = "12"
+    case redis88 = "14"
     case valkey9 = "80"
 
     public var number: Int { Int(rawValue) ?? 10 }

@@ -337,6 +337,7 @@ private let templates: [(type: String, calls: String)] = [
         """
         SET k n|SET k n PX n|SET k n KEEPTTL|SET k n XX GET|SETNX k n|SETEX k n f|GETSET k f|GETDEL k|GETEX k PX n|GETEX k PERSIST
         APPEND k n|SETRANGE k n f|INCR k|DECRBY k n|INCRBYFLOAT k 0.n|MSET k n k f|MSETNX k n k n|MSETEX 2 k n k f PX n|SETBIT k n 1
+        SET k n IFNE n|DELEX k|DELEX k IFNE n|INCREX k BYINT n UBOUND n SATURATE PX n|INCREX k BYFLOAT 0.n PERSIST
         GET k|DELIFEQ k n|BITFIELD k INCRBY u8 n n|BITOP XOR k k k|PFADD k f f|PFMERGE k k|PFCOUNT k
         """
     ),
@@ -345,6 +346,7 @@ private let templates: [(type: String, calls: String)] = [
         """
         RPUSH k f n f|LPUSH k f f|LPUSHX k n|LPOP k|RPOP k n|LMPOP 2 k k LEFT COUNT n|LREM k 0 f|LSET k 1 f|LTRIM k 1 -2
         RPUSH k f n f|LMOVE k k LEFT RIGHT|LINSERT k BEFORE f n|BLPOP k k 0|BRPOP k 0|BLMOVE k k RIGHT LEFT 0
+        LMOVEM k k LEFT LEFT COUNT n OBO|LMOVEM k k RIGHT LEFT EXACTLY n BULK
         BRPOPLPUSH k k 0|BLMPOP 0 2 k k RIGHT COUNT n|SORT k ALPHA STORE k|SORT k BY k* GET k*->f GET # ALPHA STORE k
         """
     ),
@@ -359,7 +361,7 @@ private let templates: [(type: String, calls: String)] = [
         """
         ZADD k n f n f|ZADD k NX n f|ZINCRBY k 0.n f|ZREM k f|ZPOPMIN k|ZPOPMAX k n|ZMPOP 2 k k MAX COUNT n|BZPOPMIN k k 0
         BZMPOP 0 2 k k MIN COUNT n|ZUNIONSTORE k 2 k k|ZINTERSTORE k 2 k k|ZDIFFSTORE k 2 k k|ZRANGESTORE k k 0 n
-        ZADD k n f n f|ZREMRANGEBYRANK k 0 0|ZREMRANGEBYSCORE k n n
+        ZADD k n f n f|ZREMRANGEBYRANK k 0 0|ZREMRANGEBYSCORE k n n|ZUNIONSTORE k 2 k k AGGREGATE COUNT
         """
     ),
     (

@@ -196,7 +196,7 @@ private struct Run {
             let fields = OwnedArguments(words.map { Array($0.utf8) })
             return withExtendedLifetime(fields) {
                 [1].withBytes { producer in
-                    let message = StreamMessage(fields: fields.arguments, from: producer, in: keyspace)
+                    let message = StreamMessage(fields: fields.arguments, from: producer)
                     guard value.entryID(of: message, now: 0) == nil else { return true }
                     value.note(message, as: StreamID(1, 0), now: 0)
                     return false

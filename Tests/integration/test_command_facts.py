@@ -28,6 +28,7 @@ OWN |= {"sentinel", *(f"sentinel|{name}" for name in (
 ))}
 #: Commands that only Redis 8 has.
 NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himport", *(f"himport|{name}" for name in ("prepare", "set", "discard", "discardall", "help"))}
+NEWER_IN_REDIS |= {"delex", "digest", "increx", "trimslots", "lmovem", "blmovem", "sunioncard", "sdiffcard"}
 #: Commands that Valkey has from 9.2 on.
 NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}
 #: Facts that may differ from those of the server that the command is compared with.
@@ -155,9 +156,11 @@ PROSE = {b"summary", b"complexity", b"notes"}
 OWN_ARGUMENTS = {
     "cluster|forget": {b"everywhere"}, "cluster|meet": {b"force"},
     "xadd": {b"references", b"idempotency"}, "xtrim": {b"references"}, "xreadgroup": {b"min-idle-time"},
+    "set": {b"ifne-value", b"ifdeq-digest", b"ifdne-digest"},
+    **{name: {b"count"} for name in ("zunion", "zinter", "zunionstore", "zinterstore")},
 }
 #: The versions of the arguments that Valkey does not have.
-OWN_HISTORY = {"xadd": [b"8.2.0", b"8.6.0"], "xtrim": [b"8.2.0"], "xreadgroup": [b"8.4.0"]}
+OWN_HISTORY = {"set": [b"8.4.0"], "xadd": [b"8.2.0", b"8.6.0"], "xtrim": [b"8.2.0"], "xreadgroup": [b"8.4.0"]}
 #: Changes in Valkey that Apus does not have.
 HISTORY_NOT_TOLD = {
     ("cluster|count-failure-reports", b"9.0.0"): "reports about a node that has failed already count here, as in Redis",

@@ -62,10 +62,10 @@ def test_replies_are_those_of_a_server_without_a_cluster_and_all_copies_agree(st
         keys = theirs.call("KEYS", "*")
         assert ours.call("WAIT", 1, 10000) == 1
     assert replica.call("CONFIG", "SET", "cluster-allow-cross-slot", "yes") == "OK"
-    digest = primary.call("DEBUG", "DIGEST")
+    digest = primary.call("DEBUG", "DIGEST", "WITHTIMES")
 
     def check(node):
-        assert node.call("DEBUG", "DIGEST") == digest and "CRITICAL" not in node.log()
+        assert node.call("DEBUG", "DIGEST", "WITHTIMES") == digest and "CRITICAL" not in node.log()
         assert node.call("EXISTS", *keys) == node.call("DBSIZE") == len(keys) > 30
         assert all(
             key in node.call("CLUSTER", "GETKEYSINSLOT", node.call("CLUSTER", "KEYSLOT", key), 9) for key in keys

@@ -114,7 +114,7 @@ def stats(node):
 def test_values_are_moved_while_clients_read_them(node, workers):
     fill(node)
     wait_for(lambda: memory(node)["lazyfree_pending_objects"] == 0, what="nothing is left to be freed")
-    before, digest = memory(node), node.call("DEBUG", "DIGEST")
+    before, digest = memory(node), node.call("DEBUG", "DIGEST", "WITHTIMES")
     assert before["allocator_frag_ratio"] > 1.5
     draw = random.Random(4711)
 
@@ -136,7 +136,7 @@ def test_values_are_moved_while_clients_read_them(node, workers):
     assert after["allocator_frag_bytes"] < before["allocator_frag_bytes"] / 3
     assert moved["active_defrag_hits"] > 10_000 and moved["active_defrag_key_hits"] > 10_000
     assert moved["total_active_defrag_time"] > 0 and moved["current_active_defrag_time"] == 0
-    assert node.call("DEBUG", "DIGEST") == digest
+    assert node.call("DEBUG", "DIGEST", "WITHTIMES") == digest
 
 
 @pytest.mark.slow
@@ -158,14 +158,14 @@ def test_values_can_be_changed_while_they_are_moved(node, workers):
             assert time.monotonic() < limit, f"too little was moved in {turns} turns: {stats(node)}"
             # The server pauses after a pass, unless a setting has changed.
             node.call("CONFIG", "SET", "active-defrag-cycle-max", 50 + turns % 2)
-    digest = node.call("DEBUG", "DIGEST")
+    digest = node.call("DEBUG", "DIGEST", "WITHTIMES")
 
     node.call("CONFIG", "SET", "activedefrag", "no")
     node.call("FLUSHALL", "SYNC")
     with node.wire(timeout=60) as wire:
         for changes in itertools.islice(batches_of_changes(workers), turns):
             send(wire, changes)
-    assert node.call("DEBUG", "DIGEST") == digest
+    assert node.call("DEBUG", "DIGEST", "WITHTIMES") == digest
 
 
 def batches_of_changes(workers):

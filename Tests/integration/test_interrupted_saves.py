@@ -29,7 +29,7 @@ def saving(start, workers):
             wire.call("SADD", "{a}large", *range(50_000))
             wire.call("PFADD", "{a}unique", "a", "b")
             wire.pipeline([("HSET", "{a}hash", "a", 1), ("HEXPIRE", "{a}hash", 1000, "FIELDS", 1, "a")])
-        node.digest = node.call("DEBUG", "DIGEST")
+        node.digest = node.call("DEBUG", "DIGEST", "WITHTIMES")
         node.call("BGSAVE")
         wait_for(lambda: persistence(node)["current_save_keys_processed"])
         return node
@@ -57,7 +57,7 @@ def test_the_file_has_the_keys_that_were_flushed_during_the_save(saving, command
     node.call("SET", "{a}later", 1)
     finish_and_restart(node)
 
-    assert node.call("DEBUG", "DIGEST") == node.digest
+    assert node.call("DEBUG", "DIGEST", "WITHTIMES") == node.digest
 
 
 def test_flushslot_copies_no_keys_for_the_save(saving):
@@ -67,7 +67,7 @@ def test_flushslot_copies_no_keys_for_the_save(saving):
     node.call("SET", "{a}large", "new")
     finish_and_restart(node)
 
-    assert node.call("DEBUG", "DIGEST") == node.digest
+    assert node.call("DEBUG", "DIGEST", "WITHTIMES") == node.digest
 
 
 @pytest.mark.parametrize("sort", ["SORT_RO {a}large ALPHA", "SORT {a}large ALPHA STORE {a}large"])
@@ -84,7 +84,7 @@ def test_the_file_has_a_value_that_a_long_command_uses_during_flushslot(saving, 
     assert node.call("DBSIZE") == 0
     finish_and_restart(node)
 
-    assert node.call("DEBUG", "DIGEST") == node.digest
+    assert node.call("DEBUG", "DIGEST", "WITHTIMES") == node.digest
 
 
 def test_flushall_ends_the_save_without_a_file(saving):
@@ -139,7 +139,7 @@ def test_the_file_has_the_keys_that_were_evicted_or_read_during_the_save(saving)
     wait_for(lambda: node.call("DBSIZE") <= 1)  # Evicting the large set would free nothing during the save.
     finish_and_restart(node)
 
-    assert node.call("DEBUG", "DIGEST") == node.digest
+    assert node.call("DEBUG", "DIGEST", "WITHTIMES") == node.digest
 
 
 def test_bgsave_cancel_leaves_no_file_and_no_error(saving):

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.apus_only
 WORKERS = [1, 4]
 #: Without a limit, random commands create strings of 512 MB.
 OPTIONS = ("--enable-debug-command", "yes", "--appendonly", "yes", "--proto-max-bulk-len", 1 << 20)
-DIGEST = ("DEBUG", "DIGEST")
+DIGEST = ("DEBUG", "DIGEST", "WITHTIMES")
 
 
 def assert_copies_are_equal(primary, replica):

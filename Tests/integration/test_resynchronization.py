@@ -56,12 +56,12 @@ def test_ten_replicas_at_once_share_a_snapshot(primary, start):
 
     for replica in replicas:
         wait_for_replica(replica, primary)
-    digest = primary.call("DEBUG", "DIGEST")
+    digest = primary.call("DEBUG", "DIGEST", "WITHTIMES")
     assert primary.log().count("Starting BGSAVE for SYNC") <= 3
     assert writer.count > 100
     assert writer.longest < 2
     for replica in replicas:
-        assert replica.call("DEBUG", "DIGEST") == digest
+        assert replica.call("DEBUG", "DIGEST", "WITHTIMES") == digest
 
 
 @pytest.mark.slow

@@ -72,8 +72,9 @@ extension HashCommands {
     /// Runs HEXPIRE or a variant. The time argument counts from `origin`, in Unix milliseconds: now, or 0.
     private static func expire(_ call: Call, inSeconds: Bool, from origin: Int64) throws(CommandError) {
         let wordIndex = try FieldList.wordIndex(in: call, from: 3)
-        let condition = try ExpiryCondition(call.arguments, in: 3..<wordIndex)
-        let fields = try FieldList(call, wordAt: wordIndex)
+        var condition = try ExpiryCondition(call.arguments, in: 3..<wordIndex)
+        let fields = try FieldList(call, wordAt: wordIndex, takesOptions: true)
+        if !fields.laterOptions.isEmpty { condition = try ExpiryCondition(call.arguments, in: fields.laterOptions) }
         let number = try call.integer(2)
         guard number >= 0 else { throw .invalidExpireTime }
         let time = try expiryTime(number, inSeconds: inSeconds, from: origin)

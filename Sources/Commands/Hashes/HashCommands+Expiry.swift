@@ -21,8 +21,9 @@ extension HashCommands {
             """
     ) { call throws(CommandError) in
         let wordIndex = try FieldList.wordIndex(in: call, from: 2)
-        let options = try FieldOptions(call.arguments, in: 2..<wordIndex, of: .writing)
-        let fields = try FieldList(call, wordAt: wordIndex, step: 2)
+        var options = try FieldOptions(call.arguments, in: 2..<wordIndex, of: .writing)
+        let fields = try FieldList(call, wordAt: wordIndex, step: 2, takesOptions: true)
+        try options.read(call.arguments, in: fields.laterOptions, of: .writing)
         let key = call.key(1)
         let present = try call.find(key, as: HashValue.self)
         guard options.keyCondition.isMet(present != nil) else { return call.reply.integer(0) }
@@ -152,7 +153,7 @@ extension HashCommands {
     }
 }
 
-/// The options before the word FIELDS.
+/// The options of HSETEX and HGETEX.
 private struct FieldOptions {
     enum Purpose { case reading, writing }
 
@@ -179,6 +180,10 @@ private struct FieldOptions {
     private(set) var lifetime = Lifetime.unspecified
 
     init(_ arguments: Arguments, in positions: Range<Int>, of purpose: Purpose) throws(CommandError) {
+        try read(arguments, in: positions, of: purpose)
+    }
+
+    mutating func read(_ arguments: Arguments, in positions: Range<Int>, of purpose: Purpose) throws(CommandError) {
         var index = positions.lowerBound
         while index < positions.upperBound {
             let word = arguments[index]

@@ -20,7 +20,8 @@ extension KeyCommands {
         let key = call.key(1)
         guard let entry = call.read(key) else { return call.reply.null() }
         try call.prepareToCopy(entry, of: key)
-        DumpPayload.encode(entry, in: call.keyspace(of: key)).withBytes { call.reply.bulk($0) }
+        let payload = DumpPayload.encode(entry, in: call.keyspace(of: key), version: call.host.payloadVersion)
+        payload.withBytes { call.reply.bulk($0) }
     }
 
     static let restore = Command(

@@ -7,7 +7,7 @@ public enum ListCommands {
     public static let all = [
         lpush, rpush, lpushx, rpushx, lpop, rpop, lmpop, llen,
         lrange, lindex, lset, linsert, lrem, ltrim, lpos, lmove, rpoplpush,
-        blpop, brpop, blmpop, blmove, brpoplpush,
+        blpop, brpop, blmpop, blmove, brpoplpush, lmovem, blmovem,
     ]
 
     // MARK: Pushing

@@ -17,12 +17,7 @@ extension SetCommands {
         syntax: "<key:key>..."
     ) { call throws(CommandError) in
         let sets = try Sets(call, from: 1, visiting: .smallest)
-        sets.replyMembers(call) { body in
-            sets.forEachInCommon { member in
-                body(member)
-                return true
-            }
-        }
+        sets.replyMembers(call) { sets.forEachInCommon(while: $0) }
     }
 
     static let sintercard = Command(
@@ -36,14 +31,7 @@ extension SetCommands {
         complexity: "O(N*M) where N is the size of the smallest set and M the number of sets",
         syntax: "<numkeys:integer> <key:key>... [LIMIT <limit:integer>]"
     ) { call throws(CommandError) in
-        guard let keyCount = parseInteger(call.arguments[1]), keyCount > 0 else {
-            throw .text("ERR numkeys should be greater than 0")
-        }
-        guard keyCount <= Int64(call.arguments.count - 2) else {
-            throw .text("ERR Number of keys can't be greater than number of args")
-        }
-        let end = 2 + Int(keyCount)
-        let limit = try limit(call, from: end)
+        let (end, limit) = try countingArguments(call)
         let sets = try Sets(call, from: 2, to: end, visiting: .smallest)
         var count = 0
         sets.forEachInCommon { _ in
@@ -53,10 +41,70 @@ extension SetCommands {
         call.reply.integer(count)
     }
 
-    /// Returns the LIMIT of SINTERCARD; 0 if there is none.
-    private static func limit(_ call: Call, from first: Int) throws(CommandError) -> Int {
-        var (limit, index) = (0, first)
+    static let sunioncard = Command(
+        "sunioncard",
+        "Returns how many members the union of sets has. The count is exact, also with APPROX.",
+        arity: .atLeast(3),
+        keys: .counted(at: 1, [.readOnly, .access]),
+        flags: [.readonly, .movableKeys],
+        group: .set,
+        since: "8.10.0",
+        complexity: "O(N) where N is the size of all sets together",
+        syntax: "<numkeys:integer> <key:key>... [APPROX] [LIMIT <limit:integer>]"
+    ) { call throws(CommandError) in
+        let (end, limit) = try countingArguments(call, takesApprox: true)
+        let sets = try Sets(call, from: 2, to: end)
+        var count = 0
+        _ = call.keyspace.makeDetached(SetValue.self, key: call.arguments[2]) { union in
+            union.makeTable()
+            sets.forEachTogether { member in
+                union.insert(member)
+                count = union.count
+                return count != limit
+            }
+        }
+        call.reply.integer(count)
+    }
+
+    static let sdiffcard = Command(
+        "sdiffcard",
+        "Returns how many members of the first set are in no other set.",
+        arity: .atLeast(3),
+        keys: .counted(at: 1, [.readOnly, .access]),
+        flags: [.readonly, .movableKeys],
+        group: .set,
+        since: "8.10.0",
+        complexity: "O(N) where N is the size of all sets together",
+        syntax: "<numkeys:integer> <key:key>... [LIMIT <limit:integer>]"
+    ) { call throws(CommandError) in
+        let (end, limit) = try countingArguments(call)
+        var count = 0
+        try Sets(call, from: 2, to: end).forEachOnlyInFirst { _ in
+            count += 1
+            return count != limit
+        }
+        call.reply.integer(count)
+    }
+
+    /// Parses the arguments of a command that counts members. Returns the position after its keys, and its LIMIT, which
+    /// is 0 if there is none.
+    private static func countingArguments(
+        _ call: Call,
+        takesApprox: Bool = false
+    ) throws(CommandError) -> (end: Int, limit: Int) {
+        guard let keyCount = parseInteger(call.arguments[1]), keyCount > 0 else {
+            throw .text("ERR numkeys should be greater than 0")
+        }
+        guard keyCount <= Int64(call.arguments.count - 2) else {
+            throw .text("ERR Number of keys can't be greater than number of args")
+        }
+        let end = 2 + Int(keyCount)
+        var (limit, index) = (0, end)
         while index < call.arguments.count {
+            if takesApprox, call.arguments[index].isWord("APPROX") {
+                index += 1
+                continue
+            }
             guard call.arguments[index].isWord("LIMIT"), index + 1 < call.arguments.count else { throw .syntax }
             guard let number = parseInteger(call.arguments[index + 1]), number >= 0 else {
                 throw .text("ERR LIMIT can't be negative")
@@ -64,7 +112,7 @@ extension SetCommands {
             limit = Int(number)
             index += 2
         }
-        return limit
+        return (end, limit)
     }
 
     static let sunion = Command(
@@ -83,7 +131,7 @@ extension SetCommands {
         let union = call.keyspace.makeDetached(SetValue.self, key: call.arguments[1]) { union in
             // A large result starts as a hash table, because each insertion into a listpack needs a linear search.
             if sets.totalCount > 32, !sets.areOfIntegers { union.makeTable() }
-            sets.forEachTogether { union.insert($0) }
+            sets.forEachTogether(while: union.adding)
         }
         union.withEntry { entry in
             let union = SetValue(entry: entry, keyspace: call.keyspace)
@@ -108,7 +156,7 @@ extension SetCommands {
         syntax: "<key:key>..."
     ) { call throws(CommandError) in
         let sets = try Sets(call, from: 1)
-        sets.replyMembers(call) { sets.forEachOnlyInFirst($0) }
+        sets.replyMembers(call) { sets.forEachOnlyInFirst(while: $0) }
     }
 
     // MARK: Storing the result
@@ -127,10 +175,7 @@ extension SetCommands {
     ) { call throws(CommandError) in
         let sets = try Sets(call, from: 2, visiting: .smallest)
         call.store(SetValue.self, under: call.key(1), .set("sinterstore")) { result in
-            sets.forEachInCommon { member in
-                result.insert(member)
-                return true
-            }
+            sets.forEachInCommon(while: result.adding)
             result.makeIntegersIfPossible()
         }
     }
@@ -149,7 +194,7 @@ extension SetCommands {
     ) { call throws(CommandError) in
         let sets = try Sets(call, from: 2)
         call.store(SetValue.self, under: call.key(1), .set("sunionstore")) { result in
-            sets.forEachTogether { result.insert($0) }
+            sets.forEachTogether(while: result.adding)
         }
     }
 
@@ -167,7 +212,7 @@ extension SetCommands {
     ) { call throws(CommandError) in
         let sets = try Sets(call, from: 2)
         call.store(SetValue.self, under: call.key(1), .set("sdiffstore")) { result in
-            sets.forEachOnlyInFirst { result.insert($0) }
+            sets.forEachOnlyInFirst(while: result.adding)
         }
     }
 }
@@ -215,36 +260,43 @@ private struct Sets {
         }
     }
 
-    /// Visits the members of all sets. A member of several sets is visited several times.
-    func forEachTogether(_ body: (StringValue) -> Void) {
-        for set in present {
+    /// Visits the members of all sets while `body` returns true. A member of several sets is visited several times.
+    func forEachTogether(while body: (StringValue) -> Bool) {
+        var continues = true
+        for set in present where continues {
             set.forEach { member in
-                body(member)
-                return true
+                continues = body(member)
+                return continues
             }
         }
     }
 
-    /// Visits the members of the first set that are in no other set.
-    func forEachOnlyInFirst(_ body: (StringValue) -> Void) {
+    /// Visits the members of the first set that are in no other set, while `body` returns true.
+    func forEachOnlyInFirst(while body: (StringValue) -> Bool) {
         guard let first else { return }
         // The largest set comes first, since it is the most likely to contain a member.
         let sorted = present.dropFirst().sorted { $0.count > $1.count }
         let others = sorted.map { SetProbe($0, askedFor: first.count) }
-        first.forEach { member in
-            if !others.contains(where: { $0.contains(member) }) { body(member) }
-            return true
-        }
+        first.forEach { member in others.contains { $0.contains(member) } || body(member) }
     }
 
     /// Replies with a set of members. `visit` must call the given callback once for each member.
-    func replyMembers(_ call: Call, _ visit: ((StringValue) -> Void) -> Void) {
+    func replyMembers(_ call: Call, _ visit: ((StringValue) -> Bool) -> Void) {
         let opening = call.reply.openArray()
         var count = 0
         visit { member in
             call.reply.bulk(member)
             count += 1
+            return true
         }
         call.reply.closeSet(opening, count: count)
+    }
+}
+
+extension SetValue {
+    /// Inserts `member`, and returns true, so that a visit continues.
+    fileprivate func adding(_ member: StringValue) -> Bool {
+        insert(member)
+        return true
     }
 }

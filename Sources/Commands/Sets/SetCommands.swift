@@ -6,7 +6,7 @@ internal import ApusProtocol
 public enum SetCommands {
     public static let all = [
         sadd, srem, smove, scard, sismember, smismember, smembers, sscan, spop, srandmember,
-        sinter, sintercard, sinterstore, sunion, sunionstore, sdiff, sdiffstore,
+        sinter, sintercard, sinterstore, sunion, sunioncard, sunionstore, sdiff, sdiffcard, sdiffstore,
     ]
 
     static let sadd = Command(

@@ -108,6 +108,8 @@ struct SortedSetCombination {
     private var sources: [Source] = []
     private var aggregate = Aggregate.sum
     private(set) var wantsScores = false
+    /// Whether the call has AGGREGATE COUNT, even if a later AGGREGATE replaces it.
+    private(set) var namesCount = false
     /// The LIMIT of ZINTERCARD; 0 for none.
     private var limit = 0
 
@@ -153,9 +155,9 @@ struct SortedSetCombination {
                 index += sources.count
             } else if weighs, left >= 1, word.isWord("AGGREGATE") {
                 // COUNT of Redis 8.8 is the sum of the weights.
-                let counts = call.arguments[index + 1].isWord("COUNT") && call.host.isReplaying
+                let counts = call.arguments[index + 1].isWord("COUNT")
                 guard let chosen = counts ? .sum : Aggregate(call.arguments[index + 1]) else { throw .syntax }
-                aggregate = chosen
+                (aggregate, namesCount) = (chosen, namesCount || counts)
                 for source in sources.indices { sources[source].ignoresScores = counts }
                 index += 1
             } else if purpose == .reply, word.isWord("WITHSCORES") {

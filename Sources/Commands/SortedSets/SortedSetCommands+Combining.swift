@@ -14,8 +14,8 @@ extension SortedSetCommands {
         since: "6.2.0",
         complexity: "O(N) for N members of all sets together, and O(M*log(M)) for M members of the result",
         syntax: """
-            <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...] [AGGREGATE aggregate(SUM | MIN | MAX)]
-            [WITHSCORES]
+            <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...]
+            [AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]
             """
     ) { call throws(CommandError) in
         try reply(call, .union)
@@ -31,8 +31,8 @@ extension SortedSetCommands {
         since: "6.2.0",
         complexity: "O(N*K) for K sets, the smallest with N members; O(M*log(M)) for M members of the result",
         syntax: """
-            <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...] [AGGREGATE aggregate(SUM | MIN | MAX)]
-            [WITHSCORES]
+            <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...]
+            [AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]
             """
     ) { call throws(CommandError) in
         try reply(call, .intersection)
@@ -63,8 +63,8 @@ extension SortedSetCommands {
         since: "2.0.0",
         complexity: "O(N) for N members of all sets together, and O(M log(M)) for M members of the result",
         syntax: """
-            <destination:key> <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...] [AGGREGATE aggregate(SUM |
-            MIN | MAX)]
+            <destination:key> <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...]
+            [AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)]
             """
     ) { call throws(CommandError) in
         try store(call, .union, .sortedSet("zunionstore"))
@@ -81,8 +81,8 @@ extension SortedSetCommands {
         since: "2.0.0",
         complexity: "O(N*K) for K sets, the smallest with N members; O(M*log(M)) for M members of the result",
         syntax: """
-            <destination:key> <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...] [AGGREGATE aggregate(SUM |
-            MIN | MAX)]
+            <destination:key> <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...]
+            [AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)]
             """
     ) { call throws(CommandError) in
         try store(call, .intersection, .sortedSet("zinterstore"))
@@ -142,6 +142,23 @@ extension SortedSetCommands {
         call.store(SortedSetValue.self, under: call.key(1), event) { value in
             combination.fill(value)
             value.compact()
+        }
+        if combination.namesCount, call.effects?.isChanged == true { try propagateResult(call) }
+    }
+
+    /// Records the stored result itself, because Valkey and Redis before 8.8 lack AGGREGATE COUNT.
+    private static func propagateResult(_ call: Call) throws(CommandError) {
+        let key = call.key(1)
+        let result = try call.find(key, as: SortedSetValue.self)
+        call.propagate("DEL", key)
+        guard let result else { return }
+        for start in stride(from: 0, to: result.count, by: Effects.elementsPerCommand) {
+            call.propagating("ZADD", key) { effect in
+                result.forEach(in: start..<min(result.count, start + Effects.elementsPerCommand)) { member, score in
+                    withDoubleText(score) { effect.add($0) }
+                    effect.add(member)
+                }
+            }
         }
     }
 }

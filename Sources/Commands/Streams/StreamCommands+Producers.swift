@@ -56,7 +56,8 @@ extension StreamCommands {
         guard !producer.isEmpty else { throw .text("ERR producer ID must be non-empty") }
         guard !name.isEmpty else { throw .text("ERR idempotent ID must be non-empty") }
         guard let value = try call.find(call.key(1), as: StreamValue.self) else { throw .noSuchKey }
-        guard value.contains(id) else { throw .text("ERR No such message in stream") }
+        // A rewritten append-only file also has the messages whose entries were deleted.
+        guard value.contains(id) || call.host.isReplaying else { throw .text("ERR No such message in stream") }
 
         let message = StreamMessage(name, from: producer)
         if let known = value.entryID(of: message, now: now) {
@@ -108,6 +109,6 @@ struct ProducerOptions {
         let name = call.arguments[producer]
         return namesMessages
             ? StreamMessage(call.arguments[producer + 1], from: name)
-            : StreamMessage(fields: fields, from: name, in: call.keyspace)
+            : StreamMessage(fields: fields, from: name)
     }
 }

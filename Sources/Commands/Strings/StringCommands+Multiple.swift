@@ -87,7 +87,7 @@ extension StringCommands {
         let options = try StringOptions(call.arguments, from: end, accepting: .msetex)
         let expiry = try options.lifetime.expiryRule(call)
         for index in stride(from: 2, to: end, by: 2) where options.looksAtPrevious {
-            guard options.isMet(by: call.lookUp(call.key(index)), call.arguments) else {
+            guard try options.isMet(by: call.lookUp(call.key(index)), call.arguments) else {
                 return call.reply.integer(0)
             }
         }

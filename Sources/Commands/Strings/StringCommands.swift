@@ -1,13 +1,13 @@
-// Commands that get, set or delete the whole string of one key: GET, SET, their variants, and DELIFEQ.
+// Commands that get, set or delete the whole string of one key: GET, SET and their variants.
 
 internal import ApusKeyspace
 internal import ApusProtocol
 
 public enum StringCommands {
     public static let all = [
-        get, set, setnx, setex, psetex, getset, getdel, getex, delifeq,
+        get, set, setnx, setex, psetex, getset, getdel, getex, delifeq, delex, digest,
         append, strlen, setrange, getrange, substr,
-        incr, decr, incrby, decrby, incrbyfloat,
+        incr, decr, incrby, decrby, incrbyfloat, increx,
         mget, mset, msetnx, msetex, lcs,
     ]
 
@@ -41,9 +41,11 @@ public enum StringCommands {
             "6.2.0": "Takes `GET`, `EXAT` and `PXAT`.",
             "7.0.0": "`NX` and `GET` can be combined.",
             "8.1.0": "Takes `IFEQ`.",
+            "8.4.0": "Takes `IFNE`, `IFDEQ` and `IFDNE`.",
         ],
         syntax: """
-            <key:key> <value> [condition(NX@2.6.12 | XX@2.6.12 | IFEQ <comparison-value@8.1.0>)] [GET@6.2.0]
+            <key:key> <value> [condition(NX@2.6.12 | XX@2.6.12 | IFEQ <comparison-value@8.1.0> |
+            IFNE <ifne-value@8.4.0> | IFDEQ <ifdeq-digest@8.4.0> | IFDNE <ifdne-digest@8.4.0>)] [GET@6.2.0]
             [expiration(EX <seconds:integer@2.6.12> | PX <milliseconds:integer@2.6.12> |
             EXAT <unix-time-seconds:unix-time@6.2.0> | PXAT <unix-time-milliseconds:unix-time@6.2.0> | KEEPTTL@6.0.0)]
             """,
@@ -69,15 +71,15 @@ public enum StringCommands {
         let options = try StringOptions(
             call.arguments,
             from: 3,
-            accepting: call.host.isReplaying ? [.set, .metConditions] : .set
+            accepting: call.host.isReplaying ? [.set, .replayed] : .set
         )
         let expiry = try options.lifetime.expiryRule(call)
         let key = call.key(1)
 
         if options.looksAtPrevious {
             let entry = options.returnsPrevious ? call.read(key) : call.lookUp(key)
-            if let entry, options.needsString, !entry.isString { throw .wrongType }
-            let isMet = options.isMet(by: entry, call.arguments)
+            if let entry, options.returnsPrevious, !entry.isString { throw .wrongType }
+            let isMet = try options.isMet(by: entry, call.arguments)
             if options.returnsPrevious {
                 if let entry { call.reply.bulk(entry.string) } else { call.reply.null() }
             }
@@ -209,26 +211,6 @@ public enum StringCommands {
             call.didChange(key, .generic("persist"))
             call.propagate("PERSIST", key)
         }
-    }
-
-    static let delifeq = Command(
-        "delifeq",
-        "Deletes a key if its string equals the given one.",
-        arity: .exactly(3),
-        keys: .one(at: 1, [.remove, .delete]),
-        flags: [.write, .fast],
-        group: .string,
-        since: "9.0.0",
-        syntax: "<key:key> <value>"
-    ) { call throws(CommandError) in
-        let key = call.key(1)
-        guard let entry = call.lookUp(key) else { return call.reply.integer(0) }
-        guard entry.isString else { throw .wrongType }
-        guard entry.string.isEqual(to: call.arguments[2]) else { return call.reply.integer(0) }
-        call.keyspace(of: key).remove(key, in: call.database)
-        call.didChange(key, .deleted)
-        call.propagate("DEL", key)
-        call.reply.integer(1)
     }
 }
 

@@ -4,34 +4,35 @@ internal import ApusKeyspace
 internal import ApusProtocol
 
 struct StringOptions {
-    /// The condition for the write.
-    enum Condition: Equatable {
-        case none, isMissing, isPresent
-        /// The current string equals the argument at this position.
-        case isEqual(toArgument: Int)
-    }
+    /// The condition of NX or XX.
+    enum Condition { case none, isMissing, isPresent }
 
     /// The options that a command accepts in addition to those of `ExpiryClause`.
     struct AcceptedOptions: OptionSet {
         let rawValue: Int
         static let presence = AcceptedOptions(rawValue: 1)
-        static let equality = AcceptedOptions(rawValue: 2)
+        static let comparison = AcceptedOptions(rawValue: 2)
         static let get = AcceptedOptions(rawValue: 4)
         static let keepTTL = AcceptedOptions(rawValue: 8)
         static let persist = AcceptedOptions(rawValue: 16)
-        /// IFNE, IFDEQ and IFDNE of Redis 8.4. It replicates a write only if the condition was met, so they are skipped.
-        static let metConditions = AcceptedOptions(rawValue: 32)
+        /// The command comes from a primary or a file, so IFEQ may be combined as Redis allows it. A write is only
+        /// replicated if its condition was met, so the other comparisons are skipped.
+        static let replayed = AcceptedOptions(rawValue: 32)
 
-        static let set: Self = [.presence, .equality, .get, .keepTTL]
+        static let set: Self = [.presence, .comparison, .get, .keepTTL]
         static let msetex: Self = [.presence, .keepTTL]
         static let getex: Self = .persist
     }
 
     private(set) var condition = Condition.none
+    /// The comparison with the present string, and the position of its argument.
+    private var comparison: (condition: ValueCondition, index: Int)?
     private(set) var lifetime = Lifetime.unspecified
     private(set) var returnsPrevious = false
 
     /// Parses the arguments from `first` on. Options may come in any order, and all but IFEQ may be repeated.
+    ///
+    /// IFEQ excludes NX and XX, as in Valkey. The other comparisons may stand before one of them, as in Redis.
     init(_ arguments: Arguments, from first: Int, accepting accepted: AcceptedOptions) throws(CommandError) {
         var index = first
         while index < arguments.count {
@@ -40,16 +41,12 @@ struct StringOptions {
                 try lifetime.choose(.until(clause))
                 index += 1
             } else if accepted.contains(.presence), word.isWord("NX") {
-                try choose(.isMissing)
+                try choose(.isMissing, accepted)
             } else if accepted.contains(.presence), word.isWord("XX") {
-                try choose(.isPresent)
-            } else if accepted.contains(.equality), word.isWord("IFEQ"), index + 1 < arguments.count {
-                try choose(.isEqual(toArgument: index + 1))
+                try choose(.isPresent, accepted)
+            } else if accepted.contains(.comparison), index + 1 < arguments.count, let new = ValueCondition(word) {
                 index += 1
-            } else if accepted.contains(.metConditions), index + 1 < arguments.count,
-                word.isWord("IFNE") || word.isWord("IFDEQ") || word.isWord("IFDNE")
-            {
-                index += 1
+                try choose(new, at: index, accepted)
             } else if accepted.contains(.get), word.isWord("GET") {
                 returnsPrevious = true
             } else if accepted.contains(.keepTTL), word.isWord("KEEPTTL") {
@@ -63,27 +60,32 @@ struct StringOptions {
         }
     }
 
-    private mutating func choose(_ new: Condition) throws(CommandError) {
-        guard condition == .none || condition == new else { throw .syntax }
+    private mutating func choose(_ new: Condition, _ accepted: AcceptedOptions) throws(CommandError) {
+        guard condition == .none || condition == new, !hasExclusiveComparison(accepted) else { throw .syntax }
         condition = new
     }
 
-    /// Whether the command must look up the old value.
-    var looksAtPrevious: Bool { returnsPrevious || condition != .none }
-
-    /// Whether the old value must be a string.
-    var needsString: Bool {
-        if case .isEqual = condition { return true }
-        return returnsPrevious
+    private mutating func choose(_ new: ValueCondition, at index: Int, _ accepted: AcceptedOptions) throws(CommandError)
+    {
+        if accepted.contains(.replayed), new != .isEqual { return }
+        guard condition == .none, comparison?.condition ?? new == new, !hasExclusiveComparison(accepted) else {
+            throw .syntax
+        }
+        comparison = (new, index)
     }
 
-    /// Whether the condition allows the write if `previous` is the current entry.
-    func isMet(by previous: Entry?, _ arguments: Arguments) -> Bool {
-        switch condition {
-        case .none: true
-        case .isMissing: previous == nil
-        case .isPresent: previous != nil
-        case .isEqual(let index): previous?.string.isEqual(to: arguments[index]) ?? false
-        }
+    private func hasExclusiveComparison(_ accepted: AcceptedOptions) -> Bool {
+        comparison?.condition == .isEqual && !accepted.contains(.replayed)
+    }
+
+    /// Whether the command must look up the old value.
+    var looksAtPrevious: Bool { returnsPrevious || condition != .none || comparison != nil }
+
+    /// Whether the conditions allow the write if `previous` is the current entry.
+    func isMet(by previous: Entry?, _ arguments: Arguments) throws(CommandError) -> Bool {
+        guard condition != (previous == nil ? .isPresent : .isMissing) else { return false }
+        guard let comparison else { return true }
+        guard previous?.isString ?? true else { throw .wrongType }
+        return try comparison.condition.isMet(by: previous?.string, arguments[comparison.index])
     }
 }

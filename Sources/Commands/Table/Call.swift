@@ -39,6 +39,8 @@ public protocol CallHost: AnyObject {
     var isReplaying: Bool { get }
     /// The rules by which RESTORE accepts payloads.
     var payloadRules: RDBReadingRules { get }
+    /// The RDB version in which DUMP and MIGRATE write payloads.
+    var payloadVersion: RDBVersion { get }
     /// Writes a line to the log.
     func report(_ text: String)
 }
@@ -47,6 +49,7 @@ extension CallHost {
     public var isInScript: Bool { false }
     public var isReplaying: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
+    public var payloadVersion: RDBVersion { .redis7 }
     public func report(_ text: String) {}
     public var mayUseAnySlot: Bool { !isClusterEnabled }
     public var mayReadAllKeys: Bool { true }

@@ -27,6 +27,9 @@ public final class Effects {
         let readers: Readers
     }
 
+    /// The number of elements after which a body begins another command, if it records a whole collection.
+    static let elementsPerCommand = 512
+
     private let text = ReplyBuffer(capacity: 256)
     private var effects: [Effect] = []
     /// The number of effects that remove an expired or evicted key or field.

@@ -1,6 +1,7 @@
 // The settings that a worker reads while it runs commands, in the units in which it needs them.
 
 public import ApusConfiguration
+internal import ApusPersistence
 internal import Glibc
 
 /// Thread: a worker's own copy.
@@ -40,6 +41,9 @@ public struct ExecutionSettings {
     /// The threshold of the slow log. If it is negative, nothing is logged.
     let slowlogMicroseconds: Int64
     let slowlogLength: Int
+    let slowlogArgumentCount: Int
+    let slowlogArgumentByteCount: Int
+    let payloadVersion: RDBVersion
     let denialLogLength: Int
     let followsRedis70: Bool
     /// Requests and replies above these sizes are logged; `Int.max` for none.
@@ -74,6 +78,10 @@ public struct ExecutionSettings {
         recordsChanges = configuration.maxMemoryPolicy.storesChangeTime
         slowlogMicroseconds = Int64(configuration.slowlogLogSlowerThanMicroseconds)
         slowlogLength = configuration.slowlogMaxLength
+        slowlogArgumentCount = configuration.slowlogArgumentCount
+        slowlogArgumentByteCount = configuration.slowlogArgumentByteCount
+        let fileVersion = RDBVersion(configuration.leastDumpVersion.number)
+        payloadVersion = fileVersion.isOnlyOfRedis ? fileVersion : .redis7
         denialLogLength = configuration.denialLogLength
         followsRedis70 = configuration.compatibleVersion == .redis70
         redisVersion = configuration.compatibleVersion.text

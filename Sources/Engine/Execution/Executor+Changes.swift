@@ -3,12 +3,14 @@
 
 public import ApusCommands
 public import ApusKeyspace
+public import ApusPersistence
 internal import ApusProtocol
 
 extension Executor: CallHost {
     public var isClusterEnabled: Bool { core.isClusterEnabled }
     public var longestString: Int { isReplaying ? max(settings.bulkByteCount, 512 << 20) : settings.bulkByteCount }
     public var followsRedis70: Bool { settings.followsRedis70 }
+    public var payloadVersion: RDBVersion { settings.payloadVersion }
     public func report(_ text: String) { host.log(text, isWarning: true) }
 
     /// Makes the call report changes if clients watch, track or wait for keys of the locked partitions, if key events

@@ -3,6 +3,7 @@
 
 public import ApusCommands
 public import ApusKeyspace
+public import ApusPersistence
 internal import ApusProtocol
 internal import Synchronization
 
@@ -30,6 +31,7 @@ public final class LongCommand: CallHost, @unchecked Sendable {
 
     public let isClusterEnabled: Bool
     public let longestString: Int
+    public let payloadVersion: RDBVersion
     public var mayWait: Bool { false }
     public var mayLeaveWorker: Bool { false }
 
@@ -39,6 +41,7 @@ public final class LongCommand: CallHost, @unchecked Sendable {
         self.workspace = workspace
         (command, database) = (original.command, original.database)
         (isClusterEnabled, longestString) = (original.isClusterEnabled, original.longestString)
+        payloadVersion = original.host.payloadVersion
         let owned = OwnedArguments(copying: original.arguments)
         self.owned = owned
         var keys: [Key] = []

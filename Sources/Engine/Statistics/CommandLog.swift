@@ -39,10 +39,10 @@ public struct CommandLog {
         if entries.count > limit { entries.removeFirst(entries.count - limit) }
     }
 
-    /// Returns the arguments for the log: at most 32, with at most 128 bytes each. Texts such as "... (5 more
-    /// arguments)" replace the rest.
-    static func trimmed(_ arguments: Arguments, hiding secrets: Secrets) -> [[UInt8]] {
-        let (mostArguments, mostBytes) = (32, 128)
+    /// Returns the arguments for the log, within the limits of `settings`. Texts such as "... (5 more arguments)"
+    /// replace the rest.
+    static func trimmed(_ arguments: Arguments, hiding secrets: Secrets, _ settings: ExecutionSettings) -> [[UInt8]] {
+        let (mostArguments, mostBytes) = (settings.slowlogArgumentCount, settings.slowlogArgumentByteCount)
         var kept: [[UInt8]] = []
         for index in 0..<min(arguments.count, mostArguments) {
             if index == mostArguments - 1, arguments.count > mostArguments {
@@ -99,7 +99,7 @@ extension Executor {
             number: core.nextNumber(in: kind),
             unixSeconds: unixNow / 1000,
             amount: amount,
-            arguments: CommandLog.trimmed(arguments, hiding: command.secrets),
+            arguments: CommandLog.trimmed(arguments, hiding: command.secrets, settings),
             address: session.address,
             clientName: session.name
         )

@@ -2,7 +2,7 @@
 
 internal import ApusProtocol
 
-/// The state, groups and consumers of a stream at the moment of the snapshot.
+/// The state, groups, consumers and producers of a stream at the moment of the snapshot.
 public struct CopiedStream: Sendable {
     struct Consumer: Sendable {
         let name: [UInt8]
@@ -17,10 +17,13 @@ public struct CopiedStream: Sendable {
     }
 
     public let state: StreamState
+    public let messages: SavedMessages?
+    public let hasReleasedEntries: Bool
     let groups: [Group]
 
     init(_ log: StreamLog) {
         state = log.state
+        (messages, hasReleasedEntries) = (log.producers.map { SavedMessages($0) }, log.hasReleasedEntries)
         var groups: [Group] = []
         log.forEachGroup { group in
             var consumers: [Consumer] = []

@@ -94,7 +94,7 @@ struct StreamProducer: NamedRecord {
     }
 
     /// Visits the messages, the oldest first, until `body` returns false.
-    private func forEach(_ body: (SentMessage) -> Bool) {
+    func forEach(_ body: (SentMessage) -> Bool) {
         var next = parts.oldest
         while let message = next, body(message) { next = message.next }
     }

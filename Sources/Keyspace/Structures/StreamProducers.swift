@@ -141,8 +141,7 @@ struct StreamProducers: BitwiseCopyable {
     }
 }
 
-/// The numbers of XADD IDMP messages that were added, and that were recognized as duplicates, in this stream. They are
-/// not saved in snapshots.
+/// The numbers of XADD IDMP messages that were added, and that were recognized as duplicates, in this stream.
 public struct MessageCounts: Equatable, Sendable {
     public internal(set) var added: Int64 = 0
     public internal(set) var repeated: Int64 = 0

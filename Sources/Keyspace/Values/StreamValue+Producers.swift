@@ -2,6 +2,7 @@
 // message again.
 
 public import ApusProtocol
+internal import CApusSystem
 
 /// A message that its producer identifies by a name or by its content.
 public struct StreamMessage {
@@ -17,8 +18,8 @@ public struct StreamMessage {
     public init(_ name: Bytes, from producer: Bytes) { (self.name, self.producer) = (.given(name), producer) }
 
     /// - Parameter fields: field, value, field, value, …
-    public init(fields: Arguments, from producer: Bytes, in keyspace: Keyspace) {
-        let (first, second) = keyspace.fingerprint(of: fields)
+    public init(fields: Arguments, from producer: Bytes) {
+        let (first, second) = fingerprint(of: fields)
         (name, self.producer) = (.fingerprint(first, second), producer)
     }
 
@@ -87,19 +88,16 @@ extension StreamValue {
     }
 }
 
-extension Keyspace {
-    /// A hash that is equal for the same pairs of field and value in any order. It depends on the keyspace's seed.
-    fileprivate func fingerprint(of fields: Arguments) -> (UInt64, UInt64) {
-        let first = environment.hasher
-        let second = KeyHasher(seed: withWords(0, 0) { first.hash(of: $0) })
-        var sum: (UInt64, UInt64) = (0, 0)
-        for index in stride(from: 0, to: fields.count, by: 2) {
-            let (field, value) = (fields[index], fields[index + 1])
-            sum.0 &+= withWords(first.hash(of: field), first.hash(of: value)) { first.hash(of: $0) }
-            sum.1 &+= withWords(second.hash(of: field), second.hash(of: value)) { second.hash(of: $0) }
-        }
-        return sum
+/// Returns a hash that is equal for the same pairs of field and value in any order. Files and replicas get it, so it is
+/// the same in every process.
+private func fingerprint(of fields: Arguments) -> (UInt64, UInt64) {
+    var sum: (UInt64, UInt64) = (0, 0)
+    for index in stride(from: 0, to: fields.count, by: 2) {
+        let (field, value) = (fields[index], fields[index + 1])
+        let pair = unsafe XXH3_128bits_withSeed(value.base, value.count, XXH3_64bits(field.base, field.count))
+        sum = (sum.0 &+ pair.low64, sum.1 &+ pair.high64)
     }
+    return sum
 }
 
 /// Lends two words as sixteen bytes.

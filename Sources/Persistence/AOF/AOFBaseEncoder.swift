@@ -6,11 +6,14 @@ public import ApusProtocol
 
 /// Encodes the base of an append-only file sequentially, and passes the bytes to `output` in pieces.
 ///
-/// Redis 7.0 can load the file, unless hash fields have an expiry. Such fields need Redis 8.0 or Valkey 9.0.
+/// Redis 7.0 can load the file, unless hash fields have an expiry. Such fields need Redis 8.0 or Valkey 9.0. The
+/// producers of streams need Redis 8.6.
 public struct AOFBaseEncoder {
     private var commands: CommandWriter
     /// The consumer groups of the large stream that is being written. They are written after the stream's entries.
     private var groups: CopiedGroups?
+    /// False for another node, which may be one of Valkey and lack the commands about producers.
+    private let writesProducers: Bool
 
     /// The number of elements that one command adds at most, as in Redis.
     private static let itemsPerCommand = 64
@@ -22,6 +25,7 @@ public struct AOFBaseEncoder {
     ///   - output: gets the bytes of the file. They are valid during the call.
     public init(logOffset: Int64?, serverVersion: String? = nil, output: @escaping (Bytes) -> Void) {
         commands = CommandWriter(logOffset: logOffset, serverVersion: serverVersion, output: output)
+        writesProducers = logOffset != nil
     }
 
     /// Writes the source text of a function library.
@@ -62,7 +66,10 @@ public struct AOFBaseEncoder {
         case .hash:
             let hash = HashValue(entry: entry, keyspace: keyspace)
             writeHash(key, count: hash.count) { hash.forEachWithExpiry($0) }
-        case .stream: commands.write(StreamValue(entry: entry, keyspace: keyspace), key)
+        case .stream:
+            let stream = StreamValue(entry: entry, keyspace: keyspace)
+            commands.write(stream, key)
+            if writesProducers, let messages = stream.savedMessages { commands.write(messages, of: key) }
         }
         end(key, expiry: entry.expiry)
     }
@@ -114,6 +121,7 @@ public struct AOFBaseEncoder {
             if let stream = value.stream { commands.write(stream.state, of: key) }
             groups?.forEach { commands.write($0, of: key) }
             groups = nil
+            if writesProducers, let messages = value.stream?.messages { commands.write(messages, of: key) }
             end(key, expiry: value.expiry)
         }
     }

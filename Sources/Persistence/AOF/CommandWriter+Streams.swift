@@ -1,7 +1,7 @@
 // Writes streams as commands.
 //
-// Data that no command of Redis 7.0 can set is lost, such as the seen times of consumers and the idempotent ids of
-// producers. Entries that XNACK has released are assigned to a consumer with an empty name, as in RDB files.
+// Data that no command can set is lost, such as the seen times of consumers. Entries that XNACK has released are
+// assigned to a consumer with an empty name, as in RDB files.
 
 internal import ApusKeyspace
 internal import ApusProtocol
@@ -65,6 +65,25 @@ extension CommandWriter {
             group.forEachPending(of: consumer) { pending in
                 write(pending, of: consumer.name, group, key)
                 return true
+            }
+        }
+    }
+
+    /// Writes the limits and the idempotent ids of producers, with commands of Redis 8.6.
+    mutating func write(_ saved: SavedMessages, of key: Bytes) {
+        begin("XCFGSET", argumentCount: 5)
+        write(key)
+        write("IDMP-DURATION")
+        write(Int64(saved.limits.seconds))
+        write("IDMP-MAXSIZE")
+        write(Int64(saved.limits.count))
+        for producer in saved.producers {
+            for message in producer.messages {
+                begin("XIDMPRECORD", argumentCount: 4)
+                write(key)
+                producer.name.withBytes { write($0) }
+                message.name.withBytes { write($0) }
+                write(message.entry)
             }
         }
     }

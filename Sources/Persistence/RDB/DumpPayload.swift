@@ -32,8 +32,13 @@ public enum DumpPayload {
     public static let frameByteCount = 1 + footerByteCount
 
     /// Returns the payload for the value of `entry`.
-    public static func encode(_ entry: Entry, in keyspace: Keyspace, compressing: Bool = true) -> [UInt8] {
-        var encoder = RDBEncoder(compresses: compressing)
+    public static func encode(
+        _ entry: Entry,
+        in keyspace: Keyspace,
+        version: RDBVersion = .redis7,
+        compressing: Bool = true
+    ) -> [UInt8] {
+        var encoder = RDBEncoder(version: version, compresses: compressing)
         encoder.write(typeAndValueOf: entry, in: keyspace)
         return finish(&encoder)
     }

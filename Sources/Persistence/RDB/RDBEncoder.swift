@@ -6,7 +6,7 @@ public import ApusProtocol
 public struct RDBEncoder {
     /// The bytes that were written, but not passed to `output` yet.
     public private(set) var bytes: [UInt8] = []
-    /// The version of the format. Writing a hash with field expiries raises a Redis version to `.valkey9`.
+    /// The version of the format. Writing a hash with field expiries raises a version before 12 to `.valkey9`.
     private(set) var version: RDBVersion
     private let compresses: Bool
     /// Gets the bytes whenever there are enough for a block. Nil: they stay in memory.

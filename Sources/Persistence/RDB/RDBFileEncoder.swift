@@ -1,10 +1,11 @@
 // Encodes a whole RDB file:
 //
-//     REDIS0010                   or a later version; hash fields with an expiry need VALKEY080
+//     REDIS0010                   or a later version; hash fields with an expiry need REDIS0012 or VALKEY080
 //     0xFA name value             an AUX field ("fact") about the server that wrote the file; repeatable
 //     0xF5 source                 a function library; repeatable
 //     0xFE number                 the beginning of a database
 //     0xFB keys keys-with-expiry  the numbers of its keys
+//     [0xFA apus-producers value] the messages of the next key, a stream, if the version has no place for them
 //     [0xFC milliseconds] [0xF8 idle seconds or 0xF9 frequency] type key value    a key; repeatable
 //     0xFF checksum               the end; the checksum covers everything before it
 
@@ -32,7 +33,7 @@ public struct RDBFileEncoder {
     /// Begins a file that is passed to `output` in blocks.
     ///
     /// - Parameters:
-    ///   - version: the RDB version. Use `.valkey9` if any hash field has an expiry; otherwise `.redis7` is enough.
+    ///   - version: the RDB version. Hash fields with an expiry need at least `.redis74`.
     ///   - hasChecksum: whether the file gets a checksum (`rdbchecksum`).
     ///   - output: gets the bytes of the file. They are valid during the call.
     public init(
@@ -85,9 +86,23 @@ public struct RDBFileEncoder {
     /// Writes the next key of the current database. Its idle time or access frequency is included if eviction uses it,
     /// as in Redis.
     public mutating func write(_ entry: Entry, in keyspace: Keyspace) {
+        if entry.type == .stream { writeBeforeKey(StreamValue(entry: entry, keyspace: keyspace).savedMessages) }
         write(entry.key, expiry: entry.expiry, access: keyspace.savedAccess(of: entry).map(RDBAccess.init)) {
             $0.write(typeAndValueOf: entry, in: keyspace)
         }
+    }
+
+    /// The name of the AUX field with the messages of a stream. Redis and Valkey skip fields that they do not know.
+    static let producersFact = Array("apus-producers".utf8)
+
+    /// Writes the messages of the next key as an AUX field, unless its value has a place for them.
+    mutating func writeBeforeKey(_ messages: SavedMessages?) {
+        guard let messages, !encoder.version.hasProducers else { return }
+        var value = RDBEncoder(compresses: false)
+        value.write(messages)
+        encoder.write(byte: RDBOpcode.fact)
+        Self.producersFact.withBytes { encoder.write(string: $0) }
+        value.bytes.withBytes { encoder.write(string: $0) }
     }
 
     /// Writes the next key of the current database.

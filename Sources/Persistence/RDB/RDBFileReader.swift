@@ -175,8 +175,8 @@ public final class RDBFileReader {
         }
     }
 
-    /// Decodes the item whose end `skipItem` has found. Returns nil for the end opcode, and for the expiry, idle time
-    /// or frequency of the next key.
+    /// Decodes the item whose end `skipItem` has found. Returns nil for the end opcode, and for items that
+    /// belong to the next key.
     private func readItem() throws(RDBFileError) -> RDBItem? {
         let opcode = block.bytes[itemStart]
         if opcode == RDBOpcode.end {

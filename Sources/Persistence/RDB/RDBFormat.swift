@@ -13,6 +13,10 @@ public struct RDBVersion: Equatable, Sendable {
     public static let redis7 = RDBVersion(10)
     /// The version of Redis 7.2 and Valkey 8. It adds sets as listpacks, and the active times of stream consumers.
     public static let valkey8 = RDBVersion(11)
+    /// The version of Redis 7.4. It has hash fields with an expiry. Valkey cannot read it.
+    public static let redis74 = RDBVersion(12)
+    /// The version of Redis 8.8. It also has the producers of streams, and the entries that XNACK has released.
+    public static let redis88 = RDBVersion(14)
     /// The version of Valkey 9.0. It also has hash fields with an expiry.
     public static let valkey9 = RDBVersion(80)
 
@@ -21,6 +25,9 @@ public struct RDBVersion: Equatable, Sendable {
 
     var isValkey: Bool { number >= RDBVersion.valkey9.number }
 
+    /// Whether this is a version of Redis that Valkey cannot read.
+    public var isOnlyOfRedis: Bool { !isValkey && number >= RDBVersion.redis74.number }
+
     /// Whether files and payloads of this version can be read. They may still contain an unsupported type.
     func isReadable(by rules: RDBReadingRules) -> Bool {
         number >= 1 && (rules.acceptsNewerVersions || number <= (isValkey ? Self.newest.valkey : Self.newest.redis))
@@ -28,6 +35,7 @@ public struct RDBVersion: Equatable, Sendable {
 
     var hasCompactSets: Bool { number >= RDBVersion.valkey8.number }
     var hasActiveTimes: Bool { number >= RDBVersion.valkey8.number }
+    var hasProducers: Bool { !isValkey && number >= RDBVersion.redis88.number }
     /// Whether a file ends with a checksum.
     var hasChecksum: Bool { number >= 5 }
     /// Whether modules can add data to keys.

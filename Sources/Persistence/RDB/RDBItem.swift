@@ -42,6 +42,8 @@ public struct RDBKey: Sendable {
     let block: RDBBlock
     let name: Name
     let value: Range<Int>
+    /// The encoded messages of a stream, if the file has them before the key.
+    let producers: [UInt8]?
 
     enum Name: Sendable {
         case inBlock(Range<Int>)
@@ -105,12 +107,23 @@ public struct RDBKey: Sendable {
             guard decoder.isAtEnd else {
                 throw .bytesLeft(value.count - decoder.offset, offset: decoder.offset)
             }
+            if let producers { try entry.withEntry { load(producers, into: $0, keyspace) }.get() }
             entry.withEntry { keyspace.setAccess(access, of: $0) }
             return entry
         } catch .emptyCollection {
             return nil
         } catch {
             throw RDBFileError(.data(error), at: offset + error.offset, key: name.array)
+        }
+    }
+
+    private func load(_ producers: [UInt8], into entry: Entry, _ keyspace: Keyspace) -> Result<Void, RDBError> {
+        Result { () throws(RDBError) in
+            guard entry.type == .stream else { throw .brokenCollection(offset: 0) }
+            try producers.withBytes { (bytes) throws(RDBError) in
+                var decoder = RDBDecoder(bytes, version: version)
+                try decoder.readMessages(into: StreamValue(entry: entry, keyspace: keyspace))
+            }
         }
     }
 }

@@ -2,12 +2,13 @@
 
 internal import ApusProtocol
 
-/// Decodes items, and keeps the state for the next key: its database, expiry, and idle time or frequency.
+/// Decodes items, and keeps the state for the next key: its database, expiry, idle time or frequency, and producers.
 struct RDBItemDecoder {
     let version: RDBVersion
     private var database = 0
     private var expiry: Int64?
     private var access: RDBAccess?
+    private var producers: [UInt8]?
 
     init(version: RDBVersion) { self.version = version }
 
@@ -40,8 +41,7 @@ struct RDBItemDecoder {
         }
     }
 
-    /// Decodes the item at `range` of `block`. Returns nil for an expiry, idle time or frequency, which is kept for the
-    /// next key.
+    /// Decodes the item at `range` of `block`. Returns nil for an item that is kept for the next key.
     ///
     /// - Parameter position: the position of the block in the file.
     mutating func decode(_ block: RDBBlock, _ range: Range<Int>, at position: Int) throws(RDBError) -> RDBItem? {
@@ -55,10 +55,13 @@ struct RDBItemDecoder {
         case RDBOpcode.expirySeconds: expiry = Int64(try decoder.readFixed(Int32.self)) * 1000
         case RDBOpcode.idleSeconds: access = .idleSeconds(Int(clamping: try decoder.readLength()))
         case RDBOpcode.frequency: access = .frequency(try decoder.readByte())
-        case RDBOpcode.fact: return fact(try decoder.readString().array, try decoder.readString().array)
+        case RDBOpcode.fact:
+            let (name, value) = (try decoder.readString().array, try decoder.readString().array)
+            guard name == RDBFileEncoder.producersFact else { return fact(name, value) }
+            producers = value
         case RDBOpcode.library: return .library(try decoder.readString().array)
         case RDBOpcode.moduleValue:
-            (expiry, access) = (nil, nil)
+            (expiry, access, producers) = (nil, nil, nil)
             let key = try decoder.readString().array
             return .skippedModule(name: moduleName(try decoder.readLength()), key: key)
         case RDBOpcode.moduleData: return .skippedModule(name: moduleName(try decoder.readLength()), key: nil)
@@ -76,7 +79,7 @@ struct RDBItemDecoder {
         until end: Int,
         at position: Int
     ) throws(RDBError) -> RDBKey {
-        defer { (expiry, access) = (nil, nil) }
+        defer { (expiry, access, producers) = (nil, nil, nil) }
         let name: RDBKey.Name =
             switch try decoder.readString() {
             case .lent(let bytes): .inBlock(decoder.offset - bytes.count..<decoder.offset)
@@ -91,7 +94,8 @@ struct RDBItemDecoder {
             version: version,
             block: block,
             name: name,
-            value: decoder.offset..<end
+            value: decoder.offset..<end,
+            producers: producers
         )
     }
 

@@ -1,100 +1,160 @@
-// A digest of data that does not depend on the order of keys. Equal data has equal digests for any number of
-// partitions.
+// The digests of DEBUG DIGEST and DIGEST-VALUE. They equal those of Redis and Valkey, so a move can be verified. They
+// do not depend on the order of keys, on encodings, or on the number of partitions.
 
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import CApusOpenSSL
 
 /// A digest of 160 bits. The digest of no data is zero.
 struct DataDigest {
-    private var words: (UInt64, UInt64, UInt64) = (0, 0, 0)
+    private var words = InlineArray<5, UInt32>(repeating: 0)
+    /// Whether the times of expiries count. For Redis and Valkey, only their presence counts.
+    private let includesTimes: Bool
 
-    init() {}
+    init(includesTimes: Bool = false) { self.includesTimes = includesTimes }
 
-    /// Computes the digest of a key with its database, value and expiry.
-    init(of entry: Entry, in keyspace: Keyspace, database: Int) {
-        absorb(entry.key)
-        absorb(UInt64(database))
-        if let expiry = entry.expiry { absorb(UInt64(bitPattern: expiry)) }
-        let value = DataDigest(ofValue: entry, in: keyspace).words
-        for word in [value.0, value.1, value.2] { absorb(word) }
+    /// Adds a database, whose keys are spread over `keyspaces`.
+    mutating func add(database: Int, of keyspaces: [Keyspace]) {
+        guard keyspaces.contains(where: { $0.count(in: database) > 0 }) else { return }
+        append(number: database)
+        for keyspace in keyspaces {
+            keyspace.forEachKey(in: database) { entry in
+                var key = DataDigest(includesTimes: includesTimes)
+                key.append(entry.key)
+                key.add(valueOf: entry, in: keyspace)
+                add(key)
+            }
+        }
     }
 
-    init(ofValue entry: Entry, in keyspace: Keyspace) {
-        absorb(UInt64(entry.type.rawValue))
+    /// Adds the type, the value and the expiry of a key.
+    mutating func add(valueOf entry: Entry, in keyspace: Keyspace) {
+        append(number: entry.type.numberInRedis)
         switch entry.type {
-        case .string: entry.string.withBytes { absorb($0) }
+        case .string: append(entry.string)
         case .list:
             ListValue(entry: entry, keyspace: keyspace).visit(from: 0) { element in
-                element.withBytes { absorb($0) }
+                append(element)
                 return true
             }
         case .set:
             SetValue(entry: entry, keyspace: keyspace).forEach { member in
-                add(DataDigest(ofElement: member))
+                member.withBytes { add($0) }
                 return true
             }
         case .sortedSet:
             SortedSetValue(entry: entry, keyspace: keyspace).forEach { member, score in
-                var element = DataDigest(ofElement: member)
-                element.absorb((score + 0).bitPattern)  // a listpack stores −0 as 0
+                var element = DataDigest()
+                element.append(member)
+                element.append(score: score)
                 add(element)
             }
         case .hash:
             HashValue(entry: entry, keyspace: keyspace).forEachWithExpiry { field, value, expiry in
                 guard expiry ?? .max >= keyspace.now else { return }
-                var element = DataDigest(ofElement: field, value)
-                if let expiry { element.absorb(UInt64(bitPattern: expiry)) }
+                var element = DataDigest(includesTimes: includesTimes)
+                element.append(field)
+                element.append(value)
+                element.add(expiry: expiry, mark: Self.fieldExpiryMark)
                 add(element)
             }
-        case .stream:
-            // As in Redis, consumer groups do not change the digest.
-            StreamValue(entry: entry, keyspace: keyspace).forEach { item in
-                item.id.withText { absorb($0) }
-                item.forEachField { field, value in
-                    field.withBytes { absorb($0) }
-                    value.withBytes { absorb($0) }
-                }
-                return true
-            }
+        case .stream: append(StreamValue(entry: entry, keyspace: keyspace))
         }
-    }
-
-    /// Computes the digest of an element of an unordered collection. The caller sums these digests.
-    private init(ofElement parts: StringValue...) {
-        for part in parts { part.withBytes { absorb($0) } }
-    }
-
-    mutating func add(_ other: DataDigest) {
-        words.0 &+= other.words.0
-        words.1 &+= other.words.1
-        words.2 &+= other.words.2
-    }
-
-    private mutating func absorb(_ bytes: Bytes) {
-        for index in 0..<bytes.count { absorb(UInt64(bytes[index]) &+ 1) }
-        absorb(UInt64(bytes.count))
-    }
-
-    private mutating func absorb(_ word: UInt64) {
-        words.0 = mixed(words.0 ^ word)
-        words.1 = mixed(words.1 &+ words.0 &+ word)
-        words.2 = mixed(words.2 ^ words.1 &* 0x9E37_79B9_7F4A_7C15)
-    }
-
-    /// The output function of SplitMix64.
-    private func mixed(_ word: UInt64) -> UInt64 {
-        var word = word &+ 0x9E37_79B9_7F4A_7C15
-        word = (word ^ word >> 30) &* 0xBF58_476D_1CE4_E5B9
-        word = (word ^ word >> 27) &* 0x94D0_49BB_1331_11EB
-        return word ^ word >> 31
+        add(expiry: entry.expiry, mark: Self.keyExpiryMark)
     }
 
     /// The digest as 40 hexadecimal digits.
     var text: String {
-        func digits(_ word: UInt64, _ count: Int) -> String {
-            let text = String(word, radix: 16)
-            return String(repeating: "0", count: max(0, 16 - text.count)) + text
+        words.indices.map { String(1 << 32 | UInt64(words[$0].bigEndian), radix: 16).dropFirst() }.joined()
+    }
+
+    // MARK: Parts of values
+
+    private static let keyExpiryMark = Array("!!expire!!".utf8)
+    private static let fieldExpiryMark = Array("!!hexpire!!".utf8)
+
+    private mutating func add(expiry: Int64?, mark: [UInt8]) {
+        guard let expiry else { return }
+        mark.withBytes { add($0) }
+        if includesTimes { append(.integer(expiry)) }
+    }
+
+    /// Appends the entries. As in Redis, consumer groups and producers do not change the digest.
+    private mutating func append(_ stream: StreamValue) {
+        stream.forEach { item in
+            Array("\(item.id.milliseconds).\(item.id.sequence)".utf8).withBytes { append($0) }
+            item.forEachField { field, value in
+                append(field)
+                append(value)
+            }
+            return true
         }
-        return String((digits(words.0, 16) + digits(words.1, 16) + digits(words.2, 16)).suffix(40))
+    }
+
+    /// Appends the text of a score. Unlike in a reply, a whole number has only its significant digits, and an exponent
+    /// in place of eight or more zeros. −0 counts as 0, because a listpack stores it so.
+    private mutating func append(score: Double) {
+        guard let integer = integralValue(score) else { return withDoubleText(score) { append($0) } }
+        guard integer.magnitude > 1 << 53 || integer != 0 && integer % 100_000_000 == 0 else {
+            return append(.integer(integer))
+        }
+        var digits = String(score.magnitude.description.prefix { $0 != "e" }).filter { $0 != "." }
+        while digits.last == "0" { digits.removeLast() }
+        let length = String(integer.magnitude).count
+        if length - digits.count < 8 {
+            digits += String(repeating: "0", count: max(0, length - digits.count))
+        } else {
+            if digits.count > 1 { digits.insert(".", at: digits.index(after: digits.startIndex)) }
+            digits += "e+\(length - 1)"
+        }
+        Array(((integer < 0 ? "-" : "") + digits).utf8).withBytes { append($0) }
+    }
+
+    private mutating func append(number: Int) {
+        [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) }.withBytes { append($0) }
+    }
+
+    private mutating func append(_ string: StringValue) { string.withBytes { append($0) } }
+
+    // MARK: Combining
+
+    /// Adds `bytes` so that the order of calls matters.
+    private mutating func append(_ bytes: Bytes) {
+        add(bytes)
+        words = hashOfWords
+    }
+
+    /// Adds `bytes` so that the order of calls does not matter.
+    private mutating func add(_ bytes: Bytes) { combine(with: Self.hash(of: bytes)) }
+
+    private mutating func add(_ other: DataDigest) { combine(with: other.hashOfWords) }
+
+    private mutating func combine(with hash: InlineArray<5, UInt32>) {
+        for index in words.indices { words[index] ^= hash[index] }
+    }
+
+    private var hashOfWords: InlineArray<5, UInt32> {
+        unsafe withUnsafeBytes(of: words) { buffer in
+            unsafe Self.hash(of: Bytes(base: buffer.baseAddress.unsafelyUnwrapped, count: buffer.count))
+        }
+    }
+
+    private static func hash(of bytes: Bytes) -> InlineArray<5, UInt32> {
+        var hash = InlineArray<5, UInt32>(repeating: 0)
+        unsafe withUnsafeMutableBytes(of: &hash) { unsafe apus_sha1(bytes.base, bytes.count, $0.baseAddress) }
+        return hash
+    }
+}
+
+extension ValueType {
+    fileprivate var numberInRedis: Int {
+        switch self {
+        case .string: 0
+        case .list: 1
+        case .set: 2
+        case .sortedSet: 3
+        case .hash: 4
+        case .stream: 6
+        }
     }
 }

@@ -356,19 +356,19 @@ enum DebugCommands {
 
     static let digest = Command(
         "debug digest",
-        "Returns a digest of all data, with which two servers can be compared.",
-        arity: .exactly(2),
+        "Returns a digest of all data, as Redis and Valkey do. With WITHTIMES, it also covers the times of expiries.",
+        arity: .atLeast(2),
         flags: flags,
         group: .server,
         since: "1.0.0",
-        scope: .allValues
+        scope: .allValues,
+        syntax: "[WITHTIMES]"
     ) { call throws(CommandError) in
-        var sum = DataDigest()
-        for keyspace in call.keyspaces {
-            for database in 0..<keyspace.databaseCount {
-                keyspace.forEachKey(in: database) { sum.add(DataDigest(of: $0, in: keyspace, database: database)) }
-            }
-        }
+        let includesTimes = call.arguments.count == 3 && call.arguments[2].isWord("WITHTIMES")
+        guard includesTimes || call.arguments.count == 2 else { throw .wrongArity }
+        var sum = DataDigest(includesTimes: includesTimes)
+        let keyspaces = call.keyspaces
+        for database in 0..<call.databaseCount { sum.add(database: database, of: keyspaces) }
         call.reply.simple(sum.text)
     }
 
@@ -386,8 +386,11 @@ enum DebugCommands {
         for index in 2..<call.arguments.count {
             let key = call.key(index)
             let keyspace = call.keyspace(of: key)
-            let entry = keyspace.lookUp(key, in: call.database, touching: false)
-            call.reply.simple((entry.map { DataDigest(ofValue: $0, in: keyspace) } ?? DataDigest()).text)
+            var digest = DataDigest()
+            if let entry = keyspace.lookUp(key, in: call.database, touching: false) {
+                digest.add(valueOf: entry, in: keyspace)
+            }
+            call.reply.simple(digest.text)
         }
     }
 }

@@ -58,7 +58,7 @@ enum MigrateCommand {
             let key = call.key(position)
             guard seen.insert(key.bytes.array).inserted, let entry = call.read(key) else { continue }
             keys.append(key)
-            let payload = DumpPayload.encode(entry, in: call.keyspace(of: key))
+            let payload = DumpPayload.encode(entry, in: call.keyspace(of: key), version: call.host.payloadVersion)
             keyCopies.append(KeyCopy(key: key.bytes.array, expiry: entry.expiry, payload: payload))
         }
         guard !keyCopies.isEmpty else { return call.reply.simple("NOKEY") }

@@ -356,7 +356,7 @@ enum ReplicationCommands {
             guard numbers.count == 3, !numbers.contains(nil), let major = numbers[0] else {
                 throw .text("ERR Unrecognized version format")
             }
-            (replica().readsFieldExpiry, replica().followsOpenSlots) = (major >= 9, major >= 8)
+            (replica().reader, replica().followsOpenSlots) = (major >= 9 ? .valkey9 : .valkey8, major >= 8)
         } else if option.isWord("primary-epoch"), call.isClusterEnabled {
             guard let epoch = UInt64(value.text) else { throw .notAnInteger }
             replica().knownEpoch = epoch

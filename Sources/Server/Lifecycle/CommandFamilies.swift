@@ -34,6 +34,7 @@ package enum CommandFamilies {
         HotKeysCommands.all,
         ModuleCommands.all,
         ClusterScanCommand.all,
+        TrimSlotsCommand.all,
         ServerCommands.all,
         CommandCommand.all,
         ClusterCommands.all,

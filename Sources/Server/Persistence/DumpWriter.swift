@@ -28,6 +28,7 @@ struct DumpHeader: Sendable {
         _ call: Call,
         _ storage: Storage,
         _ configuration: Configuration,
+        for reader: DumpReader = .file,
         isBase: Bool = false,
         hasPosition: Bool = true
     ) {
@@ -54,7 +55,7 @@ struct DumpHeader: Sendable {
             )
         }
         libraries = storage.core.scripts.librarySources
-        version = call.hasVolatileFields ? .valkey9 : RDBVersion(configuration.leastDumpVersion.number)
+        version = reader.version(configuration, hasVolatileFields: call.hasVolatileFields)
         (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)
     }
 }

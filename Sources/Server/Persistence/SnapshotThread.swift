@@ -31,6 +31,7 @@ final class SnapshotThread: Sendable {
     private let configuration: Configuration
     /// Creates the destination for one attempt.
     private let makeDestination: @Sendable () -> any SnapshotDestination
+    private let reader: DumpReader
     /// Whether the file is the base of an append-only file.
     private let isBase: Bool
     /// Whether the snapshot is a step of the loading. All other snapshots wait for the end of a loading.
@@ -49,13 +50,14 @@ final class SnapshotThread: Sendable {
     init(
         _ storage: Storage,
         _ configuration: Configuration,
+        for reader: DumpReader = .file,
         isBase: Bool = false,
         endsLoading: Bool = false,
         slots: SlotSet? = nil,
         to makeDestination: @escaping @Sendable () -> any SnapshotDestination
     ) {
         (self.storage, self.configuration, self.endsLoading) = (storage, configuration, endsLoading)
-        (self.isBase, self.slots, self.makeDestination) = (isBase, slots, makeDestination)
+        (self.reader, self.isBase, self.slots, self.makeDestination) = (reader, isBase, slots, makeDestination)
     }
 
     /// Starts the thread.
@@ -106,7 +108,7 @@ final class SnapshotThread: Sendable {
         guard !isCancelled.load(ordering: .relaxed) else { return snapshot.parts.post(.aborted) }
         let hasBegun = executor.begin(snapshot, whileLoading: endsLoading) {
             atStart(executor)  // This may create the replication ID for the header.
-            let facts = DumpHeader(executor.call, storage, configuration, isBase: isBase)
+            let facts = DumpHeader(executor.call, storage, configuration, for: reader, isBase: isBase)
             header.withLock { $0 = facts }
             if slots == nil {
                 storage.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } }

@@ -25,8 +25,8 @@ final class Replica {
     var nodeID: NodeID?
     /// Whether the replica recognizes the end of a snapshot whose size is unknown at the beginning.
     var understandsEndMark = false
-    /// Whether the replica has announced a version whose RDB format has hash fields with an expiry.
-    var readsFieldExpiry = false
+    /// The kind of server, as far as its announced version shows it.
+    var reader = DumpReader.redis
     /// Whether the replica has announced a version that runs CLUSTER SETSLOT from its primary.
     var followsOpenSlots = false
     /// The config epoch in which the replica knows this node. Only a member with the rules of

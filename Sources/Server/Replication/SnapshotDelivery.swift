@@ -2,6 +2,7 @@
 
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusPersistence
 internal import ApusProtocol
 internal import Glibc
 internal import Synchronization
@@ -14,7 +15,7 @@ final class SnapshotReceiver: Sendable {
     let clientID: Int64
     let worker: Int
     let understandsEndMark: Bool
-    let readsFieldExpiry: Bool
+    let reader: DumpReader
     /// Whether the snapshot is announced with the replication ID and offset, as for PSYNC but not for SYNC.
     let wantsPosition: Bool
     let wantsOnlySnapshot: Bool
@@ -29,7 +30,7 @@ final class SnapshotReceiver: Sendable {
     init(_ session: Session, _ transport: Transport, _ replica: Replica, wantsPosition: Bool) {
         (clientID, worker, self.wantsPosition) = (session.id, session.worker, wantsPosition)
         (understandsEndMark, wantsOnlySnapshot) = (replica.understandsEndMark, replica.wantsOnlySnapshot)
-        readsFieldExpiry = replica.readsFieldExpiry
+        reader = replica.wantsOnlySnapshot || !wantsPosition ? .file : replica.reader
         self.transport = transport.duplicate()
     }
 
@@ -85,11 +86,13 @@ final class SnapshotDelivery: SaveFollower {
         replication.log.notice("Starting BGSAVE for SYNC with target: replicas sockets")
         replication.log.notice("Background RDB transfer started by pid \(getpid())")
         replication.isSendingSnapshot = true
-        let thread = SnapshotThread(replication.storage, configuration) { [self] in
+        // A backup has precedence, because its program does not ask again.
+        let reader = (receivers.first { $0.reader == .file } ?? receivers[0]).reader
+        let thread = SnapshotThread(replication.storage, configuration, for: reader) { [self] in
             ReplicaOutput(receivers, replication, configuration) { [self] in announcement }
         }
         thread.start(
-            atStart: { [self] executor in begin(executor) },
+            atStart: { [self] executor in begin(executor, for: reader) },
             atEnd: { [self] result in
                 replication.isSendingSnapshot = false
                 replication.storage.releaseSnapshot()
@@ -126,13 +129,11 @@ final class SnapshotDelivery: SaveFollower {
         }
     }
 
+    func begin(_ executor: Executor) { begin(executor, for: .file) }
+
     /// Runs at the moment of the snapshot, with all partitions locked.
-    func begin(_ executor: Executor) {
-        if executor.call.hasVolatileFields, !receivers.allSatisfy(\.readsFieldExpiry) {
-            replication.log.warning(
-                "A replica may refuse the snapshot: hash fields with an expiry need the RDB format of Valkey 9"
-            )
-        }
+    private func begin(_ executor: Executor, for reader: DumpReader) {
+        checkReaders(ofSnapshotFor: reader, hasVolatileFields: executor.call.hasVolatileFields)
         let log = replication.storage.changeLog
         log.keep(executor)
         log.selectAgain()
@@ -143,6 +144,20 @@ final class SnapshotDelivery: SaveFollower {
             receiver.hasBegun.store(true, ordering: .releasing)
         }
         replication.announceOpenSlots()
+    }
+
+    /// Disconnects the replicas that need another RDB version than the snapshot has. They ask again, and get their own.
+    private func checkReaders(ofSnapshotFor reader: DumpReader, hasVolatileFields: Bool) {
+        let version = reader.version(configuration, hasVolatileFields: hasVolatileFields)
+        for receiver in receivers {
+            let needed = receiver.reader.version(configuration, hasVolatileFields: hasVolatileFields)
+            if needed != version {
+                replication.log.notice("A replica needs the RDB version \(needed.number), and gets a later snapshot")
+                receiver.disconnect()
+            } else if hasVolatileFields, receiver.reader == .redis || receiver.reader == .valkey8 {
+                replication.log.notice("The snapshot has expiring hash fields, so replicas need Redis 7.4 or Valkey 9")
+            }
+        }
     }
 
     private var announcement: String {

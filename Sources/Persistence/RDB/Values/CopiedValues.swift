@@ -14,7 +14,7 @@ extension RDBEncoder {
         case .string:
             write(type: .string)
             write(length: UInt64(value.count))  // Not compressed, because that needs the whole string at once.
-        case .stream: begin(streamOf: value.nodeCount)
+        case .stream: if let stream = value.stream { begin(stream, blockCount: value.nodeCount) }
         }
     }
 
@@ -35,6 +35,7 @@ extension RDBFileEncoder {
     /// Begins the next key of the current database. Its elements follow in parts.
     public mutating func begin(_ value: CopiedValue) {
         groups = value.stream.map { CopiedGroups(of: $0) }
+        writeBeforeKey(value.stream?.messages)
         value.key.withBytes { key in
             write(key, expiry: value.expiry, access: value.access.map(RDBAccess.init)) { $0.begin(value) }
         }
@@ -49,8 +50,7 @@ extension RDBFileEncoder {
     /// Completes the value that began last.
     public mutating func end(_ value: CopiedValue) {
         guard let stream = value.stream, let groups else { return }
-        encoder.write(stream.state, groupCount: groups.count)
-        groups.forEach { encoder.write($0) }
+        encoder.end(stream, groups)
         self.groups = nil
     }
 }

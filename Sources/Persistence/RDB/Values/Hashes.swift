@@ -1,7 +1,7 @@
 // Encodes and decodes hashes in RDB format: as a listpack, or as fields and values. Older encodings are only decoded.
 //
-// Hashes with fields that expire are written as Valkey does: the expiry follows each value, −1 if there is none. Redis
-// has other types for them, which are only decoded. Their `early` variants lack the earliest expiry:
+// Hashes with fields that expire have one type in Valkey: the expiry follows each value, −1 if there is none. Redis has
+// two types for them, of which Apus writes the first. Their `early` variants lack the earliest expiry:
 //
 //     earliest expiry; count; for each field its expiry − earliest + 1 (0: no expiry), field, value
 //     earliest expiry; a listpack of field, value, expiry (0: none), …
@@ -22,20 +22,31 @@ extension RDBEncoder {
     }
 
     mutating func begin(hashOf count: Int, isVolatile: Bool) {
-        write(type: isVolatile ? .volatileHash : .hash)
+        if isVolatile, version.isOnlyOfRedis {
+            write(type: .hashWithTimes)
+            // The earliest expiry of a hash that comes in parts is not known yet. With 1, all times are absolute.
+            write(fixed: Int64(1))
+        } else {
+            write(type: isVolatile ? .volatileHash : .hash)
+        }
         write(length: UInt64(count))
     }
 
     mutating func write(field: StringValue, _ value: StringValue, expiry: Int64?, isVolatile: Bool) {
+        if isVolatile, version.isOnlyOfRedis {
+            write(length: expiry.map { UInt64(min(max($0, 1), FieldExpiry.latestInRedis)) } ?? 0)
+        }
         write(string: field)
         write(string: value)
-        if isVolatile { write(fixed: expiry ?? FieldExpiry.none) }
+        if isVolatile, !version.isOnlyOfRedis { write(fixed: expiry ?? FieldExpiry.none) }
     }
 }
 
 /// The expiry of a field in a volatile hash: Unix milliseconds, or `none`.
 private enum FieldExpiry {
     static let none: Int64 = -1
+    /// A time in the year 4199. Redis refuses later ones.
+    static let latestInRedis: Int64 = 1 << 46 - 1
 }
 
 extension RDBDecoder {

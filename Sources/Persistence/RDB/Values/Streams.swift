@@ -18,10 +18,10 @@
 // Entry ids without a size above are written as two RDB lengths. If a group's number of entries read is unknown, it is
 // written as −1, a length with all bits set. "Messages" are the idempotent ids of XADD IDMP.
 //
-// The parts of Redis 8.6 and 8.8 are only decoded, so idempotent ids are not saved. In the versions that Apus writes,
-// every pending entry must belong to a consumer. So entries that XNACK has released are assigned to the consumer with
-// the empty name, which is added with the seen time 0 if it does not exist. The decoder recognizes released entries by
-// this consumer and their delivery time of 0.
+// The parts of Redis 8.6 and 8.8 are written only in version 14, and only for a stream that needs them. In other
+// versions, a file has the messages before the key (`RDBFileEncoder`), and every pending entry must belong to a
+// consumer. So entries that XNACK has released are assigned to the consumer with the empty name, which is added with
+// the seen time 0 if it does not exist. The decoder recognizes them by this consumer and their delivery time of 0.
 
 internal import ApusKeyspace
 internal import ApusProtocol
@@ -30,15 +30,34 @@ internal import ApusProtocol
 
 extension RDBEncoder {
     mutating func write(stream: StreamValue) {
-        begin(streamOf: stream.blockCount)
+        let messages = version.hasProducers ? stream.savedMessages : nil
+        let type = streamType(messages, hasReleasedEntries: version.hasProducers && stream.hasReleasedEntries)
+        begin(streamOf: stream.blockCount, type)
         stream.forEachBlock { write(block: $0, $1) }
         write(stream.state, groupCount: stream.groupCount)
-        stream.forEachGroup { write($0) }
+        stream.forEachGroup { write($0, type) }
+        if type.hasMessages { write(messages ?? SavedMessages()) }
     }
 
-    /// Writes the type of a stream and the number of its blocks. The caller then writes the blocks, state and groups.
-    mutating func begin(streamOf blockCount: Int) {
-        write(type: version.hasActiveTimes ? .streamWithActivity : .streamWithCounts)
+    private func streamType(_ messages: SavedMessages?, hasReleasedEntries: Bool) -> RDBType {
+        if version.hasProducers, messages != nil || hasReleasedEntries { return .streamWithReleased }
+        return version.hasActiveTimes ? .streamWithActivity : .streamWithCounts
+    }
+
+    /// Begins a stream that comes in parts. The caller then writes the blocks, and calls `end`.
+    mutating func begin(_ stream: CopiedStream, blockCount: Int) {
+        begin(streamOf: blockCount, streamType(stream.messages, hasReleasedEntries: stream.hasReleasedEntries))
+    }
+
+    mutating func end(_ stream: CopiedStream, _ groups: CopiedGroups) {
+        let type = streamType(stream.messages, hasReleasedEntries: stream.hasReleasedEntries)
+        write(stream.state, groupCount: groups.count)
+        groups.forEach { write($0, type) }
+        if type.hasMessages { write(stream.messages ?? SavedMessages()) }
+    }
+
+    private mutating func begin(streamOf blockCount: Int, _ type: RDBType) {
+        write(type: type)
         write(length: UInt64(blockCount))
     }
 
@@ -48,7 +67,7 @@ extension RDBEncoder {
         pack.withFullBytes { write(string: $0) }
     }
 
-    mutating func write(_ state: StreamState, groupCount: Int) {
+    private mutating func write(_ state: StreamState, groupCount: Int) {
         write(length: UInt64(state.count))
         write(id: state.lastID)
         write(id: state.firstID)
@@ -57,7 +76,7 @@ extension RDBEncoder {
         write(length: UInt64(groupCount))
     }
 
-    mutating func write(_ group: StreamGroup) {
+    private mutating func write(_ group: StreamGroup, _ type: RDBType) {
         write(string: group.name)
         write(id: group.lastID)
         write(length: UInt64(bitPattern: group.entriesRead ?? -1))
@@ -68,7 +87,15 @@ extension RDBEncoder {
             write(length: UInt64(bitPattern: pending.deliveryCount))
             return true
         }
-        let released = group.releasedCount
+        writeConsumers(of: group, withReleased: type != .streamWithReleased)
+        guard type == .streamWithReleased else { return }
+        write(length: UInt64(group.releasedCount))
+        group.forEachReleased { write(fixed: $0.id) }
+    }
+
+    /// - Parameter withReleased: whether the consumer with the empty name gets the released entries.
+    private mutating func writeConsumers(of group: StreamGroup, withReleased: Bool) {
+        let released = withReleased ? group.releasedCount : 0
         let unnamed = [].withBytes { group.consumer(named: $0) }
         let isPlaceholder = released > 0 && unnamed == nil
         write(length: UInt64(group.consumerCount + (isPlaceholder ? 1 : 0)))
@@ -79,7 +106,7 @@ extension RDBEncoder {
             group.forEachReleased { write(fixed: $0.id) }
         }
         group.forEachConsumer { consumer in
-            let alsoReleased = consumer == unnamed
+            let alsoReleased = withReleased && consumer == unnamed
             write(string: consumer.name)
             write(seenTime: consumer.seenTime, activeTime: consumer.activeTime)
             write(length: UInt64(consumer.pendingCount + (alsoReleased ? released : 0)))
@@ -89,6 +116,22 @@ extension RDBEncoder {
             }
             if alsoReleased { group.forEachReleased { write(fixed: $0.id) } }
         }
+    }
+
+    mutating func write(_ saved: SavedMessages) {
+        write(length: UInt64(saved.limits.seconds))
+        write(length: UInt64(saved.limits.count))
+        write(length: UInt64(saved.producers.count))
+        for producer in saved.producers {
+            producer.name.withBytes { write(string: $0) }
+            write(length: UInt64(producer.messages.count))
+            for message in producer.messages {
+                message.name.withBytes { write(string: $0) }
+                write(id: message.entry)
+            }
+        }
+        write(length: UInt64(bitPattern: saved.counts.added))
+        write(length: UInt64(bitPattern: saved.counts.repeated))
     }
 
     private mutating func write(seenTime: Int64, activeTime: Int64) {
@@ -209,7 +252,7 @@ extension RDBDecoder {
     }
 
     /// Reads the idempotent ids of producers. The time of each is taken from the id of its stream entry.
-    private mutating func readMessages(into stream: StreamValue) throws(RDBError) {
+    mutating func readMessages(into stream: StreamValue) throws(RDBError) {
         let start = offset
         guard let seconds = Int64(exactly: try readLength()), let limit = Int64(exactly: try readLength()),
             MessageLimits.allowedSeconds.contains(seconds), MessageLimits.allowedCounts.contains(limit)
@@ -224,7 +267,8 @@ extension RDBDecoder {
                 }
             }
         }
-        _ = (try readLength(), try readLength())  // The counts of added and duplicate messages are not restored.
+        let (added, repeated) = (try readLength(), try readLength())
+        stream.setMessageCounts(added: Int64(clamping: added), repeated: Int64(clamping: repeated))
     }
 
     private mutating func readID() throws(RDBError) -> StreamID {
