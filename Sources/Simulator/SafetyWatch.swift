@@ -68,7 +68,8 @@ public struct SafetyWatch {
     }
 
     /// Checks a node after one of its steps, before its effects are carried out.
-    mutating func check(_ state: ClusterState, _ number: Int, at now: Moment) {
+    /// `state` is `inout` only because a copy is slow.
+    mutating func check(_ state: inout ClusterState, _ number: Int, at now: Moment) {
         checkEpochs(of: state, number, at: now)
         checkClaim(of: state, number, at: now)
         checkNames(of: state, number, at: now)
@@ -158,7 +159,7 @@ public struct SafetyWatch {
         votes[header.sender] = header.currentEpoch
     }
 
-    mutating func checkFootprint(of state: ClusterState, _ number: Int, at now: Moment) {
+    mutating func checkFootprint(of state: inout ClusterState, _ number: Int, at now: Moment) {
         let footprint = state.footprint
         let known = names.count
         // The limit allows four links per peer: one in each direction, and two that are being closed.

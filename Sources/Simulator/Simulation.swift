@@ -253,7 +253,7 @@ public struct Simulation {
 
     private mutating func checkAtTick(of number: Int) {
         guard nodes[number].state != nil else { return }
-        watch.checkFootprint(of: nodes[number].state!, number, at: now)
+        watch.checkFootprint(of: &nodes[number].state!, number, at: now)
         guard !watch.contests.isEmpty else { return }
         var watch = watch
         // Two nodes need time to resolve conflicting slot claims: half a node timeout can pass before the next PING,
@@ -282,7 +282,7 @@ public struct Simulation {
         settled = []
         let time = time(of: number)
         nodes[number].state?.settle(at: time, into: &effects)
-        if keepsHistory, nodes[number].state != nil { watch.check(nodes[number].state!, number, at: now) }
+        if keepsHistory, nodes[number].state != nil { watch.check(&nodes[number].state!, number, at: now) }
         for effect in effects {
             if nodes[number].effectsBeforePowerLoss == 0 {
                 losePower(number)

@@ -248,6 +248,19 @@ def test_removed_seeds_form_no_second_cluster(start):
     assert plan(seed)["state"] == "off" and plan(newcomer)["reason"] == "1 of 2 nodes have met."
 
 
+def test_a_shard_whose_drain_is_cancelled_gets_its_slots_back(start):
+    fleet = Fleet(start, 2, "--cluster-autopilot-replicas", 0, seed_count=1)
+    first, second = fleet.add(2)
+    fleet.wait_for_shape(1, 1)
+
+    assert second.call("CLUSTER", "DRAIN") == "OK"
+    wait_for(lambda: max(tool.shares(first).values()) > 8192, 30)
+    assert second.call("CLUSTER", "DRAIN", "CANCEL") == "OK"
+
+    wait_for(lambda: sorted(tool.shares(first).values()) == [8192, 8192], 60)
+    fleet.wait_for_shape(1, 1)
+
+
 def test_an_idle_cluster_stays_idle(start):
     fleet = Fleet(start, 2, seed_count=1)
     nodes = fleet.add(2)

@@ -17,6 +17,9 @@ final class PilotedCluster {
     /// For each node, the length of its log when its keys were counted, and whether it had any.
     private var keyReports: [Int: (incarnation: Int, logCount: Int, holdsKeys: Bool)] = [:]
 
+    /// The last reports to each process. An unchanged one is not repeated, because that would only cost time.
+    private var reported: [Int: (incarnation: Int, usage: NodeUsage, holdsKeys: Bool)] = [:]
+
     /// All nodes are absent at first.
     init(_ data: DataCluster) {
         self.data = data
@@ -55,6 +58,7 @@ final class PilotedCluster {
         switch effect {
         case .log(_, let text): steps.append(text)
         case .export(let request):
+            reported[number] = nil
             guard let target = data.awake.first(where: { data.simulation[$0].myself.id == request.target }) else {
                 return
             }
@@ -80,11 +84,14 @@ final class PilotedCluster {
         (usage.dataBytes, usage.isMigrating) = (
             byteCount(on: number), migrations.contains { $0.occupies(number, in: data) }
         )
-        data.simulation.handle(.usage(usage), on: number)
         let (incarnation, logCount) = (data.processes[number].incarnation, data[number].log.count)
         if keyReports[number].map({ ($0.incarnation, $0.logCount) != (incarnation, logCount) }) ?? true {
             keyReports[number] = (incarnation, logCount, data.keys.contains { data[number].has($0) })
         }
-        data.simulation.handle(.holdsKeys(keyReports[number]?.holdsKeys == true), on: number)
+        let holdsKeys = keyReports[number]?.holdsKeys == true
+        guard reported[number].map({ $0 != (incarnation, usage, holdsKeys) }) ?? true else { return }
+        reported[number] = (incarnation, usage, holdsKeys)
+        data.simulation.handle(.usage(usage), on: number)
+        data.simulation.handle(.holdsKeys(holdsKeys), on: number)
     }
 }
