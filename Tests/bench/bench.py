@@ -13,6 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integratio
 
 import charts
 from autopilot import autopilot
+from commands import commands
 from comparison import PEERS, SERVERS, Report
 from cpu import CPU
 from delays import Delays
@@ -42,6 +43,7 @@ PARTS = {
     "saving": lambda *setting: Delays(*setting).saving(),
     "memory": lambda *setting: Space(*setting).memory(),
     "types": lambda *setting: CPU(*setting).types(),
+    "commands": commands,
     "eviction": lambda *setting: Space(*setting).eviction(),
     "expiry": lambda *setting: Space(*setting).expiry(),
     "growth": growth,
