@@ -35,7 +35,7 @@ let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .rele
 /// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
 /// so they have a prefix.
 func module(_ folder: String) -> String {
-    ["CSystem", "CProcess", "CLua", "COpenSSL", "CHTTP", "CPages"].contains(folder)
+    ["CSystem", "CProcess", "CKernels", "CLua", "COpenSSL", "CHTTP", "CPages"].contains(folder)
         ? "CApus" + folder.dropFirst() : "Apus" + folder
 }
 
@@ -79,15 +79,17 @@ let package = Package(
         cFloor("CLua", linking: ":libluajit-5.1.a"),
         .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
         cFloor("CHTTP"),
+        cFloor("CKernels"),
         .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web", "tsconfig.json"]),
         floor("Protocol", on: ["CSystem"]),
+        floor("Kernels", on: ["Protocol", "CKernels"]),
         floor("Keyspace", on: ["Protocol", "CSystem"]),
         floor("Cluster", on: ["Protocol"], settings: fastInTests),
         floor("Scripting", on: ["CLua", "Protocol"]),
         floor("Simulator", on: ["Protocol", "Cluster"], settings: fastInTests),
         floor("Persistence", on: ["Protocol", "Keyspace"]),
         floor("Configuration", on: ["Protocol", "Cluster"], settings: small),
-        floor("Commands", on: ["CSystem", "Protocol", "Keyspace", "Persistence"]),
+        floor("Commands", on: ["CSystem", "Protocol", "Kernels", "Keyspace", "Persistence"]),
         floor("Engine", on: belowEngine + ["CSystem", "Scripting"]),
         floor("Server", on: belowEngine + ["CSystem", "COpenSSL", "Engine"]),
         floor("NodeSimulator", on: belowEngine + ["Simulator", "Engine"]),
@@ -124,6 +126,7 @@ let package = Package(
             swiftSettings: rules
         ),
         tests(of: "Protocol"),
+        tests(of: "Kernels", with: "Protocol"),
         tests(of: "Keyspace", with: "Protocol"),
         tests(of: "Cluster", with: "Protocol", "Simulator"),
         tests(of: "Scripting", with: "Protocol"),

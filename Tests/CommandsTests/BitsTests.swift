@@ -80,9 +80,10 @@ import Testing
 
         for (operation, combine) in operations {
             var combined = CombinedBits(operation)
+            combined.begin(byteCount: count)
             for string in strings { string.withBytes { combined.add($0) } }
             var result: [UInt8] = []
-            combined.withBytes { result = $0.array }
+            combined.finish { result = $0.array }
             let expected = (0..<count).map { index in
                 padded.dropFirst().reduce(padded[0][index]) { combine($0, $1[index]) }
             }

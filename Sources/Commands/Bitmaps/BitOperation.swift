@@ -1,5 +1,6 @@
-// Combines strings for BITOP, 64 bits at a time.
+// Combines strings for BITOP.
 
+internal import ApusKernels
 internal import ApusProtocol
 
 enum BitOperation {
@@ -33,51 +34,79 @@ enum BitOperation {
     }
 }
 
-/// The combination of the strings added so far. Shorter strings are padded with zeros.
+/// The combination of one part of each string. The parts are small, so that only the sources and the result are read from
+/// memory or written to it. Shorter parts are padded with zeros.
 struct CombinedBits {
+    static let greatestByteCount = 8 << 10
+
     private let operation: BitOperation
-    private var words: [UInt64] = []
-    /// The first string, or for `exactlyOne` the bits that any string has. Only the operations of Redis 8 need it.
-    private var reference: [UInt64] = []
+    private let kernels = Kernels.chosen
+    private var result: [UInt8] = []
+    /// The first part, or for `exactlyOne` the bits that several parts have. Only the operations of Redis 8 need it.
+    private var reference: [UInt8] = []
+    private var common: [UInt8] = []
+    private var byteCount = 0
     private var isEmpty = true
-    /// The length of the longest string.
-    private(set) var byteCount = 0
 
     init(_ operation: BitOperation) { self.operation = operation }
 
-    mutating func add(_ string: Bytes) {
-        byteCount = max(byteCount, string.count)
-        let wordCount = (byteCount + 7) / 8
-        words.append(contentsOf: repeatElement(0, count: wordCount - words.count))
-        if operation.isFromRedis8 { reference.append(contentsOf: repeatElement(0, count: wordCount - reference.count)) }
-        // Each operation has its own loop, so that the operation is not chosen again for each word.
+    /// Begins a result of this length.
+    mutating func begin(byteCount: Int) { (self.byteCount, isEmpty) = (byteCount, true) }
+
+    mutating func add(_ part: Bytes) {
+        guard !isEmpty else { return start(with: part) }
         switch operation {
-        case .not: for index in words.indices { words[index] = ~string.word(at: index * 8) }
-        case .and where !isEmpty: for index in words.indices { words[index] &= string.word(at: index * 8) }
-        case .xor: for index in words.indices { words[index] ^= string.word(at: index * 8) }
-        case .or, .and: for index in words.indices { words[index] |= string.word(at: index * 8) }
+        case .and:
+            kernels.combine(&result, .and, part)
+            result.removeLast(byteCount - part.count)
+            result.pad(to: byteCount)
+        case .or, .onlyOthers, .firstAndOther: kernels.combine(&result, .or, part)
+        case .xor: kernels.combine(&result, .xor, part)
+        case .not: preconditionFailure("NOT has one source")
+        case .onlyFirst: kernels.combine(&result, .andNot, part)
         case .exactlyOne:
-            for index in words.indices {
-                let word = string.word(at: index * 8)
-                words[index] = words[index] & ~word | word & ~reference[index]
-                reference[index] |= word
-            }
-        case _ where isEmpty:
-            for index in words.indices { reference[index] = string.word(at: index * 8) }
-            if operation == .onlyFirst { words = reference }
-        case .onlyFirst: for index in words.indices { words[index] &= ~string.word(at: index * 8) }
-        case .onlyOthers: for index in words.indices { words[index] |= string.word(at: index * 8) & ~reference[index] }
-        case .firstAndOther:
-            for index in words.indices { words[index] |= string.word(at: index * 8) & reference[index] }
+            common.assign(part, paddedTo: byteCount)
+            result.withBytes { kernels.combine(&common, .and, $0) }
+            common.withBytes { kernels.combine(&reference, .or, $0) }
+            kernels.combine(&result, .or, part)
         }
-        isEmpty = false
     }
 
-    /// Calls `body` with the `byteCount` bytes of the result, which must not be empty.
-    func withBytes(_ body: (Bytes) -> Void) {
-        unsafe words.withUnsafeBytes { buffer in
-            guard let base = buffer.baseAddress else { return }
-            unsafe body(Bytes(base: base, count: byteCount))
+    private mutating func start(with part: Bytes) {
+        isEmpty = false
+        let nothing = part[0..<0]
+        switch operation {
+        case .and, .or, .xor, .onlyFirst: result.assign(part, paddedTo: byteCount)
+        case .not:
+            if result.count != byteCount { result.assign(nothing, paddedTo: byteCount) }
+            kernels.combine(&result, .not, part)
+        case .onlyOthers, .firstAndOther:
+            result.assign(nothing, paddedTo: byteCount)
+            reference.assign(part, paddedTo: byteCount)
+        case .exactlyOne:
+            result.assign(part, paddedTo: byteCount)
+            reference.assign(nothing, paddedTo: byteCount)
         }
+    }
+
+    /// Calls `body` with the result.
+    mutating func finish(_ body: (Bytes) -> Void) {
+        if operation.isFromRedis8, operation != .onlyFirst {
+            let last: Kernels.Operation = operation == .firstAndOther ? .and : .andNot
+            reference.withBytes { kernels.combine(&result, last, $0) }
+        }
+        result.withBytes(body)
+    }
+}
+
+extension [UInt8] {
+    fileprivate mutating func assign(_ bytes: Bytes, paddedTo byteCount: Int) {
+        removeAll(keepingCapacity: true)
+        append(bytes)
+        pad(to: byteCount)
+    }
+
+    fileprivate mutating func pad(to byteCount: Int) {
+        if count < byteCount { append(contentsOf: repeatElement(0, count: byteCount - count)) }
     }
 }

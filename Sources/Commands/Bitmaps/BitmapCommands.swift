@@ -117,29 +117,51 @@ public enum BitmapCommands {
         guard operation != .not || call.arguments.count == 4 else {
             throw .text("ERR BITOP NOT must be called with a single source key.")
         }
-        var result = CombinedBits(operation)
-        var byteCount = 0
+        let target = call.key(2)
+        var (byteCount, visitedCount, isSource) = (0, 0, false)
         for index in 3..<call.arguments.count {
             let entry = call.read(call.key(index))
             if let entry, !entry.isString { throw .wrongType }
-            byteCount += max(result.byteCount, entry?.string.byteCount ?? 0)
-            try call.prepareToVisit(byteCount / 1024)
-            (entry?.string ?? .bytes(call.arguments[0][0..<0])).withBytes { result.add($0) }
+            byteCount = max(byteCount, entry?.string.byteCount ?? 0)
+            visitedCount += byteCount
+            if entry != nil, call.arguments[index].order(target.bytes) == 0 { isSource = true }
         }
+        try call.prepareToVisit(visitedCount / 1024)
 
-        let target = call.key(2)
         let keyspace = call.keyspace(of: target)
-        let wasThere = keyspace.remove(target, in: call.database)
-        if result.byteCount > 0 {
-            let string = keyspace.edit(target, in: call.database, growingTo: result.byteCount)
-            result.withBytes { string.write($0, at: 0) }
+        guard byteCount > 0 else {
+            if keyspace.remove(target, in: call.database) { call.didChange(target, .deleted) }
+            return call.reply.integer(0)
         }
-        if result.byteCount > 0 {
-            call.didChange(target, .string("set"), isNew: !wasThere)
-        } else if wasThere {
-            call.didChange(target, .deleted)
+        // A source is changed in place. So is another string of the right length, which saves an allocation.
+        let previous = keyspace.lookUp(target, in: call.database, touching: false)
+        if let previous, isSource || previous.isString && previous.string.byteCount == byteCount {
+            if previous.hasExpiry { keyspace.setExpiry(nil, of: target, in: call.database) }
+        } else if previous != nil {
+            keyspace.remove(target, in: call.database)
         }
-        call.reply.integer(result.byteCount)
+        combine(call, operation, into: keyspace.edit(target, in: call.database, growingTo: byteCount))
+        call.didChange(target, .string("set"), isNew: previous == nil)
+        call.reply.integer(byteCount)
+    }
+
+    /// Writes the result of BITOP. The sources must have been looked up before, so that none expires here.
+    private static func combine(_ call: Call, _ operation: BitOperation, into target: MutableBytes) {
+        let sources = (3..<call.arguments.count).map { index -> Entry? in
+            let key = call.key(index)
+            return call.keyspace(of: key).lookUp(key, in: call.database, touching: false)
+        }
+        var bits = CombinedBits(operation)
+        for start in stride(from: 0, to: target.count, by: CombinedBits.greatestByteCount) {
+            let end = min(start + CombinedBits.greatestByteCount, target.count)
+            bits.begin(byteCount: end - start)
+            for source in sources {
+                (source?.string ?? .bytes(call.arguments[0][0..<0])).withBytes {
+                    bits.add($0[min(start, $0.count)..<min(end, $0.count)])
+                }
+            }
+            bits.finish { target.write($0, at: start) }
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 // Reads and writes the bits of a string, up to 64 at a time. Bit 0 is the highest bit of the first byte.
 
+internal import ApusKernels
 internal import ApusKeyspace
 internal import ApusProtocol
 
@@ -11,31 +12,29 @@ struct Bits {
 
     subscript(index: Int) -> Bool { integer(at: index, bitCount: 1) == 1 }
 
-    /// Returns the number of ones.
+    /// Returns the number of ones in a range within the bytes.
     func onesCount(in range: Range<Int>) -> Int {
         guard !range.isEmpty else { return 0 }
-        var (index, count) = (range.lowerBound & ~7, 0)
-        var word = bytes.wordInOrder(at: index >> 3) & (.max >> (range.lowerBound & 7))
-        while range.upperBound - index > 64 {
-            count += word.nonzeroBitCount
-            index += 64
-            word = bytes.wordInOrder(at: index >> 3)
-        }
-        return count + (word & ~(.max >> (range.upperBound - index))).nonzeroBitCount
+        let covering = bytes[range.lowerBound >> 3..<(range.upperBound + 7) >> 3]
+        let before = covering[0] & ~(0xFF >> (range.lowerBound & 7))
+        let after = covering[covering.count - 1] & ~(0xFF << (-range.upperBound & 7))
+        return Kernels.chosen.onesCount(in: covering) - before.nonzeroBitCount - after.nonzeroBitCount
     }
 
-    /// Returns the position of the first bit that equals `bit`.
+    /// Returns the position of the first bit that equals `bit`, in a range within the bytes.
     func firstIndex(of bit: Bool, in range: Range<Int>) -> Int? {
         guard !range.isEmpty else { return nil }
         // XOR with `flip` turns the bits that are searched for into ones, and the others into zeros.
-        let flip: UInt64 = bit ? 0 : .max
-        var index = range.lowerBound & ~7
-        var word = (bytes.wordInOrder(at: index >> 3) ^ flip) & (.max >> (range.lowerBound & 7))
-        while word == 0, range.upperBound - index > 64 {
-            index += 64
-            word = bytes.wordInOrder(at: index >> 3) ^ flip
+        let flip: UInt8 = bit ? 0 : .max
+        var offset = range.lowerBound >> 3
+        var byte = (bytes[offset] ^ flip) & (0xFF >> (range.lowerBound & 7))
+        if byte == 0 {
+            let end = (range.upperBound + 7) >> 3
+            offset += 1 + Kernels.chosen.firstOffset(in: bytes[offset + 1..<end], otherThan: flip)
+            guard offset < end else { return nil }
+            byte = bytes[offset] ^ flip
         }
-        let found = index + word.leadingZeroBitCount
+        let found = offset * 8 + byte.leadingZeroBitCount
         return found < range.upperBound ? found : nil
     }
 
@@ -71,7 +70,7 @@ extension Bytes {
 
     /// Returns eight bytes from `offset` on in memory order. Bytes after the end are zero.
     @inline(__always)
-    func word(at offset: Int) -> UInt64 {
+    private func word(at offset: Int) -> UInt64 {
         if offset + 8 <= count { return unsafe base.loadUnaligned(fromByteOffset: offset, as: UInt64.self) }
         return lastWord(at: offset)
     }

@@ -11,6 +11,7 @@
 // - Source: Flajolet and others, “HyperLogLog” (2007). The estimate follows Otmar Ertl, “New cardinality estimation
 //   algorithms for HyperLogLog sketches” (2017). The layout is documented by Redis.
 
+internal import ApusKernels
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import Glibc
@@ -34,11 +35,17 @@ struct HyperLogLog {
     /// Creates an empty HyperLogLog: sparse, with a single run of zeros.
     init() {
         bytes = Array("HYLL".utf8) + [1] + [UInt8](repeating: 0, count: 11)
-        bytes += Run(value: 0, count: Self.registerCount).bytes
+        Run(value: 0, count: Self.registerCount).append(to: &bytes)
     }
 
     /// - Parameter bytes: a string for which `isValid` returns true.
     init(_ bytes: Bytes) { self.bytes = bytes.array }
+
+    /// Creates a dense HyperLogLog with the header of the string `former`.
+    init(_ registers: MergedRegisters, after former: Bytes) {
+        bytes = Kernels.chosen.packed(registers.values, after: former[0..<Self.headerByteCount])
+        bytes[4] = 0
+    }
 
     /// Whether `bytes` begin with a valid header and, if dense, have the right length.
     static func isValid(_ bytes: Bytes) -> Bool {
@@ -88,12 +95,10 @@ struct HyperLogLog {
         guard value <= Self.greatestSparseValue else { return try raiseAsDense(index, to: value) }
 
         var replacement: [UInt8] = []
-        for part in [
-            Run(value: run.value, count: index - first), Run(value: value, count: 1),
-            Run(value: run.value, count: first + run.count - 1 - index),
-        ] where part.count > 0 {
-            replacement += part.bytes
-        }
+        replacement.reserveCapacity(5)
+        Run(value: run.value, count: index - first).append(to: &replacement)
+        Run(value: value, count: 1).append(to: &replacement)
+        Run(value: run.value, count: first + run.count - 1 - index).append(to: &replacement)
         let growth = replacement.count - run.byteCount
         if growth > 0, bytes.count + growth > limit { return try raiseAsDense(index, to: value) }
         bytes.replaceSubrange(offset..<offset + run.byteCount, with: replacement)
@@ -107,17 +112,7 @@ struct HyperLogLog {
         return raiseDense(index, to: value)
     }
 
-    private mutating func raiseDense(_ index: Int, to value: UInt8) -> Bool {
-        let (low, shift) = Self.densePosition(index)
-        let high = min(low + 1, bytes.count - 1)
-        let pair = UInt16(bytes[low]) | UInt16(bytes[high]) << 8
-        guard UInt8(pair >> shift & 0x3F) < value else { return false }
-        let changed = pair & ~(0x3F << shift) | UInt16(value) << shift
-        bytes[low] = UInt8(changed & 0xFF)
-        if shift > 2 { bytes[high] = UInt8(changed >> 8) }
-        markOutOfDate()
-        return true
-    }
+    private mutating func raiseDense(_ index: Int, to value: UInt8) -> Bool { bytes.raiseDense(index, to: value) }
 
     /// Returns the position of a register's lowest bit.
     static func densePosition(_ index: Int) -> (offset: Int, shift: UInt16) {
@@ -184,9 +179,12 @@ struct HyperLogLog {
             }
         }
 
-        var bytes: [UInt8] {
-            if value > 0 { return [0x80 | (value - 1) << 2 | UInt8(count - 1)] }
-            return isLong ? [0x40 | UInt8((count - 1) >> 8), UInt8((count - 1) & 0xFF)] : [UInt8(count - 1)]
+        /// Appends nothing for an empty run.
+        func append(to bytes: inout [UInt8]) {
+            guard count > 0 else { return }
+            guard value == 0 else { return bytes.append(0x80 | (value - 1) << 2 | UInt8(count - 1)) }
+            if isLong { bytes.append(0x40 | UInt8((count - 1) >> 8)) }
+            bytes.append(UInt8((count - 1) & 0xFF))
         }
     }
 
@@ -225,12 +223,8 @@ struct HyperLogLog {
         }
     }
 
-    /// Visits all runs of `bytes` in order. In dense bytes, each register counts as a run.
+    /// Visits all runs of sparse bytes in order.
     static func forEachRun(of bytes: Bytes, _ body: (Run, _ first: Int) -> Void) throws(Corrupted) {
-        if isDense(bytes) {
-            for index in 0..<registerCount { body(Run(value: denseRegister(index, of: bytes), count: 1), index) }
-            return
-        }
         var (offset, first) = (headerByteCount, 0)
         while offset < bytes.count {
             let run = try Run(bytes, at: offset)
@@ -244,20 +238,12 @@ struct HyperLogLog {
 
     mutating func makeDense() throws(Corrupted) {
         guard !isDense else { return }
-        var dense = HyperLogLog()
-        dense.bytes = Array(bytes[0..<Self.headerByteCount])
-        dense.bytes[4] = 0
-        dense.bytes += [UInt8](repeating: 0, count: Self.denseByteCount - Self.headerByteCount)
-        let cachedCount = Array(bytes[8..<16])
-        try bytes.withBytes { (bytes) throws(Corrupted) in
-            try Self.forEachRun(of: bytes) { run, first in
-                guard run.value > 0 else { return }
-                for index in first..<first + run.count { _ = dense.raiseDense(index, to: run.value) }
-            }
-        }
+        var registers = MergedRegisters()
         // The registers have the same values as before, so the cached count stays as valid as it was.
-        dense.bytes.replaceSubrange(8..<16, with: cachedCount)
-        self = dense
+        self = try bytes.withBytes { (bytes) throws(Corrupted) in
+            try registers.add(bytes)
+            return HyperLogLog(registers, after: bytes)
+        }
     }
 
     // MARK: Counting
@@ -269,6 +255,11 @@ struct HyperLogLog {
     }
 
     static func count(of bytes: Bytes) throws(Corrupted) -> UInt64 {
+        guard !isDense(bytes) else {
+            var registers = MergedRegisters()
+            try registers.add(bytes)
+            return registers.count
+        }
         var histogram = [Int](repeating: 0, count: 64)
         try forEachRun(of: bytes) { run, _ in histogram[Int(run.value)] += run.count }
         return estimate(histogram)
@@ -340,23 +331,25 @@ extension HyperLogLog {
     }
 }
 
-/// The union of several HyperLogLogs: each register has the greatest of their values.
-struct MergedRegisters {
-    private(set) var values = [UInt8](repeating: 0, count: HyperLogLog.registerCount)
+/// The bytes of a dense HyperLogLog, in a copy or in the keyspace.
+protocol DenseRegisters {
+    subscript(index: Int) -> UInt8 { get set }
+}
 
-    mutating func add(_ bytes: Bytes) throws(HyperLogLog.Corrupted) {
-        // The registers are changed in a copy, so that corrupted bytes leave `values` as they are.
-        var merged = values
-        try HyperLogLog.forEachRun(of: bytes) { run, first in
-            guard run.value > 0 else { return }
-            for index in first..<first + run.count where merged[index] < run.value { merged[index] = run.value }
-        }
-        values = merged
-    }
-
-    var count: UInt64 {
-        var histogram = [Int](repeating: 0, count: 64)
-        for value in values { histogram[Int(value)] += 1 }
-        return HyperLogLog.estimate(histogram)
+extension DenseRegisters {
+    /// Raises the register at `index` to `value` if it is lower. Returns whether it has changed.
+    mutating func raiseDense(_ index: Int, to value: UInt8) -> Bool {
+        let (low, shift) = HyperLogLog.densePosition(index)
+        let high = min(low + 1, HyperLogLog.denseByteCount - 1)
+        let pair = UInt16(self[low]) | UInt16(self[high]) << 8
+        guard UInt8(pair >> shift & 0x3F) < value else { return false }
+        let changed = pair & ~(0x3F << shift) | UInt16(value) << shift
+        self[low] = UInt8(changed & 0xFF)
+        if shift > 2 { self[high] = UInt8(changed >> 8) }
+        self[15] |= 0x80
+        return true
     }
 }
+
+extension [UInt8]: DenseRegisters {}
+extension MutableBytes: DenseRegisters {}

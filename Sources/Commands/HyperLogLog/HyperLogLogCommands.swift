@@ -20,6 +20,15 @@ public enum HyperLogLogCommands {
         let entry = try call.hyperLogLog(key, isRead: false)
         // This check avoids copying the string for a call that raises no register.
         if let entry, !call.raisesAny(of: entry, from: 2) { return call.reply.integer(0) }
+        if let entry, entry.string.withBytes({ HyperLogLog.isDense($0) }) {
+            var dense = call.keyspace(of: key).edit(key, in: call.database, growingTo: 0)
+            for index in 2..<call.arguments.count {
+                let (register, value) = HyperLogLog.register(of: call.arguments[index])
+                _ = dense.raiseDense(register, to: value)
+            }
+            call.didChange(key, .string("pfadd"), isNew: false)
+            return call.reply.integer(1)
+        }
 
         var log = entry.map { entry in entry.string.withBytes { HyperLogLog($0) } } ?? HyperLogLog()
         let limit = call.keyspace(of: key).limits.sparseHyperLogLogByteCount
@@ -94,10 +103,13 @@ public enum HyperLogLogCommands {
         let entry = call.lookUp(key)
         var log = entry.map { entry in entry.string.withBytes { HyperLogLog($0) } } ?? HyperLogLog()
         let limit = call.keyspace(of: key).limits.sparseHyperLogLogByteCount
-        do {
-            if isDense { try log.makeDense() }
-            for (index, value) in merged.values.enumerated() where value > 0 {
-                _ = try log.raise(index, to: value, sparseLimit: limit)
+        do throws(HyperLogLog.Corrupted) {
+            if isDense {
+                log = log.bytes.withBytes { HyperLogLog(merged, after: $0) }
+            } else {
+                try merged.forEachRaised { (index, value) throws(HyperLogLog.Corrupted) in
+                    _ = try log.raise(index, to: value, sparseLimit: limit)
+                }
             }
         } catch {
             throw .corruptedHyperLogLog

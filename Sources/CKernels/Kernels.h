@@ -1,0 +1,118 @@
+// The bodies of the kernels. CKernels.c includes this file once for each instruction set.
+
+#define LOAD(address) (*(const bytes32 *)(address))
+
+static size_t KERNEL(count_ones)(const void *start, size_t count) {
+    const uint8_t *bytes = start;
+    size_t total = 0, offset = 0;
+    while (count - offset >= 256) {
+        // A lane gains at most 8 from a vector, so it can take 24 of them.
+        bytes32 sums = {0};
+        for (int round = 0; round < 3 && count - offset >= 256; round++, offset += 256) {
+            for (int line = 0; line < 256; line += 64) {
+                __builtin_prefetch(bytes + offset + line + 2048);
+                sums += __builtin_elementwise_popcount(LOAD(bytes + offset + line));
+                sums += __builtin_elementwise_popcount(LOAD(bytes + offset + line + 32));
+            }
+        }
+        for (int lane = 0; lane < 32; lane++) total += sums[lane];
+    }
+    for (; count - offset >= 8; offset += 8) total += (size_t)__builtin_popcountll(*(const long1 *)(bytes + offset));
+    for (; offset < count; offset++) total += (size_t)__builtin_popcount(bytes[offset]);
+    return total;
+}
+
+static size_t KERNEL(first_other)(const void *start, size_t count, uint8_t skipped) {
+    const uint8_t *bytes = start;
+    size_t offset = 0;
+    for (; count - offset >= 128; offset += 128) {
+        __builtin_prefetch(bytes + offset + 2048);
+        __builtin_prefetch(bytes + offset + 2048 + 64);
+        bytes32 others = {0};
+        for (int part = 0; part < 128; part += 32) others |= LOAD(bytes + offset + part) ^ skipped;
+        if (__builtin_reduce_or((longs4)others) != 0) break;
+    }
+    while (count - offset >= 8 && *(const long1 *)(bytes + offset) == skipped * 0x0101010101010101u) offset += 8;
+    while (offset < count && bytes[offset] == skipped) offset++;
+    return offset;
+}
+
+#define COMBINE(result)                                                                                                \
+    for (; count - offset >= 32; offset += 32) {                                                                       \
+        __builtin_prefetch(source + offset + 2048);                                                                    \
+        __attribute__((unused)) bytes32 t = LOAD(target + offset), s = LOAD(source + offset);                          \
+        *(bytes32 *)(target + offset) = result;                                                                        \
+    }                                                                                                                  \
+    for (; offset < count; offset++) {                                                                                 \
+        __attribute__((unused)) uint8_t t = target[offset], s = source[offset];                                        \
+        target[offset] = (uint8_t)(result);                                                                            \
+    }
+
+static void KERNEL(combine)(apus_bits operation, void *target_start, const void *source_start, size_t count) {
+    uint8_t *target = target_start;
+    const uint8_t *source = source_start;
+    size_t offset = 0;
+    switch (operation) {
+    case apus_bits_and: COMBINE(t & s) break;
+    case apus_bits_or: COMBINE(t | s) break;
+    case apus_bits_xor: COMBINE(t ^ s) break;
+    case apus_bits_and_not: COMBINE(t & ~s) break;
+    case apus_bits_not: COMBINE(~s) break;
+    }
+}
+
+static void KERNEL(merge_registers)(void *registers, const void *dense) {
+    const uint8_t *packed = dense;
+    for (bytes32 *next = registers; packed < (const uint8_t *)dense + apus_dense_byte_count; next++, packed += 24) {
+        // Each word gets three bytes, which hold four registers. The two loads overlap, so that none passes the end.
+        words8 words = (words8)__builtin_shufflevector(
+            *(const bytes16 *)packed, *(const bytes16 *)(packed + 8), 0, 1, 2, -1, 3, 4, 5, -1, 6, 7, 8, -1, 9, 10, 11,
+            -1, 20, 21, 22, -1, 23, 24, 25, -1, 26, 27, 28, -1, 29, 30, 31, -1);
+        words = (words & 0x3F) | (words << 2 & 0x3F00) | (words << 4 & 0x3F0000) | (words << 6 & 0x3F000000);
+        *next = __builtin_elementwise_max(*next, (bytes32)words);
+    }
+}
+
+static void KERNEL(pack_registers)(void *dense, const void *registers) {
+    uint8_t *packed = dense;
+    for (const bytes32 *next = registers; packed < (uint8_t *)dense + apus_dense_byte_count; next++, packed += 24) {
+        words8 words = (words8)*next;
+        bytes32 bytes =
+            (bytes32)((words & 0x3F) | (words >> 2 & 0xFC0) | (words >> 4 & 0x3F000) | (words >> 6 & 0xFC0000));
+        bytes16 low = __builtin_shufflevector(bytes, bytes, 0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, -1, -1, -1, -1);
+        bytes16 high =
+            __builtin_shufflevector(bytes, bytes, 16, 17, 18, 20, 21, 22, 24, 25, 26, 28, 29, 30, -1, -1, -1, -1);
+        __builtin_memcpy(packed, &low, 12);
+        __builtin_memcpy(packed + 12, &high, 12);
+    }
+}
+
+// Registers have few distinct values, so comparing 32 of them with each value is faster than counting them one by one.
+static void KERNEL(count_registers)(const void *registers, ptrdiff_t *histogram) {
+    enum { vectors_per_part = 16 };
+    __builtin_memset(histogram, 0, 64 * sizeof *histogram);
+    const bytes32 *end = (const bytes32 *)registers + apus_register_count / 32;
+    for (const bytes32 *part = registers; part < end; part += vectors_per_part) {
+        bytes32 least = part[0], greatest = part[0];
+        for (int index = 1; index < vectors_per_part; index++) {
+            least = __builtin_elementwise_min(least, part[index]);
+            greatest = __builtin_elementwise_max(greatest, part[index]);
+        }
+        uint8_t last = __builtin_reduce_max(greatest) & 63;
+        for (uint8_t value = __builtin_reduce_min(least); value <= last; value++) {
+            bytes32 sums = {0};
+            for (int index = 0; index < vectors_per_part; index++) sums -= (bytes32)(part[index] == value);
+            unsigned total = 0;
+            for (int lane = 0; lane < 32; lane++) total += sums[lane];
+            histogram[value] += total;
+        }
+    }
+}
+
+static const apus_kernels KERNEL(kernels) = {
+    KERNELS_NAME,           KERNEL(count_ones),      KERNEL(first_other), KERNEL(combine), KERNEL(merge_registers),
+    KERNEL(pack_registers), KERNEL(count_registers),
+};
+
+#undef COMBINE
+#undef LOAD

@@ -1,0 +1,40 @@
+// Loops over many bytes, compiled once for each instruction set. Addresses need no alignment.
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+/// A dense HyperLogLog has this many registers of six bits, beginning at the lowest bit of the first byte.
+enum { apus_register_count = 16384, apus_dense_byte_count = apus_register_count * 6 / 8 };
+
+/// How `combine` changes a byte t of the target with a byte s of the source.
+typedef enum {
+    apus_bits_and,     ///< t & s
+    apus_bits_or,      ///< t | s
+    apus_bits_xor,     ///< t ^ s
+    apus_bits_and_not, ///< t & ~s
+    apus_bits_not,     ///< ~s
+} apus_bits;
+
+#pragma clang assume_nonnull begin
+
+typedef struct {
+    const char *name;
+    /// Returns the number of bits that are 1.
+    size_t (*count_ones)(const void *bytes, size_t count);
+    /// Returns the offset of the first byte that is not `skipped`, or `count`.
+    size_t (*first_other)(const void *bytes, size_t count, uint8_t skipped);
+    /// The target and the source must not overlap.
+    void (*combine)(apus_bits operation, void *target, const void *source, size_t count);
+    /// Raises each register, which has one byte, to its value in `dense`.
+    void (*merge_registers)(void *registers, const void *dense);
+    /// Writes registers below 64 in the dense form.
+    void (*pack_registers)(void *dense, const void *registers);
+    /// Sets `histogram[v]` to the number of registers with the value v, for each v below 64.
+    void (*count_registers)(const void *registers, ptrdiff_t *histogram);
+} apus_kernels;
+
+/// Returns the kernels that this processor can run, the fastest first, and NULL after the last.
+const apus_kernels *_Nullable apus_kernels_at(size_t index);
+
+#pragma clang assume_nonnull end

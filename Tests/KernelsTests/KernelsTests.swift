@@ -1,0 +1,90 @@
+// Compares the kernels of each instruction set with plain loops, on random lengths and alignments.
+
+import ApusKernels
+import ApusProtocol
+import Testing
+
+/// SplitMix64.
+private struct Generator: RandomNumberGenerator {
+    var state: UInt64
+
+    mutating func next() -> UInt64 {
+        state &+= 0x9E37_79B9_7F4A_7C15
+        let mixed = (state ^ state >> 30) &* 0xBF58_476D_1CE4_E5B9
+        let result = (mixed ^ mixed >> 27) &* 0x94D0_49BB_1331_11EB
+        return result ^ result >> 31
+    }
+
+    mutating func bytes(_ count: Int, in range: ClosedRange<UInt8> = 0...255) -> [UInt8] {
+        (0..<count).map { _ in .random(in: range, using: &self) }
+    }
+
+    /// Lends `bytes` at a random alignment, between bytes that would change a result.
+    mutating func lend<Result>(_ bytes: [UInt8], _ body: (Bytes) -> Result) -> Result {
+        let offset = Int.random(in: 0..<64, using: &self)
+        return (self.bytes(offset) + bytes + self.bytes(64)).withBytes { body($0[offset..<offset + bytes.count]) }
+    }
+}
+
+@Suite struct `The kernels` {
+    private var random = Generator(state: 1)
+    private let counts = Array(0...300) + [767, 768, 769, 1024, 5000]
+
+    @Test func `end with the portable ones`() { #expect(Kernels.available.last?.name == "portable") }
+
+    @Test(arguments: Kernels.available.indices) mutating func `count ones`(set: Int) {
+        for bytes in counts.flatMap({ [random.bytes($0), [UInt8](repeating: 255, count: $0)] }) {
+            let expected = bytes.reduce(0) { $0 + $1.nonzeroBitCount }
+            #expect(random.lend(bytes, Kernels.available[set].onesCount) == expected)
+        }
+    }
+
+    @Test(arguments: Kernels.available.indices, [0, 255] as [UInt8])
+    mutating func `find the first other byte`(set: Int, skipped: UInt8) {
+        for count in counts {
+            for position in [count, .random(in: 0...count, using: &random)] {
+                var bytes = [UInt8](repeating: skipped, count: count)
+                if position < count { bytes[position] ^= 1 << (position % 8) }
+                #expect(
+                    random.lend(bytes) { Kernels.available[set].firstOffset(in: $0, otherThan: skipped) } == position
+                )
+            }
+        }
+    }
+
+    @Test(arguments: Kernels.available.indices, Kernels.Operation.allCases)
+    mutating func `combine bytes, and leave the rest`(set: Int, operation: Kernels.Operation) {
+        for count in counts {
+            var target = random.bytes(count + 40)
+            let (source, rest) = (random.bytes(count), target[count...])
+            let expected = zip(target, source).map { target, source -> UInt8 in
+                switch operation {
+                case .and: target & source
+                case .or: target | source
+                case .xor: target ^ source
+                case .andNot: target & ~source
+                case .not: ~source
+                }
+            }
+            random.lend(source) { Kernels.available[set].combine(&target, operation, $0) }
+            #expect(target == expected + rest)
+        }
+    }
+
+    @Test(arguments: Kernels.available.indices, [0...0, 0...63, 3...9, 63...63] as [ClosedRange<UInt8>])
+    mutating func `pack, merge and count registers`(set: Int, values: ClosedRange<UInt8>) {
+        let (kernels, registers) = (Kernels.available[set], random.bytes(Kernels.registerCount, in: values))
+        var dense = [UInt8](repeating: 0, count: registers.count * 6 / 8)
+        for bit in 0..<registers.count * 6 { dense[bit / 8] |= (registers[bit / 6] >> (bit % 6) & 1) << (bit % 8) }
+        #expect(random.lend([7, 8, 9]) { kernels.packed(registers, after: $0) } == [7, 8, 9] + dense)
+
+        let others = random.bytes(registers.count, in: 0...20)
+        var merged = others
+        random.lend(dense) { kernels.merge($0, into: &merged) }
+        #expect(merged == zip(registers, others).map(max))
+
+        #expect(
+            kernels.histogram(of: registers) == registers.reduce(into: (0..<64).map { _ in 0 }) { $0[Int($1)] += 1 }
+        )
+    }
+}
