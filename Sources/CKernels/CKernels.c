@@ -5,6 +5,7 @@
 // On a processor with narrower registers, the compiler splits these vectors.
 typedef uint8_t bytes32 __attribute__((vector_size(32), aligned(1), may_alias));
 typedef uint8_t bytes16 __attribute__((vector_size(16), aligned(1), may_alias));
+typedef uint16_t pairs16 __attribute__((vector_size(32)));
 typedef uint32_t words8 __attribute__((vector_size(32)));
 typedef uint64_t longs4 __attribute__((vector_size(32)));
 typedef uint64_t long1 __attribute__((aligned(1), may_alias));

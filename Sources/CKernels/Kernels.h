@@ -2,20 +2,41 @@
 
 #define LOAD(address) (*(const bytes32 *)(address))
 
+/// Returns the sum of 32 bytes, each of which is below 64.
+#define SMALL_SUM(vector)                                                                                              \
+    ({                                                                                                                 \
+        uint64_t eight = __builtin_reduce_add((longs4)(vector));                                                       \
+        ((eight & 0x00FF00FF00FF00FF) + (eight >> 8 & 0x00FF00FF00FF00FF)) * 0x0001000100010001 >> 48;                 \
+    })
+
+/// Adds the bits of `one` and `other` to those of `sum`, and returns the carries.
+#define CARRIES(sum, one, other)                                                                                       \
+    ({                                                                                                                 \
+        bytes32 both[] = {one, other}, odd = both[0] ^ both[1], carries = (both[0] & both[1]) | (odd & sum);           \
+        sum ^= odd;                                                                                                    \
+        carries;                                                                                                       \
+    })
+
+// Adders reduce 16 vectors to one, whose bits are then counted. Source: the Harley-Seal method.
 static size_t KERNEL(count_ones)(const void *start, size_t count) {
     const uint8_t *bytes = start;
     size_t total = 0, offset = 0;
-    while (count - offset >= 256) {
-        // A lane gains at most 8 from a vector, so it can take 24 of them.
-        bytes32 sums = {0};
-        for (int round = 0; round < 3 && count - offset >= 256; round++, offset += 256) {
-            for (int line = 0; line < 256; line += 64) {
-                __builtin_prefetch(bytes + offset + line + 2048);
-                sums += __builtin_elementwise_popcount(LOAD(bytes + offset + line));
-                sums += __builtin_elementwise_popcount(LOAD(bytes + offset + line + 32));
-            }
+    bytes32 ones = {0}, twos = {0}, fours = {0}, eights = {0};
+    for (; count - offset >= 512; offset += 512) {
+        bytes32 carried[8];
+#pragma clang loop unroll(full)
+        for (int line = 0; line < 8; line++) {
+            const uint8_t *next = bytes + offset + 64 * line;
+            __builtin_prefetch(next + 2048);
+            carried[line] = CARRIES(ones, LOAD(next), LOAD(next + 32));
         }
-        for (int lane = 0; lane < 32; lane++) total += sums[lane];
+        for (int pair = 0; pair < 4; pair++) carried[pair] = CARRIES(twos, carried[2 * pair], carried[2 * pair + 1]);
+        for (int pair = 0; pair < 2; pair++) carried[pair] = CARRIES(fours, carried[2 * pair], carried[2 * pair + 1]);
+        total += 16 * SMALL_SUM(__builtin_elementwise_popcount(CARRIES(eights, carried[0], carried[1])));
+    }
+    const bytes32 rest[] = {ones, twos, fours, eights};
+    for (int place = 0; place < 4 && offset > 0; place++) {
+        total += SMALL_SUM(__builtin_elementwise_popcount(rest[place])) << place;
     }
     for (; count - offset >= 8; offset += 8) total += (size_t)__builtin_popcountll(*(const long1 *)(bytes + offset));
     for (; offset < count; offset++) total += (size_t)__builtin_popcount(bytes[offset]);
@@ -64,12 +85,13 @@ static void KERNEL(combine)(apus_bits operation, void *target_start, const void 
 static void KERNEL(merge_registers)(void *registers, const void *dense) {
     const uint8_t *packed = dense;
     for (bytes32 *next = registers; packed < (const uint8_t *)dense + apus_dense_byte_count; next++, packed += 24) {
-        // Each word gets three bytes, which hold four registers. The two loads overlap, so that none passes the end.
-        words8 words = (words8)__builtin_shufflevector(
-            *(const bytes16 *)packed, *(const bytes16 *)(packed + 8), 0, 1, 2, -1, 3, 4, 5, -1, 6, 7, 8, -1, 9, 10, 11,
-            -1, 20, 21, 22, -1, 23, 24, 25, -1, 26, 27, 28, -1, 29, 30, 31, -1);
-        words = (words & 0x3F) | (words << 2 & 0x3F00) | (words << 4 & 0x3F0000) | (words << 6 & 0x3F000000);
-        *next = __builtin_elementwise_max(*next, (bytes32)words);
+        // Each pair of bytes gets two registers, which the product moves to its top. The two loads overlap, so that none
+        // passes the end.
+        pairs16 pairs = (pairs16)__builtin_shufflevector(
+            *(const bytes16 *)packed, *(const bytes16 *)(packed + 8), 0, 1, 1, 2, 3, 4, 4, 5, 6, 7, 7, 8, 9, 10, 10, 11,
+            20, 21, 21, 22, 23, 24, 24, 25, 26, 27, 27, 28, 29, 30, 30, 31);
+        pairs *= (pairs16){16, 1, 16, 1, 16, 1, 16, 1, 16, 1, 16, 1, 16, 1, 16, 1};
+        *next = __builtin_elementwise_max(*next, (bytes32)((pairs >> 4 & 0x3F) | (pairs >> 2 & 0x3F00)));
     }
 }
 
@@ -89,7 +111,7 @@ static void KERNEL(pack_registers)(void *dense, const void *registers) {
 
 // Registers have few distinct values, so comparing 32 of them with each value is faster than counting them one by one.
 static void KERNEL(count_registers)(const void *registers, ptrdiff_t *histogram) {
-    enum { vectors_per_part = 16 };
+    enum { vectors_per_part = 32 };
     __builtin_memset(histogram, 0, 64 * sizeof *histogram);
     const bytes32 *end = (const bytes32 *)registers + apus_register_count / 32;
     for (const bytes32 *part = registers; part < end; part += vectors_per_part) {
@@ -102,9 +124,7 @@ static void KERNEL(count_registers)(const void *registers, ptrdiff_t *histogram)
         for (uint8_t value = __builtin_reduce_min(least); value <= last; value++) {
             bytes32 sums = {0};
             for (int index = 0; index < vectors_per_part; index++) sums -= (bytes32)(part[index] == value);
-            unsigned total = 0;
-            for (int lane = 0; lane < 32; lane++) total += sums[lane];
-            histogram[value] += total;
+            histogram[value] += (ptrdiff_t)SMALL_SUM(sums);
         }
     }
 }
@@ -114,5 +134,7 @@ static const apus_kernels KERNEL(kernels) = {
     KERNEL(pack_registers), KERNEL(count_registers),
 };
 
+#undef CARRIES
 #undef COMBINE
 #undef LOAD
+#undef SMALL_SUM

@@ -37,6 +37,9 @@ extension Configuration {
     /// Case is ignored. A pattern without `*`, `?` and `[` is an exact name. An exact name also finds a hidden
     /// directive, and is returned as the client has spelled it.
     public func values(matching patterns: [[UInt8]]) -> [(name: [UInt8], value: [UInt8])] {
+        if patterns.count == 1, let directive = Directive.named(lowercased(patterns[0])) {
+            return [(patterns[0], directive.shown(self))]
+        }
         var spelling: [String: [UInt8]] = [:]
         var globs: [[UInt8]] = []
         for pattern in patterns {

@@ -50,12 +50,19 @@ private let powersOfTen: [Double] = [
 
 /// Lends the text of `number` with up to 17 significant digits (C's "%.17g"), as Redis 7.0 writes doubles.
 public func withLongText<Result>(_ number: Double, _ body: (Bytes) -> Result) -> Result {
-    withText(capacity: 32, format: "%.17g", number, body)
+    // In this range, "%g" writes no exponent.
+    if (1e-4..<1e15).contains(number.magnitude) {
+        let small = [1e-3, 1e-2, 1e-1, 1].count { number.magnitude < $0 }
+        let places = small > 0 ? 16 + small : 17 - digitCount(UInt64(number.magnitude))
+        if let result = withExactDecimals(number, places: places, trimsZeros: true, body) { return result }
+    }
+    return withText(capacity: 32, format: "%.17g", number, body)
 }
 
 /// Lends the text of `number` with `digits` decimal places (C's "%.*f").
 public func withFixedText<Result>(_ number: Double, digitsAfterPoint digits: Int, _ body: (Bytes) -> Result) -> Result {
-    withText(capacity: longestNumberText, format: "%.\(digits)f", number, body)
+    withExactDecimals(number, places: digits, trimsZeros: false, body)
+        ?? withText(capacity: longestNumberText, format: "%.\(digits)f", number, body)
 }
 
 /// A result of `strtod` or `strtold`.

@@ -104,7 +104,7 @@ public func withUnsignedText<Result>(_ number: UInt64, _ body: (Bytes) -> Result
     }
 }
 
-private func digitCount(_ number: UInt64) -> Int {
+func digitCount(_ number: UInt64) -> Int {
     var (count, rest) = (0, number)
     while rest >= 10_000 {
         rest /= 10_000

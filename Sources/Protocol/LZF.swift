@@ -90,7 +90,8 @@ private func compress(_ bytes: Bytes, into output: inout BoundedOutput) -> Bool 
             unsafe seen[slot] = UInt32(truncatingIfNeeded: offset + 1)
             let length = candidate < 0 ? 0 : matchLength(in: bytes, candidate, offset)
             guard length >= 3 else {
-                offset += 1
+                // The steps grow in bytes that do not compress.
+                offset += 1 + min((offset - literalStart) >> 8, 30)
                 continue
             }
             guard output.putLiterals(bytes[literalStart..<offset]),
@@ -182,6 +183,15 @@ private struct BoundedOutput {
         precondition(distance > 0 && distance <= count, "the copy begins before the output")
         guard length <= capacity - count else { return false }
         let source = unsafe UnsafeRawPointer(base + count - distance)
+        if distance >= 8, length + 8 <= capacity - count {
+            // Most references are short. Later runs overwrite the bytes that the last step writes beyond the end.
+            for offset in stride(from: 0, to: length, by: 8) {
+                let word = unsafe source.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+                unsafe UnsafeMutableRawPointer(base + count).storeBytes(of: word, toByteOffset: offset, as: UInt64.self)
+            }
+            count += length
+            return true
+        }
         var copied = 0
         while copied < length {
             // All bytes since `source` repeat with the period `distance`, so each step can copy twice as many.

@@ -49,3 +49,10 @@ public func withLongDoubleText<Result>(_ number: LongDouble, _ body: (Bytes) -> 
         return body(text[(isNegativeZero ? 1 : 0)..<count])
     }
 }
+
+/// Lends the same text as for `LongDouble(number)`, but faster.
+public func withLongDoubleText<Result>(ofDouble number: Double, _ body: (Bytes) -> Result) -> Result {
+    // A smaller number can become a negative zero, which has no sign here.
+    let exact = number.magnitude < 1e-16 ? nil : withExactDecimals(number, places: 17, trimsZeros: true, body)
+    return exact ?? withLongDoubleText(LongDouble(number), body)
+}

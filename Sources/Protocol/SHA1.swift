@@ -22,25 +22,22 @@ public enum SHA1 {
         var words = InlineArray<80, UInt32>(repeating: 0)
         for start in stride(from: 0, to: blocks.count, by: blockByteCount) {
             var (a, b, c, d, e) = (state[0], state[1], state[2], state[3], state[4])
-            for round in 0..<80 {
-                words[round] =
-                    round < 16
-                    ? blocks.word32(at: start + 4 * round).byteSwapped
-                    : rotated(words[round - 3] ^ words[round - 8] ^ words[round - 14] ^ words[round - 16], by: 1)
-                let sum = rotated(a, by: 5) &+ mix(b, c, d, round: round) &+ e &+ words[round]
-                (a, b, c, d, e) = (sum, a, rotated(b, by: 30), c, d)
+            // Each quarter has its own loop, so that its function is not chosen again in each round.
+            @inline(__always) func quarter(from first: Int, _ mix: (UInt32, UInt32, UInt32) -> UInt32) {
+                for round in first..<first + 20 {
+                    words[round] =
+                        round < 16
+                        ? blocks.word32(at: start + 4 * round).byteSwapped
+                        : rotated(words[round - 3] ^ words[round - 8] ^ words[round - 14] ^ words[round - 16], by: 1)
+                    let sum = e &+ words[round] &+ mix(b, c, d) &+ rotated(a, by: 5)
+                    (a, b, c, d, e) = (sum, a, rotated(b, by: 30), c, d)
+                }
             }
+            quarter(from: 0) { b, c, d in (d ^ b & (c ^ d)) &+ 0x5A82_7999 }
+            quarter(from: 20) { b, c, d in (b ^ c ^ d) &+ 0x6ED9_EBA1 }
+            quarter(from: 40) { b, c, d in (b & c | (b | c) & d) &+ 0x8F1B_BCDC }
+            quarter(from: 60) { b, c, d in (b ^ c ^ d) &+ 0xCA62_C1D6 }
             for (index, word) in [a, b, c, d, e].enumerated() { state[index] &+= word }
-        }
-    }
-
-    /// The function of a round plus its constant.
-    private static func mix(_ b: UInt32, _ c: UInt32, _ d: UInt32, round: Int) -> UInt32 {
-        switch round / 20 {
-        case 0: (b & c | ~b & d) &+ 0x5A82_7999
-        case 1: (b ^ c ^ d) &+ 0x6ED9_EBA1
-        case 2: (b & c | (b | c) & d) &+ 0x8F1B_BCDC
-        default: (b ^ c ^ d) &+ 0xCA62_C1D6
         }
     }
 

@@ -28,7 +28,7 @@ private struct Generator: RandomNumberGenerator {
 
 @Suite struct `The kernels` {
     private var random = Generator(state: 1)
-    private let counts = Array(0...300) + [767, 768, 769, 1024, 5000]
+    private let counts = Array(0...300) + [511, 512, 513, 1024, 1535, 5000]
 
     @Test func `end with the portable ones`() { #expect(Kernels.available.last?.name == "portable") }
 

@@ -284,7 +284,7 @@ extension ReplyBuffer {
     func position(_ position: GeoPosition) {
         array(2)
         for number in [position.longitude, position.latitude] {
-            withLongDoubleText(LongDouble(number)) { text in
+            withLongDoubleText(ofDouble: number) { text in
                 guard version == 3 else { return bulk(text) }
                 append(",")
                 append(text)

@@ -100,19 +100,21 @@ public enum HyperLogLogCommands {
             try merged.add(entry)
         }
         let key = call.key(1)
-        let entry = call.lookUp(key)
-        var log = entry.map { entry in entry.string.withBytes { HyperLogLog($0) } } ?? HyperLogLog()
-        let limit = call.keyspace(of: key).limits.sparseHyperLogLogByteCount
-        do throws(HyperLogLog.Corrupted) {
-            if isDense {
-                log = log.bytes.withBytes { HyperLogLog(merged, after: $0) }
-            } else {
+        let former = call.lookUp(key)?.string
+        var log: HyperLogLog
+        if isDense {
+            let dense = { HyperLogLog(merged, after: $0) }
+            log = former?.withBytes(dense) ?? HyperLogLog().bytes.withBytes(dense)
+        } else {
+            log = former?.withBytes { HyperLogLog($0) } ?? HyperLogLog()
+            let limit = call.keyspace(of: key).limits.sparseHyperLogLogByteCount
+            do {
                 try merged.forEachRaised { (index, value) throws(HyperLogLog.Corrupted) in
                     _ = try log.raise(index, to: value, sparseLimit: limit)
                 }
+            } catch {
+                throw .corruptedHyperLogLog
             }
-        } catch {
-            throw .corruptedHyperLogLog
         }
         log.markOutOfDate()
         call.store(log, under: key)

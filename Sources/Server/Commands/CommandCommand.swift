@@ -167,8 +167,8 @@ enum CommandCommand {
     /// The commands that the arguments name, with nil for an unknown name. Without names: all commands, sorted by name.
     private static func requestedCommands(_ call: Call) -> [Command?] {
         let names = call.arguments.from(2).arrays.map { $0.text.lowercased() }
-        let all = call.executor.core.table.named.values.sorted { $0.name < $1.name }
-        return names.isEmpty ? all : names.map { call.executor.core.table.command(spelled: $0) }
+        guard !names.isEmpty else { return call.executor.core.table.named.values.sorted { $0.name < $1.name } }
+        return names.map { call.executor.core.table.command(spelled: $0) }
     }
 
     private static func lookedUp(_ call: Call) throws(CommandError) -> (Command, Arguments) {
@@ -188,8 +188,14 @@ enum CommandCommand {
 
     // MARK: Replies
 
+    private static let descriptions = CommandReplies()
+    private static let documentation = CommandReplies()
+
     private static func replyInfo(_ call: Call, _ command: Command) {
-        let reply = call.reply
+        descriptions.write(command, to: call.reply, by: writeInfo)
+    }
+
+    private static func writeInfo(_ reply: ReplyBuffer, _ command: Command) {
         reply.array(10)
         reply.bulk(command.name)
         reply.integer(command.arity.number)
@@ -204,7 +210,7 @@ enum CommandCommand {
         for specification in command.keys { replySpecification(reply, specification) }
         let subcommands = command.shownSubcommands
         if subcommands.isEmpty { reply.set(0) } else { reply.array(subcommands.count) }
-        for subcommand in subcommands { replyInfo(call, subcommand) }
+        for subcommand in subcommands { writeInfo(reply, subcommand) }
     }
 
     private static func replySet(_ reply: ReplyBuffer, _ names: [String]) {
@@ -257,7 +263,7 @@ enum CommandCommand {
         reply.map(commands.count)
         for command in commands {
             reply.bulk(command.name)
-            replyDocs(reply, command)
+            documentation.write(command, to: reply, by: replyDocs)
         }
     }
 
