@@ -9,6 +9,7 @@ import tool
 from certificates import Authority
 from nodes import SLOTS, join, wait_for_cluster
 from single_shard import CROSS_SLOT, SECRET, connect, form
+from test_autopilot import Fleet
 from wire import Error, command, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
@@ -241,3 +242,13 @@ def test_without_a_sentinel_name_replicas_redirect(start):
         )
         assert reader.pipeline([["READONLY"], ["MGET", "a", "b"]]) == ["OK", [b"1", b"2"]]
         assert reader.call("SENTINEL", "MASTERS").startswith("ERR unknown command")
+
+
+def test_it_is_not_shared_in_a_cluster_of_two_shards(start):
+    fleet = Fleet(start, 2, "--cluster-autopilot-replicas", 0, seed_count=1)
+    node = fleet.add(2)[0]
+    fleet.wait_for_shape(1, 1)
+
+    reply = node.call("CLUSTER", "EVERYWHERE", "CONFIG", "SET", "cluster-allow-cross-slot", "yes")
+
+    assert isinstance(reply, Error) and "the cluster has 2 shards" in str(reply)

@@ -185,7 +185,7 @@ def test_a_primary_without_a_majority_sends_its_clients_away(start):
             replica.pause()
 
         assert application.is_closed(20) and subscriber.is_closed()
-    assert primary.call("SET", "a", 1).startswith("READONLY")
+    assert primary.call("SET", "a", 1).startswith("READONLY") and primary.call("FLUSHALL").startswith("READONLY")
     assert not primary.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
     assert fields(primary.call("SENTINEL", "MASTER", "mymaster"))["flags"] == "s_down,master"
 

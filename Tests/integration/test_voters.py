@@ -84,6 +84,21 @@ def test_a_primary_without_a_majority_refuses_clients_until_an_administrator_ove
     assert primary.call("GET", "key") == b"value"
 
 
+def test_replicas_that_return_with_empty_disks_replace_their_former_votes(start):
+    fleet = trio(start)
+    [primary] = primaries(fleet.nodes)
+
+    for node in [node for node in fleet.nodes if node is not primary]:
+        node.kill()
+        fleet.nodes.remove(node)
+        fleet.seed_ports.append(node.port)
+        [successor] = fleet.add(1)
+        wait_for(lambda successor=successor: "with this node" in successor.log(), 30)
+        wait_for_voters(fleet.nodes, 3)
+
+    assert primary.call("SET", "key", "value") == "OK"
+
+
 def test_the_rule_changes_at_run_time_and_names_a_primary_that_lacks_it(start):
     fleet = trio(start)
     [primary] = primaries(fleet.nodes)

@@ -120,7 +120,8 @@ extension ClusterState {
 
     func place(of index: NodeIndex) -> ClusterLayout.Member {
         let node = nodes[index]
-        var place = ClusterLayout.Member(id: node.id, name: address(of: index), host: node.ip)
+        let name = node.flags.contains(.withoutAddress) ? "\(node.id)" : address(of: index)
+        var place = ClusterLayout.Member(id: node.id, name: name, host: node.ip)
         // A replica whose primary is unknown names itself, so that it is not taken for a primary.
         place.primary = node.isReplica ? nodes[node.replicaOf ?? index].id : nil
         (place.zone, place.slots) = (node.announcement.availabilityZone, node.slots)

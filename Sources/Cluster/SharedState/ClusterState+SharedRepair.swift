@@ -73,11 +73,8 @@ extension ClusterState {
 
     /// Returns the link on which a member accepts messages about shared entries; nil if there is none yet.
     mutating func prepareLink(to index: NodeIndex) -> LinkID? {
-        guard nodes[index].sharesState == true, let link = nodes[index].outbound else { return nil }
-        if links[link].hasAnswered { return isTrusted(link) ? link : nil }
-        // The link of a handshake needs one more PONG, and gossip can make PINGs unnecessary for a long time.
-        if nodes[index].pingSent == nil, links[link].isConnected { sendHeartbeat(.ping, on: link, withGossip: false) }
-        return nil
+        guard nodes[index].sharesState == true, let link = answeredLink(to: index) else { return nil }
+        return isTrusted(link) ? link : nil
     }
 
     mutating func send(_ message: SharedMessage, on link: LinkID) {

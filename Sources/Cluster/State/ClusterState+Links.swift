@@ -2,6 +2,15 @@
 // every other node whose address it knows, and accepts the links that other nodes open.
 
 extension ClusterState {
+    /// Returns the link on which a member accepts light messages. If there is none yet, asks for the PONG that it lacks.
+    mutating func answeredLink(to index: NodeIndex) -> LinkID? {
+        guard let link = nodes[index].outbound else { return nil }
+        if links[link].hasAnswered { return link }
+        // The link of a handshake needs one more PONG, and gossip can make PINGs unnecessary for a long time.
+        if nodes[index].pingSent == nil, links[link].isConnected { sendHeartbeat(.ping, on: link, withGossip: false) }
+        return nil
+    }
+
     /// Adds a connection that another node opened. Later events must contain the returned id.
     public mutating func acceptLink(peerIP: String, localIP: String, at now: Instant) -> LinkID {
         self.now = now

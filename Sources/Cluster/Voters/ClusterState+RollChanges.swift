@@ -33,7 +33,9 @@ extension ClusterState {
             let (node, isVoter) = (nodes[index], nodes.isVoter(index))
             // A dead node would only raise the majority.
             let mayJoin = node.flags.isDisjoint(with: [.failed, .suspected, .handshake])
-            return node.isVotingPrimary || (wantsToVote(index) ?? isVoter) && (isVoter || mayJoin)
+            // Another node has taken its address, usually its successor with an empty disk. It may join again later.
+            let stays = isVoter && !node.flags.contains(.withoutAddress)
+            return node.isVotingPrimary || (wantsToVote(index) ?? isVoter) && (stays || mayJoin)
         }
         return roll.neighbours(towards: goal.map { nodes[$0].id })
     }

@@ -30,9 +30,9 @@ extension ClusterState {
         guard configuration.allNodesVote || nodes.roll != VoterRoll() else { return }
         let awaited = advanceRoll()
         for index in nodes.indices where index != .myself && (!sharesRoll(with: index) || awaited.contains(index)) {
-            guard nodes[index].hasMajorityRules, let link = nodes[index].outbound, links[link].hasAnswered,
-                !nodes[index].isSuspected
-            else { continue }
+            guard nodes[index].hasMajorityRules, !nodes[index].isSuspected, let link = answeredLink(to: index) else {
+                continue
+            }
             send(RollMessage(roll: nodes.roll, isQuestion: true), on: link)
         }
         // With a contact from each future voter, the lease outlasts a change of the roll.
@@ -68,8 +68,9 @@ extension ClusterState {
 
     mutating func adopt(_ roll: VoterRoll) {
         if roll.voters != nodes.roll.voters {
-            let voters = roll.namesVoters ? "\(roll.voters.count) nodes" : "the primaries"
-            log(.notice, "The voters are \(voters) now" + (roll.voters.contains(myself.id) ? ", this one too" : ""))
+            let share = roll.voters.contains(myself.id) ? "with" : "without"
+            let news = "The number of voters is \(roll.voters.count) now, \(share) this node"
+            log(.notice, roll.namesVoters ? news : "The primaries are the voters now")
             // Former voters may have promised leases that this node does not know of.
             votesSince = now
             // New voters may have answered this node before they knew of its successor.

@@ -50,7 +50,7 @@ struct ConditionView {
         primaryAddress = isClusterEnabled ? nil : conditions.primaryAddress
         (loadingDelayEnd, keepsOldData) = (conditions.loadingDelayEnd, conditions.keepsOldData)
 
-        if writeRefusal != nil { obstacles.insert(.refusesWrites) }
+        if writeRefusal != nil || isUnfitPrimary { obstacles.insert(.refusesWrites) }
         if conditions.isReadOnly, !isBeingPromoted { obstacles.insert(.readOnly) }
         if conditions.isStale, !isBeingPromoted { obstacles.insert(.stale) }
         if primaryAddress != nil, origin.isClient { obstacles.insert(.redirects) }
@@ -62,6 +62,9 @@ struct ConditionView {
         if !monitors.isEmpty { obstacles.insert(.monitored) }
         if conditions.keysInTransit > 0 { obstacles.insert(.inTransit) }
     }
+
+    /// Whether this primary sends Sentinel's clients away. Routing alone would let writes without keys through.
+    private var isUnfitPrimary: Bool { slotMap.map { $0.isPrimary && $0.refusesAsReadOnly(.write) } ?? false }
 
     mutating func invalidate() { version = -1 }
 
@@ -150,7 +153,9 @@ struct ConditionView {
             let retries = writeRefusal == .tooFewReplicas && slotMap?.singleShard.sentinelName != nil
             return retries && !session.isReadOnly ? "READONLY Not enough good replicas to write." : writeRefusal.text
         }
-        if obstacles.contains(.readOnly), writes { return "READONLY You can't write against a read only replica." }
+        if writes, obstacles.contains(.readOnly) || isUnfitPrimary && !session.isReadOnly {
+            return "READONLY You can't write against a read only replica."
+        }
         let needsFreshData = obstacles.contains(.stale) && session.runs(command) { !$0.flags.contains(.stale) }
         return needsFreshData ? Self.staleText : nil
     }

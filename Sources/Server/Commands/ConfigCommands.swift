@@ -165,7 +165,8 @@ extension Node {
         apply(try result.get(), call.executor)
     }
 
-    private var crossSlotObstacle: String? {
+    func crossSlotObstacle(after old: Configuration) -> String? {
+        guard !old.singleShard.allowsCrossSlot else { return nil }
         guard (try? slotMigrations.requireNone()) != nil else { return "slots are moving to another shard" }
         return core.conditions.current.slotMap?.singleShard.obstacle
     }
@@ -177,9 +178,7 @@ extension Node {
         _ changed: [String],
         _ call: Call
     ) throws(ApplyError) {
-        try new.checkAutopilot()
-        try new.checkVoters()
-        try new.checkCrossSlot(obstacle: old.singleShard.allowsCrossSlot ? nil : crossSlotObstacle)
+        try new.checkClusterFeatures(crossSlotObstacle: crossSlotObstacle(after: old))
         for name in changed {
             switch name {
             case "appendonly":

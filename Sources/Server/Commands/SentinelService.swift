@@ -61,7 +61,7 @@ struct SentinelService {
         let count = "\(view.usableVoterCount) usable Sentinels."
         guard view.canFailOver else {
             return reply.error(
-                "NOQUORUM \(count) A failover needs \(view.quorum) voters besides the primary. See cluster-voters"
+                "NOQUORUM \(count) A failover needs \(view.quorum) of the voters besides the primary. See cluster-voters"
             )
         }
         reply.simple("OK \(count) Quorum and failover authorization can be reached")

@@ -34,9 +34,7 @@ extension Configuration {
         if isClusterEnabled { adopt(try SharedStateFile(self).load()) }
         do throws(ApplyError) {
             try readClusterSecretFile()
-            try checkAutopilot()
-            try checkVoters()
-            try checkCrossSlot()
+            try checkClusterFeatures()
         } catch {
             throw Refusal("\(error.directive): \(error.reason)")
         }

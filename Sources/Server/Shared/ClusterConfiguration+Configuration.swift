@@ -56,21 +56,3 @@ extension ClusterConfiguration {
             }
     }
 }
-
-extension Configuration {
-    /// Whether only nodes with the secret or with a trusted certificate can use the bus.
-    var isBusAuthenticated: Bool { tls.encryptsCluster || !clusterSecret.isEmpty || !clusterSecretFile.isEmpty }
-
-    /// Throws if the autopilot is on, and other settings rule it out.
-    func checkAutopilot() throws(ApplyError) {
-        let reason: String? =
-            if !autopilot.isOn { nil } else if !isClusterEnabled {
-                "it needs cluster-enabled yes"
-            } else if !isBusAuthenticated {
-                "it needs cluster-secret or tls-cluster, because it obeys messages of other nodes"
-            } else if autopilot.replicaCount < replicaWriteQuorum {
-                "cluster-autopilot-replicas must be at least replica-write-quorum"
-            } else { nil }
-        if let reason { throw ApplyError(directive: "cluster-autopilot", reason: reason) }
-    }
-}

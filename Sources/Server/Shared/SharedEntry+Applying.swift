@@ -60,10 +60,10 @@ extension Array<SharedEntry> {
 
 extension Configuration {
     /// Changes directives with the checks of CONFIG SET that need no running node.
-    mutating func changeWithoutNode(_ pairs: [SharedEntry].Pairs) throws(ChangeError) {
+    mutating func changeWithoutNode(_ pairs: [SharedEntry].Pairs, crossSlotObstacle: String? = nil) throws(ChangeError)
+    {
         try change(pairs, allowsProtected: false) { (_, new, _) throws(ApplyError) in
-            try new.checkAutopilot()
-            try new.checkVoters()
+            try new.checkClusterFeatures(crossSlotObstacle: crossSlotObstacle)
         }
     }
 

@@ -64,7 +64,7 @@ enum SharedChange: Sendable {
         }
         switch self {
         case .settings(let pairs):
-            do throws(ChangeError) { return try Self.values(of: pairs, node.configuration.current) } catch {
+            do throws(ChangeError) { return try Self.values(of: pairs, on: node) } catch {
                 throw Invalid(error.text.text)
             }
         case .user(let name, let rules):
@@ -95,7 +95,7 @@ enum SharedChange: Sendable {
     /// Returns the values as CONFIG GET shows them, because a given value may change only a part of a setting.
     private static func values(
         of pairs: [SharedEntry].Pairs,
-        _ present: Configuration
+        on node: Node
     ) throws(ChangeError) -> [SharedKey: [UInt8]?] {
         var names: [String] = []
         for (name, _) in pairs {
@@ -103,8 +103,8 @@ enum SharedChange: Sendable {
             if let reason = directive.obstacleToSharing { throw .refused(name: name, reason: reason) }
             names.append(directive.name)
         }
-        var changed = present
-        try changed.changeWithoutNode(pairs)
+        var changed = node.configuration.current
+        try changed.changeWithoutNode(pairs, crossSlotObstacle: node.crossSlotObstacle(after: changed))
         return Dictionary(names.map { (SharedKey(.setting, Array($0.utf8)), changed.value(of: $0)) }) { first, _ in
             first
         }

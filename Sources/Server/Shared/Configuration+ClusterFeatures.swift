@@ -1,0 +1,42 @@
+// Checks the directives that need a cluster with an authenticated bus.
+
+internal import ApusConfiguration
+
+extension Configuration {
+    /// Whether only nodes with the secret or with a trusted certificate can use the bus.
+    var isBusAuthenticated: Bool { tls.encryptsCluster || !clusterSecret.isEmpty || !clusterSecretFile.isEmpty }
+
+    /// Throws if the autopilot, `cluster-voters all` or `cluster-allow-cross-slot` is on, and something rules it out.
+    ///
+    /// - Parameter crossSlotObstacle: the reason why the present cluster rules `cluster-allow-cross-slot` out, if any.
+    func checkClusterFeatures(crossSlotObstacle: String? = nil) throws(ApplyError) {
+        if autopilot.isOn {
+            let lacksReplicas = autopilot.replicaCount < replicaWriteQuorum
+            try require(
+                "cluster-autopilot",
+                because: "it obeys messages of other nodes",
+                obstacle: lacksReplicas ? "cluster-autopilot-replicas must be at least replica-write-quorum" : nil
+            )
+        }
+        if clusterVoters == .all {
+            try require("cluster-voters", because: "the nodes agree on the voters over the bus")
+        }
+        if singleShard.allowsCrossSlot {
+            try require(
+                "cluster-allow-cross-slot",
+                because: "other nodes decide where its clients go",
+                obstacle: crossSlotObstacle
+            )
+        }
+    }
+
+    private func require(_ directive: String, because purpose: String, obstacle: String? = nil) throws(ApplyError) {
+        let reason: String? =
+            if !isClusterEnabled {
+                "it needs cluster-enabled yes"
+            } else if !isBusAuthenticated {
+                "it needs cluster-secret or tls-cluster, because \(purpose)"
+            } else { obstacle }
+        if let reason { throw ApplyError(directive: directive, reason: reason) }
+    }
+}
