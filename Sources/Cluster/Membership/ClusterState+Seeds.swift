@@ -15,6 +15,7 @@ extension ClusterState {
         }
         guard !awaitsFormation else {
             if tickCount % 5 == 1 { askSeeds() }
+            if tickCount % 20 == 19 { meetNodesThatLackThisOne() }
             return
         }
         guard !reachesAnyMember else { return seedRetries = SeedRetries() }
@@ -28,6 +29,16 @@ extension ClusterState {
         )
         askSeeds()
         seedRetries.scheduleNext(at: now, using: &random)
+    }
+
+    /// A node that has crashed in its first handshakes can know nodes that never added it. They answer it as a stranger.
+    private mutating func meetNodesThatLackThisOne() {
+        for index in nodes.indices where !nodes[index].isInHandshake && nodes[index].inbound == nil {
+            guard let link = nodes[index].outbound, links[link].answeredPing != nil, !links[link].hasAnswered else {
+                continue
+            }
+            sendHeartbeat(.meet, on: link, mark: .isAutomatic)
+        }
     }
 
     private mutating func askSeeds() {
