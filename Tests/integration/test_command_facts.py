@@ -156,6 +156,7 @@ PROSE = {b"summary", b"complexity", b"notes"}
 OWN_ARGUMENTS = {
     "cluster|forget": {b"everywhere"}, "cluster|meet": {b"force"},
     "xadd": {b"references", b"idempotency"}, "xtrim": {b"references"}, "xreadgroup": {b"min-idle-time"},
+    "bitop": {b"diff", b"diff1", b"andor", b"one"},
     "set": {b"ifne-value", b"ifdeq-digest", b"ifdne-digest"},
     **{name: {b"count"} for name in ("zunion", "zinter", "zunionstore", "zinterstore")},
 }

@@ -1,4 +1,4 @@
-"""Bitmaps and HyperLogLogs give the results of Redis with each set of vector kernels."""
+"""Bitmaps and HyperLogLogs give the results of Redis 8 with each set of vector kernels."""
 
 import random
 
@@ -10,7 +10,7 @@ pytestmark = pytest.mark.apus_only
 @pytest.fixture(params=["portable", "fastest"])
 def pair(request, start, workers, monkeypatch):
     monkeypatch.setenv("APUS_KERNELS", request.param)
-    return start("apus", workers=workers), start("redis")
+    return start("apus", workers=workers), start("redis8")
 
 
 def both(pair, *words):
@@ -24,10 +24,11 @@ def test_bit_operations_across_parts_and_onto_their_own_sources(pair):
     for _ in range(150):
         length = dice.choice([0, 1, 31, 8191, 8192, 8193, 20_000, 40_001])
         both(pair, "SET", dice.choice(keys[:3]), dice.choice([dice.randbytes(length), 12345]), "EX", 1000)
-        operation, target = dice.choice(["AND", "OR", "XOR", "NOT"]), dice.choice(keys[:3])
+        operation = dice.choice(["AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE"])
+        target = dice.choice(keys[:3])
         both(pair, "BITOP", operation, target, *dice.choices(keys, k=1 if operation == "NOT" else dice.randint(1, 4)))
-        for command in ("GET", "TTL"):
-            both(pair, command, target)
+        both(pair, "GET", target)
+        both(pair, "PERSIST", target)
         first, last = sorted(dice.randrange(8 * length + 9) for _ in range(2))
         both(pair, "BITCOUNT", target, first, last, "BIT")
 

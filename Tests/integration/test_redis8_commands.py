@@ -62,6 +62,7 @@ COMMANDS = [
     lambda g: ["SET", g.key(), "abc", *g.some("GET", "NX", "XX", lifetime(g)), *condition(g)],
     lambda g: ["DELEX", g.key(), *g.one_of((), condition(g), ("IFEQ", "abc"), ("bogus", 1))],
     lambda g: ["DIGEST", g.key()],
+    lambda g: ["BITOP", g.one_of("DIFF", "DIFF1", "ANDOR", "one"), g.key(), g.key(), *g.some(g.key(), g.key())],
     lambda g: ["GET", g.key()],
     lambda g: ["PERSIST", g.key()],
     lambda g: ["DEL", g.key()],

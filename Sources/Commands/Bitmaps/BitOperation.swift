@@ -11,6 +11,17 @@ enum BitOperation {
 
     var isFromRedis8: Bool { ![.and, .or, .xor, .not].contains(self) }
 
+    /// The error if the operation does not take this number of sources.
+    func refusal(ofSourceCount count: Int) -> StaticString? {
+        switch self {
+        case .not where count != 1: "ERR BITOP NOT must be called with a single source key."
+        case .onlyFirst where count < 2: "ERR BITOP DIFF must be called with at least two source keys."
+        case .onlyOthers where count < 2: "ERR BITOP DIFF1 must be called with at least two source keys."
+        case .firstAndOther where count < 2: "ERR BITOP ANDOR must be called with at least two source keys."
+        default: nil
+        }
+    }
+
     init?(named word: Bytes) {
         if word.isWord("AND") {
             self = .and

@@ -110,13 +110,10 @@ public enum BitmapCommands {
         group: .bitmap,
         since: "2.6.0",
         complexity: "O(N) where N is the length of the longest string",
-        syntax: "operation(AND | OR | XOR | NOT) <destkey:key> <key:key>..."
+        syntax: "operation(AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE) <destkey:key> <key:key>..."
     ) { call throws(CommandError) in
-        guard let operation = BitOperation(named: call.arguments[1]), !operation.isFromRedis8 || call.host.isReplaying
-        else { throw .syntax }
-        guard operation != .not || call.arguments.count == 4 else {
-            throw .text("ERR BITOP NOT must be called with a single source key.")
-        }
+        guard let operation = BitOperation(named: call.arguments[1]) else { throw .syntax }
+        if let refusal = operation.refusal(ofSourceCount: call.arguments.count - 3) { throw .text(refusal) }
         let target = call.key(2)
         var (byteCount, visitedCount, isSource) = (0, 0, false)
         for index in 3..<call.arguments.count {
@@ -130,7 +127,9 @@ public enum BitmapCommands {
 
         let keyspace = call.keyspace(of: target)
         guard byteCount > 0 else {
-            if keyspace.remove(target, in: call.database) { call.didChange(target, .deleted) }
+            guard keyspace.remove(target, in: call.database) else { return call.reply.integer(0) }
+            call.didChange(target, .deleted)
+            if operation.isFromRedis8 { call.propagate("DEL", target) }
             return call.reply.integer(0)
         }
         // A source is changed in place. So is another string of the right length, which saves an allocation.
@@ -140,8 +139,11 @@ public enum BitmapCommands {
         } else if previous != nil {
             keyspace.remove(target, in: call.database)
         }
-        combine(call, operation, into: keyspace.edit(target, in: call.database, growingTo: byteCount))
+        let result = keyspace.edit(target, in: call.database, growingTo: byteCount)
+        combine(call, operation, into: result)
         call.didChange(target, .string("set"), isNew: previous == nil)
+        // Valkey and Redis before 8.2 lack these operations, so replicas get the result.
+        if operation.isFromRedis8 { call.propagate("SET", target, result.bytes) }
         call.reply.integer(byteCount)
     }
 
