@@ -107,7 +107,8 @@ PFADD @log *ten | PFADD k *ten; DEL k | PFCOUNT @log | PFCOUNT @log @log2 @log3 
 COPY @log k REPLACE; PFADD k *ten *new; PFCOUNT k
 EXISTS @text | TYPE @text | EXPIRE @text 1000; PERSIST @text | TTL @text | RENAME @text k; RENAME k @text
 TOUCH @text | OBJECT ENCODING @hash | MEMORY USAGE @hash | KEYS missing* #@keys | KEYS * #@keys
-SCAN 0 COUNT 100 #@keys | RANDOMKEY #@keys | DBSIZE #@keys | COPY @text k REPLACE | COPY @list k REPLACE | COPY @hash k REPLACE
+SCAN 0 COUNT 100 #@keys | RANDOMKEY #@keys | DBSIZE #@keys
+COPY @text k REPLACE | COPY @list k REPLACE | COPY @hash k REPLACE
 COPY @set k REPLACE | COPY @zset k REPLACE | COPY @stream k REPLACE
 DUMP @text | DUMP @bits | DUMP @list | DUMP @set | DUMP @hash | DUMP @zset | DUMP @stream
 RESTORE k 0 <text REPLACE | RESTORE k 0 <list REPLACE | RESTORE k 0 <set REPLACE | RESTORE k 0 <hash REPLACE

@@ -35,13 +35,13 @@ class Stream:
     """A connection that returns replies as bytes."""
 
     def __init__(self, node, version):
-        self.wire = node.wire(timeout=60)
+        self.node, self.wire = node, node.wire(timeout=60)
         self.file = self.wire.socket.makefile("rb")
         if version == 3:
             self.exchange([["HELLO", "3"]])
 
     def exchange(self, commands):
-        """Pipelines the commands, and returns the replies. After a command in `WAITING`, waits for its reply before
+        """Pipelines the commands, and returns the replies. After a command that may block, waits for its reply before
         sending more.
 
         This avoids a bug: Valkey 9.1.0 never runs a command that has only partly arrived when its client is unblocked.
@@ -49,9 +49,12 @@ class Stream:
         replies, unanswered = [], []
         for number, words in enumerate(commands, 1):
             unanswered.append(command(*words))
-            if may_wait(words) or number == len(commands):
+            if may_wait(words) or any(str(word).upper() == "BLOCK" for word in words) or number == len(commands):
                 self.wire.send(b"".join(unanswered))
-                replies += [self.reply() for _ in unanswered]
+                try:
+                    replies.extend(self.reply() for _ in unanswered)
+                except TimeoutError:
+                    raise AssertionError(f"{self.node} does not answer {commands[len(replies)]!r}, seed {SEED}") from None
                 unanswered = []
         return replies
 

@@ -236,7 +236,8 @@ class TestTools:
     #: rare fields of CLUSTER INFO, which the exporter passes on without knowing them.
     OMITTED = re.compile(
         r"redis_(exporter_|target_|last_|db_keys_cached|slowlog_last_id|config_io_threads"
-        r"|cluster_(forget|handover|heartbeat|id$|meet|news|secret|stats_(bytes_\w+_|messages|module|pubsub)|topology|voting))"
+        r"|cluster_(forget|handover|heartbeat|id$|meet|news|secret|stats_(bytes_\w+_|messages|module|pubsub)|topology"
+        r"|voters|voting))"
     )
 
     def test_promtool_accepts_the_text(self, node, shard):
