@@ -5,8 +5,8 @@ import ApusSimulator
 import Testing
 
 @Suite struct `Simulated clusters with an autopilot` {
-    /// With the seed 4438, a node crashes in its first handshakes.
-    @Test(arguments: [0, 1, 4438])
+    /// With the seed 4438, a node crashes in its first handshakes. With 13176, a packet of a new replica is late.
+    @Test(arguments: [0, 1, 4438, 13176])
     func `reach their goal`(seed: UInt64) {
         var run = AutopilotRun(seed: seed, size: .small)
         #expect(run.run()?.finding == nil)

@@ -177,6 +177,8 @@ extension ClusterState {
     /// The shard must be the one in the same heartbeat. That may be older than a packet in which the sender has joined
     /// this shard as a replica.
     mutating func followIfReplacedWithoutSlots(by sender: NodeIndex, from header: BusHeader) {
+        // While a cluster forms, a replica can join this shard before this node has taken the slots that it has promised.
+        guard autopilot.record.promise == nil else { return }
         guard nodes[sender].isPrimary, header.slots.isEmpty, myself.isPrimary, myself.slots.isEmpty,
             nodes[sender].shard == myself.shard,
             myself.configEpoch < header.configEpoch
