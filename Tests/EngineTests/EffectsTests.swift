@@ -31,6 +31,8 @@ private let conversations: [[String]] = [
         "MSETEX 1 z 5 NX",
     ],
     ["SETBIT a 7 1", "SETBIT b 9 1", "BITOP OR c a b", "BITFIELD a INCRBY u4 2 3 OVERFLOW FAIL SET u4 0 99 GET u8 0"],
+    ["SET a ab", "SET b c", "BITOP DIFF c a b", "BITOP ONE a a b", "BITOP ANDOR c none none"],
+    ["SET a x", "SET a y IFNE z", "DELEX a IFEQ y", "INCREX n EX 10", "INCREX n BYFLOAT 0.5", "INCREX n PERSIST"],
     ["PFADD a x y z", "PFADD b q", "PFCOUNT a", "PFMERGE c a b", "PFDEBUG TODENSE a", "PFCOUNT a b"],
     // Lists
     [
@@ -46,6 +48,10 @@ private let conversations: [[String]] = [
     [
         "2:BLPOP a 0", "RPUSH a 1", "2:BLMOVE a b RIGHT LEFT 0", "RPUSH a 1 2 3", "2:BLMPOP 0 1 c RIGHT COUNT 2",
         "RPUSH c 1 2 3",
+    ],
+    [
+        "RPUSH a 1 2 3 4 5", "LMOVEM a b LEFT RIGHT COUNT 2 BULK", "BLMOVEM a b RIGHT LEFT 0 COUNT 2 OBO",
+        "LMOVEM b b LEFT RIGHT COUNT 3 OBO",
     ],
     // Sets
     [
