@@ -66,7 +66,7 @@ def connection_nanoseconds(node: Any, count: int) -> float:
 def measure(case: Case, nodes: dict[str, Any], rounds: int) -> dict[str, float]:
     """Returns the microseconds of each server: the median of rounds that alternate between them."""
     sent = {name: requests(case, node) for name, node in nodes.items()}
-    slowest = max(nanoseconds(nodes[name], request, 2, 2) for name, request in sent.items())
+    slowest = max(min(nanoseconds(nodes[name], request, 2, 2) for _ in range(3)) for name, request in sent.items())
     # Commands that take long are sent one by one, as their users do.
     pipeline = PIPELINE if slowest < 150e3 else 1
     slowest = max(nanoseconds(nodes[name], request, pipeline, pipeline) for name, request in sent.items())

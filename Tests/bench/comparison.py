@@ -135,14 +135,9 @@ def user_seconds(node):
 
 
 def cpu_nanoseconds(node):
-    """Returns the CPU time of the server's threads in nanoseconds. Without `schedstat`, the resolution is 10 ms."""
-    total = 0
-    for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
-        try:
-            total += int((task / "schedstat").read_text().split()[0])
-        except FileNotFoundError:
-            pass  # The thread has ended, or the kernel does not provide these values.
-    return total or int(node.cpu_seconds() * 1e9)
+    """Returns the CPU time of the server in nanoseconds, including that of threads that have ended."""
+    # Linux numbers the CPU clock of a process in this way (clock_getcpuclockid).
+    return time.clock_gettime_ns(~node.process.pid << 3 | 2)
 
 
 class Report:
