@@ -141,10 +141,23 @@ def test_a_node_is_met_given_slots_and_removed(start, browser):
     assert slot_count(newcomer) in (5461, 5462)
 
     browser.click("dialog button", "Close")
+    browser.wait_for(f"tr[data-key='{newcomer.id}']", "16383")  # The rows have their new order.
     browser.click(f"[aria-label='Remove {name(newcomer)}']")
     apply(browser, "forget")
     assert [slot_count(node) for node in (*nodes, newcomer)] == [8192, 8192, 0]
     wait_for_value(2, lambda: len(browser.texts(".map .node")))
+
+
+def test_a_button_keeps_its_node_when_the_rows_change_their_order(start, browser):
+    first, second = nodes = cluster(start, 2)
+    open_map(browser, nodes)
+    browser.wait_for("tbody tr:first-child", name(first))
+    browser.evaluate("window.kept = document.querySelector(arguments[0])", f"[aria-label='Remove {name(first)}']")
+
+    first.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 9, "NODE", second.id)
+    browser.wait_for("tbody tr:first-child", name(second))
+
+    assert browser.evaluate("return [kept.isConnected, kept.ariaLabel]") == [True, f"Remove {name(first)}"]
 
 
 def test_a_replica_is_added_and_promoted_only_with_consent(start, browser):

@@ -25,7 +25,7 @@ export function svg(tag, attributes = {}, ...children) {
 
 /**
  * Gives `parent` these children. Elements of the same tag and `data-key` are changed in place, so that they keep the
- * focus, the selection and their running transitions.
+ * focus, the selection and their running transitions. An element with a `data-key` moves with its key.
  * @param {Element} parent
  * @param {Child[]} children
  */
@@ -33,8 +33,12 @@ export function update(parent, ...children) {
   const wanted = nodes(children);
   const keys = new Set(wanted.map(keyOf));
   for (const old of [...parent.childNodes]) if (keyOf(old) && !keys.has(keyOf(old))) old.remove();
+  const keyed = new Map([...parent.childNodes].filter(keyOf).map((old) => [keyOf(old), old]));
   wanted.forEach((node, index) => {
-    const old = parent.childNodes[index];
+    const [present, same] = [parent.childNodes[index], keyed.get(keyOf(node))];
+    keyed.delete(keyOf(node));
+    if (same && same !== present) parent.insertBefore(same, present ?? null);
+    const old = same ?? present;
     if (old?.nodeName !== node.nodeName || keyOf(old) !== keyOf(node)) parent.insertBefore(node, old ?? null);
     else if (old instanceof Element) adopt(/** @type {HTMLElement} */ (old), /** @type {HTMLElement} */ (node));
     else if (old.nodeValue !== node.nodeValue) old.nodeValue = node.nodeValue;

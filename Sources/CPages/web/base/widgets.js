@@ -84,18 +84,19 @@ export function segments(labels, choose) {
  * A heading that begins with `#` stands above numbers.
  * @param {string[]} headings
  * @param {Child[][]} rows
+ * @param {string[]} keys identify the rows, so that a button keeps its subject when the order changes.
  */
-export function table(headings, rows) {
+export function table(headings, rows, keys = []) {
   const align = headings.map((heading) => ({ class: heading.startsWith("#") && "number" }));
   const head = html(
     "tr",
     {},
     headings.map((heading, index) => html("th", align[index], heading.replace("#", ""))),
   );
-  const body = rows.map((row) =>
+  const body = rows.map((row, rank) =>
     html(
       "tr",
-      {},
+      { "data-key": keys[rank] },
       row.map((cell, index) => html("td", align[index], cell)),
     ),
   );

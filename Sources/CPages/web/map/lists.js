@@ -69,43 +69,41 @@ export function timeline(journal) {
  * @param {string} filter
  */
 export function nodeTable(cluster, filter) {
-  const rows = cluster.shards.flatMap((shard) =>
-    shard.nodes
-      .filter((node) =>
-        [node.address, node.hostname, node.id, node.zone, node.role, node.condition]
-          .join(" ")
-          .toLowerCase()
-          .includes(filter),
-      )
-      .map((node) => {
-        const ranges =
-          node === shard.nodes[0]
-            ? shard.slots.map(([first, last]) => (first === last ? first : `${first}–${last}`))
-            : [];
-        const figures = [
-          count(node.keys),
-          bytes(node.memoryBytes),
-          count(node.commandsPerSecond),
-          node.lagBytes !== undefined && bytes(node.lagBytes),
-        ];
-        return [
-          html(
-            "a",
-            { class: `member ${node.role}`, href: `#/node/${node.id}`, style: `--shard: ${shard.color}` },
-            node.address,
-          ),
-          node.role,
-          badge(node.condition, node.tone),
-          node.zone,
-          shortened(ranges.join(", "), 40),
-          ...figures.map((figure) => node.health !== "down" && figure),
-          nodeActions(node, "quiet"),
-        ];
-      }),
-  );
-  if (rows.length === 0) return empty("No node matches.");
+  const shown = cluster.shards
+    .flatMap((shard) => shard.nodes.map((node) => ({ shard, node })))
+    .filter(({ node }) =>
+      [node.address, node.hostname, node.id, node.zone, node.role, node.condition]
+        .join(" ")
+        .toLowerCase()
+        .includes(filter),
+    );
+  if (shown.length === 0) return empty("No node matches.");
+  const rows = shown.map(({ shard, node }) => {
+    const ranges =
+      node === shard.nodes[0] ? shard.slots.map(([first, last]) => (first === last ? first : `${first}–${last}`)) : [];
+    const figures = [
+      count(node.keys),
+      bytes(node.memoryBytes),
+      count(node.commandsPerSecond),
+      node.lagBytes !== undefined && bytes(node.lagBytes),
+    ];
+    return [
+      html(
+        "a",
+        { class: `member ${node.role}`, href: `#/node/${node.id}`, style: `--shard: ${shard.color}` },
+        node.address,
+      ),
+      node.role,
+      badge(node.condition, node.tone),
+      node.zone,
+      shortened(ranges.join(", "), 40),
+      ...figures.map((figure) => node.health !== "down" && figure),
+      nodeActions(node, "quiet"),
+    ];
+  });
   return table(
     ["Node", "Role", "Health", "Zone", "Slots", "#Keys", "#Memory", "#Commands/s", "#Lag", "#Actions"],
     rows,
+    shown.map(({ node }) => node.id),
   );
 }
