@@ -5,8 +5,9 @@ import ApusSimulator
 import Testing
 
 @Suite struct `Simulated clusters with an autopilot` {
-    /// With the seed 4438, a node crashes in its first handshakes. With 13176, a packet of a new replica is late.
-    @Test(arguments: [0, 1, 4438, 13176])
+    /// With the seed 4438, a node crashes in its first handshakes. With 13176, a packet of a new replica is late. With
+    /// 16161, a group with an older cluster id joins while the cluster does not know one of its nodes.
+    @Test(arguments: [0, 1, 4438, 13176, 16161])
     func `reach their goal`(seed: UInt64) {
         var run = AutopilotRun(seed: seed, size: .small)
         #expect(run.run()?.finding == nil)

@@ -68,6 +68,9 @@ extension ClusterState {
         autopilot.proposal = nil
         announce("Form the cluster.", because: "\(workingMembers.count) nodes have met.")
         changeRecord { $0.formation = name }
+        // Groups of new nodes may have older ids. If the cluster took one of them later, a node that it does not know
+        // yet would keep the present id, and count as another cluster with the same slots.
+        join(identity.cluster?.backdated)
         for index in workingMembers where index != .myself { send(.verdict(name: name, isFormed: true), to: index) }
         takePart()
     }

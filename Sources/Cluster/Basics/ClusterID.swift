@@ -25,6 +25,9 @@ public struct ClusterID: Hashable, Comparable, Sendable {
         self.init(high: high, low: low)
     }
 
+    /// The same id without its time, so that it stays when its cluster is joined with any that has a time.
+    var backdated: ClusterID? { ClusterID(high: high & 0xFFFF, low: low) }
+
     public static func < (left: ClusterID, right: ClusterID) -> Bool { (left.high, left.low) < (right.high, right.low) }
 }
 

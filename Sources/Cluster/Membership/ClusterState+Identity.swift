@@ -44,8 +44,10 @@ extension ClusterState {
         if mark.addressee == myself.id.prefix {
             join(mark.cluster)
             nodes[index].handshakeRetry = nil
-        } else if mark.cluster != identity.cluster, links[id].node != index || !links[id].isFromMember {
-            return nil
+        } else if mark.cluster != identity.cluster {
+            // A reset closes all links. So on this link, another id means that two clusters were joined.
+            guard links[id].node == index, links[id].isFromMember else { return nil }
+            join(mark.cluster)
         }
         links[id].isFromMember = true
         return index
