@@ -166,6 +166,18 @@ def test_killed_commands_lose_no_key_and_finish_when_they_run_again(start, kinds
     assert [len(node.nodes()) for node in nodes] == [2, 2, 1] and tool.strings(nodes) == values
 
 
+@pytest.mark.parametrize("kind", ["apus", "redis"])
+def test_a_removal_goes_on_after_it_has_reset_its_node(start, kind):
+    nodes, leaving = form(start, 2), start(kind, cluster=True)
+    run("add", leaving, "--node", nodes[0], "--yes")
+    run("move", "0-16383", "--to", nodes[0], "--yes")
+    wait_for(lambda: leaving.call("CLUSTER", "RESET", "SOFT") == "OK")
+
+    run("remove", leaving, "--node", nodes[0], "--yes")
+
+    assert [len(node.nodes()) for node in (*nodes, leaving)] == [2, 2, 1]
+
+
 def test_rebalancing_by_memory_moves_the_large_slots(start):
     nodes = form(start, 2)
     with nodes[0].wire() as wire:

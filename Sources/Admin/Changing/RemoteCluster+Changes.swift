@@ -55,6 +55,7 @@ extension RemoteCluster {
     package func removing(_ names: [String], wholeShards: Bool) throws -> Change {
         var draft = try Draft(steady: self)
         let survey = draft.survey
+        let names = try names.map { try idOfResetMember($0, survey) ?? $0 }
         let absent = try names.filter { try hasLeft($0, survey) }
         var leaving = try names.filter { !absent.contains($0) }.map(survey.member(named:))
         if wholeShards {
@@ -169,6 +170,14 @@ extension RemoteCluster {
         throw AdminError(
             "\(node.address) has keys or slots. Only an empty node can join; `apus cluster import` copies keys."
         )
+    }
+
+    /// The id of the node at this address, if a removal has reset it, and the members still list it without the address.
+    private func idOfResetMember(_ name: String, _ survey: Survey) throws -> String? {
+        guard try survey.node(named: name) == nil, let node = NodeAddress(name).flatMap({ try? ask($0) }) else {
+            return nil
+        }
+        return survey[node.id] != nil && node.view.count == 1 ? node.id.description : nil
     }
 
     /// Whether the name is what a removal leaves: an unknown id, or a node that is alone and empty.

@@ -96,20 +96,20 @@ struct StepRunner {
             )
         }
         // A second run must find the node in the cluster and the cluster through the entry, so the order differs.
-        let isEntry = node.address == cluster.entry
-        if node.isUp, !isEntry { try reset(node) }
+        // The node keeps its id until it is forgotten. The members drop its address, so only the id still names it.
+        if node.isUp, node.address != cluster.entry { try reset(node, "SOFT") }
         for other in survey.witnesses where other.id != id {
             // Only Apus has this form, which also reaches the members that are down when they return.
             _ = try cluster.connection(to: other).attempt("CLUSTER", "FORGET", id, "EVERYWHERE")
             try insist(on: ["CLUSTER", "FORGET", id], at: other) { $0.hasPrefix("ERR Unknown node") }
         }
-        if node.isUp, isEntry { try reset(node) }
+        if node.isUp { try reset(node, "HARD") }
     }
 
-    private func reset(_ node: Survey.Node) throws {
+    private func reset(_ node: Survey.Node, _ kind: String) throws {
         // With seeds, the node would join again at once. Only Apus has the setting.
         _ = try cluster.connection(to: node).attempt("CONFIG", "SET", "cluster-seeds", "")
-        try insist(on: ["CLUSTER", "RESET", "HARD"], at: node)
+        try insist(on: ["CLUSTER", "RESET", kind], at: node)
         cluster.noteReset(of: node.id)
     }
 
