@@ -81,7 +81,7 @@ let package = Package(
         cFloor("CHTTP"),
         cFloor("CKernels"),
         .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web", "tsconfig.json"]),
-        floor("Protocol", on: ["CSystem"]),
+        floor("Protocol", on: ["CSystem", "CKernels"]),
         floor("Kernels", on: ["Protocol", "CKernels"]),
         floor("Keyspace", on: ["Protocol", "CSystem"]),
         floor("Cluster", on: ["Protocol"], settings: fastInTests),

@@ -129,9 +129,53 @@ static void KERNEL(count_registers)(const void *registers, ptrdiff_t *histogram)
     }
 }
 
+static int32_t KERNEL(dot_int8)(const void *first_start, const void *second_start, size_t count) {
+    const int8_t *first = first_start, *second = second_start;
+    int32_t total = 0;
+    size_t offset = 0;
+#ifdef HAS_AVX2
+    // The instruction multiplies unsigned by signed bytes, so the sign of one moves to the other.
+    __m256i sums = _mm256_setzero_si256();
+    for (; count - offset >= 32; offset += 32) {
+        __m256i one = (__m256i)LOAD(first + offset), other = (__m256i)LOAD(second + offset);
+        __m256i pairs = _mm256_maddubs_epi16(_mm256_abs_epi8(one), _mm256_sign_epi8(other, one));
+        sums = _mm256_add_epi32(sums, _mm256_madd_epi16(pairs, _mm256_set1_epi16(1)));
+    }
+    total = (int32_t)__builtin_reduce_add((words8)sums);
+#endif
+    for (; offset < count; offset++) total += first[offset] * second[offset];
+    return total;
+}
+
+// All instruction sets add in the same order and round each product, so a replica gets the same bits.
+static float KERNEL(dot_float)(const void *first_start, const void *second_start, size_t count) {
+#pragma STDC FP_CONTRACT OFF
+    const float1 *first = first_start, *second = second_start;
+    floats8 sums[4] = {{0}, {0}, {0}, {0}};
+    size_t index = 0;
+    for (; count - index >= 32; index += 32) {
+        for (int part = 0; part < 4; part++) {
+            sums[part] += (floats8)LOAD(first + index + 8 * part) * (floats8)LOAD(second + index + 8 * part);
+        }
+    }
+    for (; count - index >= 8; index += 8) sums[0] += (floats8)LOAD(first + index) * (floats8)LOAD(second + index);
+    floats8 sum = (sums[0] + sums[1]) + (sums[2] + sums[3]);
+    float total = ((sum[0] + sum[4]) + (sum[2] + sum[6])) + ((sum[1] + sum[5]) + (sum[3] + sum[7]));
+    for (; index < count; index++) total += first[index] * second[index];
+    return total;
+}
+
+static size_t KERNEL(count_differing)(const void *first, const void *second, size_t word_count) {
+    size_t total = 0;
+    for (size_t index = 0; index < word_count; index++) {
+        total += (size_t)__builtin_popcountll(((const long1 *)first)[index] ^ ((const long1 *)second)[index]);
+    }
+    return total;
+}
+
 static const apus_kernels KERNEL(kernels) = {
-    KERNELS_NAME,           KERNEL(count_ones),      KERNEL(first_other), KERNEL(combine), KERNEL(merge_registers),
-    KERNEL(pack_registers), KERNEL(count_registers),
+    KERNELS_NAME,           KERNEL(count_ones),      KERNEL(first_other), KERNEL(combine),   KERNEL(merge_registers),
+    KERNEL(pack_registers), KERNEL(count_registers), KERNEL(dot_int8),    KERNEL(dot_float), KERNEL(count_differing),
 };
 
 #undef CARRIES

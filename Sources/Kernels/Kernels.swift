@@ -86,4 +86,23 @@ public struct Kernels: @unchecked Sendable {
         unsafe table.pointee.count_registers(registers, &histogram)
         return histogram
     }
+
+    // MARK: Vectors
+
+    /// No byte may be −128.
+    public func dotProduct(ofInt8 first: Bytes, _ second: Bytes) -> Int32 {
+        precondition(first.count == second.count && first.count <= 65_536)
+        return unsafe table.pointee.dot_int8(first.base, second.base, first.count)
+    }
+
+    public func dotProduct(ofFloats first: Bytes, _ second: Bytes) -> Float {
+        precondition(first.count == second.count)
+        return unsafe table.pointee.dot_float(first.base, second.base, first.count / 4)
+    }
+
+    /// Compares whole words of 64 bits.
+    public func differingBitCount(_ first: Bytes, _ second: Bytes) -> Int {
+        precondition(first.count == second.count)
+        return unsafe table.pointee.count_differing(first.base, second.base, first.count / 8)
+    }
 }

@@ -1,5 +1,7 @@
 // Computes CRC-64, the checksum of RDB files, DUMP payloads and other data.
 
+internal import CApusKernels
+
 /// CRC-64 with the reflected polynomial of David T. Jones, the initial value zero and no final inversion.
 ///
 /// Call `update` for each piece of the data, and read `value` at the end.
@@ -21,13 +23,11 @@ public struct CRC64 {
     public mutating func update(with bytes: Bytes) {
         let tables = CRC64Tables.shared
         var crc = value
-        var offset = 0
+        let folded = unsafe apus_fold_crc64(crc, bytes.base, bytes.count)
+        var offset = folded.count
+        if offset > 0 { crc = tables.checksum(of: tables.checksum(of: folded.first) ^ folded.second) }
         while bytes.count - offset >= 8 {
-            let word = unsafe bytes.base.loadUnaligned(fromByteOffset: offset, as: UInt64.self).littleEndian
-            crc ^= word
-            var next: UInt64 = 0
-            for step in 0..<8 { next ^= tables.step(crc >> UInt64(8 * step), past: 7 - step) }
-            crc = next
+            crc = tables.checksum(of: crc ^ bytes.word64(at: offset))
             offset += 8
         }
         while offset < bytes.count {
@@ -57,6 +57,14 @@ private struct CRC64Tables: @unchecked Sendable {
             let shorter = unsafe entries[index - 256]
             unsafe entries[index] = shorter >> 8 ^ entries[Int(shorter & 0xFF)]
         }
+    }
+
+    /// The checksum of eight bytes, the lowest first.
+    @inline(__always)
+    func checksum(of word: UInt64) -> UInt64 {
+        var crc: UInt64 = 0
+        for index in 0..<8 { crc ^= step(word >> UInt64(8 * index), past: 7 - index) }
+        return crc
     }
 
     /// The checksum of the low byte of `byte`, followed by `count` zero bytes. `count` is at most 7.

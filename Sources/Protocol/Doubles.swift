@@ -21,32 +21,41 @@ public func parseDouble(_ text: Bytes, isSaturating: Bool = false, allowsHexadec
     return unsafe parse(text, isSaturating: isSaturating) { start, end in unsafe strtod(start, end) }
 }
 
-/// Parses a number of up to 15 digits with an optional point. A `Double` represents both the digits and the power of
-/// ten exactly, so their quotient equals the result of `strtod`, which is slower. Nil does not mean that the text is
-/// invalid.
+/// Parses a number of up to 19 digits with an optional point, with the result of `strtod`, which is slower. Nil does not
+/// mean that the text is invalid.
 private func parseShortDecimal(_ text: Bytes) -> Double? {
-    guard text.count > 0, text.count <= 16 else { return nil }
+    guard text.count > 0, text.count <= 24 else { return nil }
     let isNegative = text[0] == UInt8(ascii: "-")
-    var (digits, digitCount, afterPoint): (Int64, Int, Int?) = (0, 0, nil)
+    var (digits, point): (UInt64, Int?) = (0, nil)
     for index in (isNegative ? 1 : 0)..<text.count {
         let digit = text[index] &- UInt8(ascii: "0")
         if digit <= 9 {
-            digits = digits &* 10 &+ Int64(digit)
-            digitCount += 1
-            if let places = afterPoint { afterPoint = places + 1 }
+            guard digits < 1_000_000_000_000_000_000 else { return nil }
+            digits = digits &* 10 &+ UInt64(digit)
         } else {
-            guard text[index] == UInt8(ascii: "."), afterPoint == nil else { return nil }
-            afterPoint = 0
+            guard text[index] == UInt8(ascii: "."), point == nil else { return nil }
+            point = index
         }
     }
-    guard digitCount > 0, digitCount <= 15 else { return nil }
-    let magnitude = Double(digits) / powersOfTen[afterPoint ?? 0]
+    let places = point.map { text.count - 1 - $0 } ?? 0
+    guard text.count > (isNegative ? 1 : 0) + (point == nil ? 0 : 1), places < powersOfTen.count else { return nil }
+    let magnitude = quotient(digits, powersOfTen[places])
     return isNegative ? -magnitude : magnitude
 }
 
-private let powersOfTen: [Double] = [
-    1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
-]
+/// Returns the nearest `Double`. A `Double` must be able to represent the divisor exactly.
+private func quotient(_ dividend: UInt64, _ divisor: UInt64) -> Double {
+    guard dividend > 1 << 53 else { return Double(dividend) / Double(divisor) }
+    let (shift, divisorShift) = (dividend.leadingZeroBitCount, divisor.leadingZeroBitCount)
+    let scaled = dividend << shift
+    // The quotient has at least 63 bits. Its lowest one then only decides a tie, as a remainder would.
+    let (bits, rest) = (divisor << divisorShift).dividingFullWidth((scaled >> 1, scaled << 63))
+    return Double(bits | (rest == 0 ? 0 : 1)) * Double(bitPattern: UInt64(1023 - 63 - shift + divisorShift) << 52)
+}
+
+private let powersOfTen: [UInt64] = (0..<19).reduce(into: [1]) { powers, _ in
+    powers.append(powers[powers.count - 1] * 10)
+}
 
 /// Lends the text of `number` with up to 17 significant digits (C's "%.17g"), as Redis 7.0 writes doubles.
 public func withLongText<Result>(_ number: Double, _ body: (Bytes) -> Result) -> Result {

@@ -75,17 +75,20 @@ public func withDecompressedLZF<Result: ~Copyable>(
     }
 }
 
-private func compress(_ bytes: Bytes, into output: inout BoundedOutput) -> Bool {
+private func compress(_ bytes: Bytes, into result: inout BoundedOutput) -> Bool {
     // `seen` maps each hash of three bytes to its last position plus one, or to 0 if the hash has not occurred. A short
     // input gets a small table, because clearing a large one would take longer than the compression.
     let hashBits = bytes.count < 512 ? 8 : bytes.count < 4096 ? 10 : 14
     return unsafe withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 1 << hashBits) { seen in
         unsafe seen.initialize(repeating: 0)
+        // A local copy can stay in registers.
+        var output = result
+        defer { result = output }
         var offset = 0
         var literalStart = 0
-        while offset + 2 < bytes.count {
-            let three = UInt32(bytes[offset]) | UInt32(bytes[offset + 1]) << 8 | UInt32(bytes[offset + 2]) << 16
-            let slot = Int((three &* 0x9E37_79B1) >> UInt32(32 - hashBits))
+        while offset &+ 3 < bytes.count {
+            let three = bytes.word32(at: offset) &<< 8
+            let slot = Int((three &* 0x9E37_79B1) &>> UInt32(truncatingIfNeeded: 32 &- hashBits))
             let candidate = unsafe Int(seen[slot]) - 1
             unsafe seen[slot] = UInt32(truncatingIfNeeded: offset + 1)
             let length = candidate < 0 ? 0 : matchLength(in: bytes, candidate, offset)
@@ -94,13 +97,13 @@ private func compress(_ bytes: Bytes, into output: inout BoundedOutput) -> Bool 
                 offset += 1 + min((offset - literalStart) >> 8, 30)
                 continue
             }
-            guard output.putLiterals(bytes[literalStart..<offset]),
+            guard output.putLiterals(of: bytes, in: literalStart..<offset),
                 output.putReference(length: length, distance: offset - candidate)
             else { return false }
             offset += length
             literalStart = offset
         }
-        return output.putLiterals(bytes[literalStart..<bytes.count])
+        return output.putLiterals(of: bytes, in: literalStart..<bytes.count)
     }
 }
 
@@ -118,7 +121,9 @@ private func matchLength(in bytes: Bytes, _ candidate: Int, _ offset: Int) -> In
     return length
 }
 
-private func decompress(_ block: Bytes, into output: inout BoundedOutput) throws(LZFError) {
+private func decompress(_ block: Bytes, into result: inout BoundedOutput) throws(LZFError) {
+    var output = result
+    defer { result = output }
     var offset = 0
     while offset < block.count {
         let start = offset
@@ -126,7 +131,7 @@ private func decompress(_ block: Bytes, into output: inout BoundedOutput) throws
         offset += 1
         if control < longestLiteral {
             guard block.count - offset > control else { throw .truncated(offset: start) }
-            guard output.put(block[offset..<offset + control + 1]) else {
+            guard output.put(control &+ 1, of: block, from: offset) else {
                 throw .wrongByteCount(expected: output.capacity)
             }
             offset += control + 1
@@ -171,24 +176,35 @@ private struct BoundedOutput {
         return true
     }
 
-    mutating func put(_ bytes: Bytes) -> Bool {
-        guard bytes.count <= capacity - count else { return false }
-        unsafe UnsafeMutableRawPointer(base + count).copyMemory(from: bytes.base, byteCount: bytes.count)
-        count += bytes.count
+    /// Appends at most 32 bytes. A copy of a fixed size is faster, and later runs overwrite its surplus.
+    @inline(__always)
+    mutating func put(_ length: Int, of bytes: Bytes, from start: Int) -> Bool {
+        let target = unsafe UnsafeMutableRawPointer(base + count)
+        if capacity &- count >= longestLiteral, bytes.count &- start >= longestLiteral {
+            unsafe target.copyMemory(from: bytes[start..<start &+ longestLiteral].base, byteCount: longestLiteral)
+        } else {
+            guard length <= capacity - count else { return false }
+            unsafe bytes[start..<start + length].copy(to: target)
+        }
+        count &+= length
         return true
     }
 
     /// Repeats `length` bytes that begin `distance` ≤ `count` bytes before the end. They may overlap the new bytes.
+    @inline(__always)
     mutating func putCopy(distance: Int, length: Int) -> Bool {
         precondition(distance > 0 && distance <= count, "the copy begins before the output")
         guard length <= capacity - count else { return false }
         let source = unsafe UnsafeRawPointer(base + count - distance)
-        if distance >= 8, length + 8 <= capacity - count {
+        if distance >= 8, length &+ 16 <= capacity &- count {
             // Most references are short. Later runs overwrite the bytes that the last step writes beyond the end.
-            for offset in stride(from: 0, to: length, by: 8) {
-                let word = unsafe source.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
-                unsafe UnsafeMutableRawPointer(base + count).storeBytes(of: word, toByteOffset: offset, as: UInt64.self)
-            }
+            let target = unsafe UnsafeMutableRawPointer(base + count)
+            var offset = 0
+            repeat {
+                unsafe (target + offset).copyMemory(from: source + offset, byteCount: 8)
+                unsafe (target + offset + 8).copyMemory(from: source + offset + 8, byteCount: 8)
+                offset &+= 16
+            } while offset < length
             count += length
             return true
         }
@@ -203,16 +219,18 @@ private struct BoundedOutput {
         return true
     }
 
-    mutating func putLiterals(_ bytes: Bytes) -> Bool {
-        var start = 0
-        while start < bytes.count {
-            let count = min(longestLiteral, bytes.count - start)
-            guard put(UInt8(count - 1)), put(bytes[start..<start + count]) else { return false }
-            start += count
+    @inline(__always)
+    mutating func putLiterals(of bytes: Bytes, in range: Range<Int>) -> Bool {
+        var start = range.lowerBound
+        while start < range.upperBound {
+            let length = min(longestLiteral, range.upperBound &- start)
+            guard put(UInt8(truncatingIfNeeded: length &- 1)), put(length, of: bytes, from: start) else { return false }
+            start &+= length
         }
         return true
     }
 
+    @inline(__always)
     mutating func putReference(length: Int, distance: Int) -> Bool {
         let (short, back) = (length - 2, distance - 1)
         guard put(UInt8(min(short, 7) << 5 | back >> 8)) else { return false }

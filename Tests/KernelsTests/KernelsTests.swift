@@ -32,6 +32,31 @@ private struct Generator: RandomNumberGenerator {
 
     @Test func `end with the portable ones`() { #expect(Kernels.available.last?.name == "portable") }
 
+    @Test(arguments: Kernels.available.indices) mutating func `multiply and compare vectors`(set: Int) {
+        let kernels = Kernels.available[set]
+        for count in counts {
+            let (one, other) = (random.bytes(count).map { $0 == 128 ? 127 : $0 }, random.bytes(count, in: 129...255))
+            let product = zip(one, other).reduce(0) {
+                $0 + Int32(Int8(bitPattern: $1.0)) * Int32(Int8(bitPattern: $1.1))
+            }
+            let differing = zip(one, other).prefix(count / 8 * 8).reduce(0) { $0 + ($1.0 ^ $1.1).nonzeroBitCount }
+            #expect(random.lend(one) { one in other.withBytes { kernels.dotProduct(ofInt8: one, $0) } } == product)
+            #expect(random.lend(one) { one in other.withBytes { kernels.differingBitCount(one, $0) } } == differing)
+        }
+    }
+
+    @Test(arguments: Kernels.available.indices) mutating func `round the products of floats alike`(set: Int) {
+        for count in counts {
+            let floats = (0..<count).map { _ in Float.random(in: -1...1, using: &random) }
+            let bytes = floats.flatMap { float in
+                (0..<4).map { UInt8(truncatingIfNeeded: float.bitPattern >> (8 * $0)) }
+            }
+            let product = random.lend(bytes) { Kernels.available[set].dotProduct(ofFloats: $0, $0) }
+            #expect(product == bytes.withBytes { Kernels.available.last?.dotProduct(ofFloats: $0, $0) })
+            #expect(abs(Double(product) - floats.reduce(0) { $0 + Double($1 * $1) }) <= Double(product) * 1e-5)
+        }
+    }
+
     @Test(arguments: Kernels.available.indices) mutating func `count ones`(set: Int) {
         for bytes in counts.flatMap({ [random.bytes($0), [UInt8](repeating: 255, count: $0)] }) {
             let expected = bytes.reduce(0) { $0 + $1.nonzeroBitCount }

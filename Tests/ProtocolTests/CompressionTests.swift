@@ -10,6 +10,20 @@ import Testing
         #expect(Array(text.utf8).withBytes { CRC64.checksum(of: $0) } == expected)
     }
 
+    @Test func `are the same for long inputs, which are folded, as byte by byte`() {
+        let bytes = (0..<700).map { UInt8(truncatingIfNeeded: $0 &* $0 &* 37 >> 3) }
+        var single = CRC64()
+        for count in 1...bytes.count {
+            bytes.withBytes { all in
+                single.update(with: all[count - 1..<count])
+                var whole = CRC64()
+                whole.update(with: all[0..<count % 7])
+                whole.update(with: all[count % 7..<count])
+                #expect(whole.value == single.value)
+            }
+        }
+    }
+
     @Test func `do not depend on how the bytes are divided`() {
         let bytes = (0..<100).map { UInt8(truncatingIfNeeded: $0 &* 37) }
         let whole = bytes.withBytes { CRC64.checksum(of: $0) }

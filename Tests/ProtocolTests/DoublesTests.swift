@@ -34,6 +34,20 @@ private func parseLong(_ text: String) -> LongDouble? { Array(text.utf8).withByt
     ])
     func `are not read from texts that Valkey refuses`(text: String) { #expect(parse(text) == nil) }
 
+    @Test func `with up to 20 digits are rounded as the standard library does`() {
+        var state: UInt64 = 1
+        for round in 0..<100_000 {
+            state = state &* 0x5851_F42D_4C95_7F2D &+ 0x1405_7B7E_F767_814F
+            // Every second number lies exactly between two doubles, if it has no point.
+            var text = String(
+                round.isMultiple(of: 2) ? state >> (round % 23) : (state >> 10 | 1 << 53 | 1) << (round % 9)
+            )
+            text.insert(".", at: text.index(text.endIndex, offsetBy: -min(text.count, round % 21)))
+            guard parse(text) != Double(text) else { continue }
+            Issue.record("\(text) is misread")
+        }
+    }
+
     @Test func `are the same after writing and reading, whatever their bits`() {
         var bits: UInt64 = 0x3FF0_0000_0000_0001
         for _ in 0..<20000 {

@@ -7,7 +7,7 @@ import pytest
 pytestmark = pytest.mark.apus_only
 
 
-@pytest.fixture(params=["portable", "fastest"])
+@pytest.fixture(params=["portable", "avx2", "fastest"])
 def pair(request, start, workers, monkeypatch):
     monkeypatch.setenv("APUS_KERNELS", request.param)
     return start("apus", workers=workers), start("redis8")

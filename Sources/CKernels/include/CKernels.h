@@ -32,9 +32,23 @@ typedef struct {
     void (*pack_registers)(void *dense, const void *registers);
     /// Sets `histogram[v]` to the number of registers with the value v, for each v below 64.
     void (*count_registers)(const void *registers, ptrdiff_t *histogram);
+    /// Returns the sum of the products of at most 65,536 pairs of bytes, each from −127 to 127.
+    int32_t (*dot_int8)(const void *first, const void *second, size_t count);
+    float (*dot_float)(const void *first, const void *second, size_t count);
+    /// Returns the number of bits in which two sequences of 64-bit words differ.
+    size_t (*count_differing)(const void *first, const void *second, size_t word_count);
 } apus_kernels;
 
 /// Returns the kernels that this processor can run, the fastest first, and NULL after the last.
 const apus_kernels *_Nullable apus_kernels_at(size_t index);
+
+/// Two words whose CRC-64, begun with 0, equals that of the first `count` bytes of an input.
+typedef struct {
+    size_t count;
+    uint64_t first, second;
+} apus_folded;
+
+/// The count of the result is 0 if the input is short, or if the processor lacks the instruction.
+apus_folded apus_fold_crc64(uint64_t crc, const void *bytes, size_t count);
 
 #pragma clang assume_nonnull end
