@@ -159,19 +159,20 @@ extension SortedSetCommands {
     ) { call throws(CommandError) in
         try call.scanElements(of: SortedSetValue.self, .members) { value, cursor, options in
             var found = 0
-            let next = value.scan(from: cursor, count: options.count) { member, score in
+            // The score is a bulk string in both protocol versions, and has up to 17 significant digits if the set is
+            // large. Redis and Valkey do the same.
+            func write(_ member: StringValue, thenScore writeScore: () -> Void) {
                 guard member.withBytes({ options.fits($0) }) else { return }
                 call.reply.bulk(member)
-                found += 1
-                guard !options.omitsValues else { return }
-                // The score is a bulk string in both protocol versions, and has up to 17 significant digits if the set
-                // is large. Redis and Valkey do the same.
-                if value.isSmall {
-                    withDoubleText(score) { call.reply.bulk($0) }
-                } else {
-                    withLongText(score) { call.reply.bulk($0) }
-                }
-                found += 1
+                if !options.omitsValues { writeScore() }
+                found += options.omitsValues ? 1 : 2
+            }
+            guard !value.isSmall else {
+                value.forEachWithScoreText { member, score in write(member) { call.reply.bulk(score) } }
+                return (0, found)
+            }
+            let next = value.scan(from: cursor, count: options.count) { member, score in
+                write(member) { withLongText(score) { call.reply.bulk($0) } }
             }
             return (next, found)
         }

@@ -35,6 +35,14 @@ extension Listpack {
     private static func hasElements(_ bytes: Bytes, _ range: Range<Int>, _ form: Form) -> Bool {
         var (offset, count, end) = (range.lowerBound, 0, range.upperBound)
         while offset < end {
+            // Most elements are small numbers or short strings, whose length has one byte.
+            if form == .full, case let head = bytes[offset], head < 0xC0 {
+                let byteCount = head < 0x80 ? 1 : head &- 0x7F
+                offset &+= Int(byteCount) &+ 1
+                guard offset <= end, bytes[offset &- 1] == byteCount else { return false }
+                count &+= 1
+                continue
+            }
             guard let contentByteCount = contentByteCount(at: offset, of: bytes) else { return false }
             let contentEnd = offset + contentByteCount
             offset = form == .full ? contentEnd + backLengthByteCount(contentByteCount) : contentEnd
@@ -48,6 +56,7 @@ extension Listpack {
     }
 
     /// The size of the head and the content at `offset`. Nil if the head is invalid or incomplete.
+    @inline(__always)
     private static func contentByteCount(at offset: Int, of bytes: Bytes) -> Int? {
         let head = bytes[offset]
         switch head {
@@ -68,7 +77,9 @@ extension Listpack {
         }
     }
 
+    @inline(__always)
     private static func hasBackLength(_ byteCount: Int, at offset: Int, of bytes: Bytes) -> Bool {
+        guard byteCount > 127 else { return bytes[offset] == byteCount }
         var rest = byteCount
         let width = backLengthByteCount(byteCount)
         for position in stride(from: width - 1, through: 0, by: -1) {

@@ -108,11 +108,16 @@ extension Listpack {
         // `count`, not `storedCount`: another program may have stored 65535 although it has fewer elements.
         _ = unsafe Listpack(form, in: destination, byteCount: byteCount, count: count)
         var (offset, written) = (firstOffset, Self.headerByteCount)
-        let endOffset = endOffset
+        let (endOffset, block) = (endOffset, block)
         while offset < endOffset {
             let contentEnd = contentEnd(of: offset)
             let content = block[offset..<contentEnd]
-            unsafe content.copy(to: destination + written)
+            if content.count <= 16, offset &+ 16 <= endOffset, written &+ 16 < byteCount {
+                // A copy of a fixed size needs no branches. The next elements overwrite its surplus.
+                unsafe (destination + written).copyMemory(from: content.base, byteCount: 16)
+            } else {
+                unsafe content.copy(to: destination + written)
+            }
             written &+= content.count
             if form == .full {
                 unsafe Self.writeBackLength(content.count, to: destination + written)

@@ -13,13 +13,14 @@ extension StreamBlock {
 /// Reads an untrusted listpack as a block.
 private struct BlockCheck {
     private let pack: Listpack
+    private let endOffset: Int
     private let id: StreamID
     private var offset: Int
     private var previousID: StreamID?
     private var (count, deletedCount) = (0, 0)
 
     init(_ pack: Listpack, id: StreamID) {
-        self.pack = pack
+        (self.pack, endOffset) = (pack, pack.endOffset)
         self.id = id
         offset = Listpack.headerByteCount
     }
@@ -28,7 +29,7 @@ private struct BlockCheck {
         guard let count = natural(), let deletedCount = natural(), let fieldCount = natural(), skip(fieldCount),
             integer() == 0
         else { return false }
-        while offset < pack.endOffset {
+        while offset < endOffset {
             guard isEntry(masterFieldCount: fieldCount) else { return false }
         }
         return self.count == count && self.deletedCount == deletedCount && count + deletedCount > 0
@@ -56,8 +57,9 @@ private struct BlockCheck {
         return true
     }
 
+    @inline(__always)
     private mutating func integer() -> Int64? {
-        guard offset < pack.endOffset, case .integer(let number) = pack[offset] else { return nil }
+        guard offset < endOffset, case .integer(let number) = pack[offset] else { return nil }
         offset = pack.end(of: offset)
         return number
     }
@@ -67,10 +69,11 @@ private struct BlockCheck {
         return Int(number)
     }
 
+    @inline(__always)
     private mutating func skip(_ count: Int) -> Bool {
         guard count <= pack.byteCount else { return false }
         for _ in 0..<count {
-            guard offset < pack.endOffset else { return false }
+            guard offset < endOffset else { return false }
             offset = pack.end(of: offset)
         }
         return true

@@ -61,6 +61,7 @@ extension Listpack {
     fileprivate func sortedSetShape(hasher: KeyHasher) -> SortedSetShape? {
         var shape = SortedSetShape()
         var hashes: [UInt64] = []
+        hashes.reserveCapacity(storedCount / 2)
         var previous: Int?
         var offset = first
         while let here = offset {

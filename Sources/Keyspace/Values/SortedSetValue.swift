@@ -164,6 +164,20 @@ public struct SortedSetValue: AggregateValue {
 
     public func forEach(_ body: (StringValue, Double) -> Void) { forEach(in: 0..<count, body) }
 
+    /// Visits all members of a small set with the shortest texts of their scores, which it stores.
+    public func forEachWithScoreText(_ body: (_ member: StringValue, _ score: Bytes) -> Void) {
+        let pack = pack
+        var offset = pack.first
+        while let here = offset {
+            let scoreOffset = pack.end(of: here)
+            switch pack[scoreOffset] {
+            case .bytes(let text): body(pack[here], text)
+            case .integer(let number): withDoubleText(Double(number)) { body(pack[here], $0) }
+            }
+            offset = pack.next(after: scoreOffset)
+        }
+    }
+
     public func remove(_ ranks: Range<Int>) {
         guard !ranks.isEmpty else { return }
         guard isSmall else { return members.remove(ranks, in: keyspace.environment) }

@@ -33,28 +33,51 @@ extension Client {
     /// Returns the client's line of CLIENT LIST, without a line break. Sizes are in bytes, and ages in seconds.
     func line(now: Int64) -> String {
         let transactionBytes = transaction?.byteCount ?? 0
-        let fields: [(String, String)] = [
-            ("id", "\(id)"), ("addr", address), ("laddr", localAddress), ("fd", "\(file)"),
-            ("name", name.text), ("age", "\((now - createdAt) / 1000)"), ("idle", "\((now - lastInteraction) / 1000)"),
-            ("flags", flagText), ("db", "\(database)"), ("sub", "\(subscriptionCount(.plain))"),
-            ("psub", "\(subscriptionCount(.pattern))"), ("ssub", "\(subscriptionCount(.sharded))"),
-            ("multi", "\(transaction?.queued.count ?? -1)"),
-            ("qbuf", "\(input.count - partial.parsedByteCount + borrowedByteCount)"),
-            ("qbuf-free", "\(input.allocatedByteCount - input.count)"),
-            ("argv-mem", "0"), ("multi-mem", "\(transactionBytes)"),
-            ("rbs", "\(outputMemoryByteCount)"), ("rbp", "\(pending?.allocatedByteCount ?? 0)"),
-            ("obl", "\(pendingByteCount)"), ("oll", "0"), ("omem", "\(outputMemoryByteCount)"),
-            ("tot-mem", "\(memoryByteCount + borrowedByteCount)"), ("events", hasOutput ? "rw" : "r"),
-            ("cmd", lastCommand?.name ?? "NULL"), ("user", user?.name.text ?? "(superuser)"),
-            ("redir", "\(shownTrackingTarget)"), ("resp", "\(version)"),
-            // Fields that Redis 7.0 does not have come after those that it has.
-            ("watch", "\(watches.reduce(0) { $0 + $1.keyCount })"), ("lib-name", libraryName.text),
-            ("lib-ver", libraryVersion.text),
-            ("capa", followsRedirections ? "r" : ""),
-            ("tot-net-in", "\(receivedByteCount)"), ("tot-net-out", "\(sentByteCount)"),
-            ("tot-cmds", "\(commandCount)"),
-        ]
-        return fields.map { "\($0)=\($1)" }.joined(separator: " ")
+        let line = ReplyBuffer(capacity: 512)
+        func add(_ name: StaticString, _ text: String) {
+            line.append(name)
+            line.append(text)
+        }
+        func add(_ name: StaticString, _ number: some BinaryInteger) {
+            line.append(name)
+            withIntegerText(Int64(number)) { line.append($0) }
+        }
+        add("id=", id)
+        add(" addr=", address)
+        add(" laddr=", localAddress)
+        add(" fd=", file)
+        add(" name=", name.text)
+        add(" age=", (now - createdAt) / 1000)
+        add(" idle=", (now - lastInteraction) / 1000)
+        add(" flags=", flagText)
+        add(" db=", database)
+        add(" sub=", subscriptionCount(.plain))
+        add(" psub=", subscriptionCount(.pattern))
+        add(" ssub=", subscriptionCount(.sharded))
+        add(" multi=", transaction?.queued.count ?? -1)
+        add(" qbuf=", input.count - partial.parsedByteCount + borrowedByteCount)
+        add(" qbuf-free=", input.allocatedByteCount - input.count)
+        add(" argv-mem=0 multi-mem=", transactionBytes)
+        add(" rbs=", outputMemoryByteCount)
+        add(" rbp=", pending?.allocatedByteCount ?? 0)
+        add(" obl=", pendingByteCount)
+        add(" oll=0 omem=", outputMemoryByteCount)
+        add(" tot-mem=", memoryByteCount + borrowedByteCount)
+        add(" events=", hasOutput ? "rw" : "r")
+        add(" cmd=", lastCommand?.name ?? "NULL")
+        add(" user=", user?.name.text ?? "(superuser)")
+        add(" redir=", shownTrackingTarget)
+        add(" resp=", version)
+        // Fields that Redis 7.0 does not have come after those that it has.
+        add(" watch=", watches.reduce(0) { $0 + $1.keyCount })
+        add(" lib-name=", libraryName.text)
+        add(" lib-ver=", libraryVersion.text)
+        add(" capa=", followsRedirections ? "r" : "")
+        add(" tot-net-in=", receivedByteCount)
+        add(" tot-net-out=", sentByteCount)
+        add(" tot-cmds=", commandCount)
+        defer { extendLifetime(line) }
+        return line.unsent.text
     }
 
     /// Returns the line for the log, which may hide the names of the client and its user.

@@ -36,7 +36,10 @@ enum ConfigCommands {
         scope: .nothing,
         syntax: "<parameter>..."
     ) { call throws(CommandError) in
-        let found = call.node.configuration.current.values(matching: call.arguments.from(2).arrays)
+        // Copying the configuration takes longer than looking up one name. A pattern can take too long for the lock.
+        let names = call.arguments.from(2).arrays
+        let single = names.count == 1 ? call.node.configuration.withLock { $0.value(of: names[0].text) } : nil
+        let found = single.map { [(names[0], $0)] } ?? call.node.configuration.current.values(matching: names)
         call.reply.map(found.count)
         for (name, value) in found {
             name.withBytes { call.reply.bulk($0) }
