@@ -35,7 +35,7 @@ let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .rele
 /// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
 /// so they have a prefix.
 func module(_ folder: String) -> String {
-    ["CSystem", "CProcess", "CKernels", "CLua", "COpenSSL", "CHTTP", "CPages"].contains(folder)
+    ["CSystem", "CProcess", "CKernels", "CLua", "COpenSSL", "CHTTP", "CPages", "CRE2"].contains(folder)
         ? "CApus" + folder.dropFirst() : "Apus" + folder
 }
 
@@ -64,6 +64,8 @@ func tests(of floor: String, with others: String...) -> Target {
 }
 
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
+let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
+let features = ["Arrays", "VectorSets"]
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
 
 let package = Package(
@@ -79,6 +81,7 @@ let package = Package(
         cFloor("CLua", linking: ":libluajit-5.1.a"),
         .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
         cFloor("CHTTP"),
+        cFloor("CRE2", linking: ":libre2.a"),
         cFloor("CKernels"),
         .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web", "tsconfig.json"]),
         floor("Protocol", on: ["CSystem", "CKernels"]),
@@ -90,9 +93,11 @@ let package = Package(
         floor("Persistence", on: ["Protocol", "Keyspace"]),
         floor("Configuration", on: ["Protocol", "Cluster"], settings: small),
         floor("Commands", on: ["CSystem", "Protocol", "Kernels", "Keyspace", "Persistence"]),
+        floor("Arrays", on: belowFeatures + ["CRE2"]),
+        floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
         floor("Engine", on: belowEngine + ["CSystem", "Scripting"]),
-        floor("Server", on: belowEngine + ["CSystem", "COpenSSL", "Engine"]),
-        floor("NodeSimulator", on: belowEngine + ["Simulator", "Engine"]),
+        floor("Server", on: belowEngine + features + ["CSystem", "COpenSSL", "Engine"]),
+        floor("NodeSimulator", on: belowEngine + features + ["Simulator", "Engine"]),
         floor("Library", named: "Apus", on: ["Protocol", "Configuration", "Engine", "Server"]),
         floor("Admin", on: ["Protocol", "Cluster", "Persistence", "Configuration", "Server"], settings: small),
         floor(
@@ -133,6 +138,11 @@ let package = Package(
         tests(of: "Persistence", with: "Protocol", "Keyspace"),
         tests(of: "Configuration", with: "Protocol"),
         tests(of: "Commands", with: "Protocol", "Keyspace"),
+        .testTarget(
+            name: "FeatureTests",
+            dependencies: modules(features + ["Cluster", "Keyspace", "Persistence", "Protocol"]),
+            swiftSettings: rules
+        ),
         tests(of: "Engine", with: "NodeSimulator", "Simulator", "Commands", "Configuration", "Keyspace", "Protocol"),
         .testTarget(
             name: "LibraryTests",

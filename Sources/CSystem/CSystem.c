@@ -86,3 +86,7 @@ void apus_allocate_in_background(bool wanted) {
 #endif
     mallctl("background_thread", NULL, NULL, &wanted, sizeof wanted);
 }
+
+bool apus_contains(const void *bytes, size_t count, const void *part, size_t part_count) {
+    return memmem(bytes, count, part, part_count) != NULL;
+}

@@ -29,6 +29,19 @@ int apus_long_double_format(char *text, size_t capacity, apus_long_double number
     return snprintf(text, capacity, "%.17Lf", unpack(number));
 }
 
+int apus_long_double_format_significant(unsigned char *text, size_t capacity, apus_long_double number) {
+    return snprintf((char *)text, capacity, "%.17Lg", unpack(number));
+}
+
+apus_long_double apus_long_double_of_integer(int64_t number) { return pack((long double)number); }
+
+bool apus_long_double_truncate(apus_long_double number, int64_t *result) {
+    long double value = unpack(number);
+    if (!(value >= (long double)INT64_MIN && value <= (long double)INT64_MAX)) return false;
+    *result = (int64_t)value;
+    return true;
+}
+
 apus_long_double apus_long_double_sum(apus_long_double left, apus_long_double right) {
     return pack(unpack(left) + unpack(right));
 }

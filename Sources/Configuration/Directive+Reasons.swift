@@ -12,7 +12,8 @@ extension Directive {
         case "aof-rewrite-incremental-fsync", "rdb-save-incremental-fsync":
             "files are always synced while they are written"
         case "aof-load-corrupt-tail-max-size": "a damaged append-only file is only cut off by `apus check aof --fix`"
-        case "array-slice-size", "array-sparse-kmax", "array-sparse-kmin": "Apus does not have arrays"
+        case "array-slice-size", "array-sparse-kmax", "array-sparse-kmin":
+            "arrays have one encoding, with slices of 4096 indexes"
         case "client-default-resp", "debug-context", "enable-debug-assert", "use-exit-on-panic":
             "it only serves the tests of other servers"
         case "cluster-compatibility-sample-ratio": "Apus does not count the commands that a cluster would refuse"
@@ -45,7 +46,7 @@ extension Directive {
         case "lookahead", "prefetch-batch-max-size": "the keys of up to 32 requests are always prefetched"
         case "rdma-bind", "rdma-completion-vector", "rdma-port", "rdma-rx-size": "Apus does not support RDMA"
         case "sanitize-dump-payload": "each value is always checked completely"
-        case "vset-force-single-threaded-execution": "Apus does not have vector sets"
+        case "vset-force-single-threaded-execution": "only long commands on vector sets get a thread of their own"
         default: module(ofSetting: name).map { "it is a setting of the module \($0), which Apus does not have" }
         }
     }

@@ -149,17 +149,19 @@ public struct KeyspaceEvents: OptionSet, Sendable {
     public static let keyspaceChannel = KeyspaceEvents(rawValue: 1 << 11)
     public static let keyeventChannel = KeyspaceEvents(rawValue: 1 << 12)
     public static let miss = KeyspaceEvents(rawValue: 1 << 13)
+    public static let array = KeyspaceEvents(rawValue: 1 << 30)
 
     /// The classes that the letter `A` includes.
     public static let all: KeyspaceEvents = [
-        .generic, .string, .list, .set, .hash, .sortedSet, .expired, .evicted, .stream, .module,
+        .generic, .string, .list, .set, .hash, .sortedSet, .expired, .evicted, .stream, .module, .array,
     ]
 
     private static let letters: [(letter: UInt8, event: KeyspaceEvents)] = [
         (UInt8(ascii: "g"), .generic), (UInt8(ascii: "$"), .string), (UInt8(ascii: "l"), .list),
         (UInt8(ascii: "s"), .set), (UInt8(ascii: "h"), .hash), (UInt8(ascii: "z"), .sortedSet),
         (UInt8(ascii: "x"), .expired), (UInt8(ascii: "e"), .evicted), (UInt8(ascii: "t"), .stream),
-        (UInt8(ascii: "d"), .module), (UInt8(ascii: "n"), .newKey), (UInt8(ascii: "K"), .keyspaceChannel),
+        (UInt8(ascii: "d"), .module), (UInt8(ascii: "a"), .array), (UInt8(ascii: "n"), .newKey),
+        (UInt8(ascii: "K"), .keyspaceChannel),
         (UInt8(ascii: "E"), .keyeventChannel), (UInt8(ascii: "m"), .miss),
     ]
 
@@ -175,6 +177,8 @@ public struct KeyspaceEvents: OptionSet, Sendable {
                 return nil
             }
         }
+        // For servers without arrays, the other classes together are `A`.
+        if isSuperset(of: Self.all.subtracting(.array)) { insert(.array) }
     }
 
     /// The letters in the order in which Redis shows them. Unlike Redis 7.0, this keeps an `n` next to an `A`.

@@ -55,6 +55,7 @@ extension Keyspace {
                 case .sortedSet: SortedSetValue(entry: entry, keyspace: self).checkInvariants()
                 case .hash: HashValue(entry: entry, keyspace: self).checkInvariants()
                 case .stream: StreamValue(entry: entry, keyspace: self).checkInvariants()
+                case .boxed: entry.box?.anyValue?.checkInvariants()
                 }
             }
         }

@@ -188,7 +188,7 @@ extension Keyspace {
     }
 
     private func evacuateValue(of entry: Entry, budget: inout Int) -> EvacuationProgress? {
-        guard entry.isOutside, entry.payload.gradualCopy == nil else { return nil }
+        guard entry.isOutside, entry.type != .boxed, entry.payload.gradualCopy == nil else { return nil }
         budget -= 1
         guard entry.type != .string else {
             entry.block.evacuate(in: memory) { entry.block = $0 }

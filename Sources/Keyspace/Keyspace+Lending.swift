@@ -14,7 +14,7 @@ extension Keyspace {
         let lent = place.entry
         if lent.type == .hash { unlist(lent, in: database) }
         // The placeholder gets no expiry, so that the key cannot expire before its value is back.
-        let payload = emptyPayload(of: lent.type, noBytes: key.bytes[0..<0])
+        let payload = emptyPayload(like: lent, noBytes: key.bytes[0..<0])
         let placeholder = Entry.make(key.bytes, expiry: nil, payload: payload, memory: memory)
         placeholder.access = lent.access
         placeholder.header |= Header.isLent
@@ -45,14 +45,15 @@ extension Keyspace {
         random = SplitMix(state: other.random.next())
     }
 
-    private func emptyPayload(of type: ValueType, noBytes: Bytes) -> Payload {
-        switch type {
+    private func emptyPayload(like entry: Entry, noBytes: Bytes) -> Payload {
+        switch entry.type {
         case .string: .short(noBytes, .embedded)
         case .list: .aggregate(ListValue.makeEmpty(in: self))
         case .set: .aggregate(SetValue.makeEmpty(in: self))
         case .sortedSet: .aggregate(SortedSetValue.makeEmpty(in: self))
         case .hash: .aggregate(HashValue.makeEmpty(in: self))
         case .stream: .aggregate(StreamValue.makeEmpty(in: self))
+        case .boxed: .aggregate(Aggregate(AnyBox(entry.aggregate.box.type), in: memory))
         }
     }
 }

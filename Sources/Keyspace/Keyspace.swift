@@ -21,6 +21,8 @@ public struct Key {
 public final class Keyspace {
     let environment: TableEnvironment
     let locator: KeyLocator
+    /// Shared by all keyspaces of a node.
+    let census: BoxCensus
     private let tables: TableArray
     private let databaseBase: UnsafeMutablePointer<Database>
     public let databaseCount: Int
@@ -110,7 +112,15 @@ public final class Keyspace {
     public convenience init(databaseCount: Int, usesHashSlots: Bool = false, seed: UInt64) {
         let tables = TableArray(databaseCount: databaseCount, slotCount: usesHashSlots ? slotCount : 1)
         let locator = KeyLocator(seed: seed, slotMask: tables.slotMask, usesHashSlots: usesHashSlots)
-        self.init(partition: 0, of: 1, tables: tables, locator: locator, random: ~seed, hugePages: false)
+        self.init(
+            partition: 0,
+            of: 1,
+            tables: tables,
+            locator: locator,
+            census: BoxCensus(),
+            random: ~seed,
+            hugePages: false
+        )
     }
 
     /// - Parameters:
@@ -122,13 +132,14 @@ public final class Keyspace {
         of partitionCount: Int,
         tables: TableArray,
         locator: KeyLocator,
+        census: BoxCensus,
         random: UInt64,
         hugePages: Bool
     ) {
         // Each partition may keep at least its share of 4 MiB of free memory.
         let memory = Memory(hugePages: hugePages, leastKept: 4 << 20 / partitionCount)
         environment = TableEnvironment(memory: memory, hasher: locator.hasher)
-        self.locator = locator
+        (self.locator, self.census) = (locator, census)
         self.tables = tables
         self.random = SplitMix(state: random)
         databaseCount = tables.databaseCount

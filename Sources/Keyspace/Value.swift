@@ -11,8 +11,10 @@ public enum ValueType: UInt8, CaseIterable {
     case sortedSet = 3
     case hash = 4
     case stream = 5
+    /// Any other type: a `BoxedValue`.
+    case boxed = 6
 
-    /// The name that Redis uses.
+    /// The name that Redis uses. `Entry.typeName` also knows those of boxed types.
     public var name: StaticString {
         switch self {
         case .string: "string"
@@ -21,6 +23,7 @@ public enum ValueType: UInt8, CaseIterable {
         case .sortedSet: "zset"
         case .hash: "hash"
         case .stream: "stream"
+        case .boxed: "boxed"
         }
     }
 }
@@ -45,6 +48,7 @@ public enum Encoding: UInt8, CaseIterable {
     /// Sorted, with access by rank. Redis uses a skip list here, and this server a B+tree.
     case skiplist = 7
     case stream = 8
+    case boxed = 9
 
     /// The name that Redis uses.
     public var name: StaticString {
@@ -58,6 +62,7 @@ public enum Encoding: UInt8, CaseIterable {
         case .hashTable: "hashtable"
         case .skiplist: "skiplist"
         case .stream: "stream"
+        case .boxed: "boxed"
         }
     }
 
@@ -66,9 +71,12 @@ public enum Encoding: UInt8, CaseIterable {
 }
 
 extension Entry {
+    /// The type as TYPE reports it.
+    public var typeName: StaticString { box?.type.kind.name ?? type.name }
+
     /// The encoding as OBJECT ENCODING reports it. Redis 7.0 reports every list as a quicklist, even a short one.
     public func encodingName(followsRedis70: Bool) -> StaticString {
-        followsRedis70 && type == .list ? Encoding.quicklist.name : encoding.name
+        followsRedis70 && type == .list ? Encoding.quicklist.name : box?.type.kind.encodingName ?? encoding.name
     }
 }
 

@@ -1,5 +1,6 @@
 // A view of borrowed bytes, which passes keys, arguments and values without copying them.
 
+internal import CApusSystem
 internal import Glibc
 
 /// Bytes that are lent for the length of a call, or for as long as their owner states. They must not be kept longer.
@@ -106,6 +107,9 @@ extension Bytes {
         return difference == 0 ? count - other.count : Int(difference)
     }
 
+    /// Whether `part` occurs in these bytes. Takes linear time.
+    public func contains(_ part: Bytes) -> Bool { unsafe apus_contains(base, count, part.base, part.count) }
+
     /// Like `order(other) < 0`, but faster if both have the same address, or differ within their first eight bytes.
     @inlinable @inline(__always)
     public func precedes(_ other: Bytes) -> Bool {
@@ -122,6 +126,12 @@ extension Array<UInt8> {
     @inlinable
     public mutating func append(_ bytes: Bytes) {
         unsafe append(contentsOf: UnsafeRawBufferPointer(start: bytes.base, count: bytes.count))
+    }
+
+    /// Replaces the bytes in `range` by a copy of `bytes`, which must not be lent from this array.
+    @inlinable
+    public mutating func replaceSubrange(_ range: Range<Int>, with bytes: Bytes) {
+        unsafe replaceSubrange(range, with: UnsafeRawBufferPointer(start: bytes.base, count: bytes.count))
     }
 
     /// Lends the array's bytes to `body`.

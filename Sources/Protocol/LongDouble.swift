@@ -11,6 +11,11 @@ public struct LongDouble: ParsedNumber, ExpressibleByIntegerLiteral {
     public init(_ number: Double) { bits = apus_long_double_of(number) }
     public init(integerLiteral number: Int32) { self.init(Double(number)) }
 
+    public init(integer: Int64) { bits = apus_long_double_of_integer(integer) }
+
+    public static var greatest: LongDouble { LongDouble(bits: apus_long_double_greatest()) }
+
+    public var negated: LongDouble { LongDouble(bits: apus_long_double_negated(bits)) }
     public var isFinite: Bool { apus_long_double_is_finite(bits) }
     var isNaN: Bool { apus_long_double_is_nan(bits) }
     var isZero: Bool { apus_long_double_is_zero(bits) }
@@ -20,6 +25,24 @@ public struct LongDouble: ParsedNumber, ExpressibleByIntegerLiteral {
     }
 
     public static func += (left: inout LongDouble, right: LongDouble) { left = left + right }
+
+    public static func < (left: LongDouble, right: LongDouble) -> Bool {
+        apus_long_double_is_less(left.bits, right.bits)
+    }
+
+    /// The number without its fraction; nil outside the range of `Int64`.
+    public var truncated: Int64? {
+        var result: Int64 = 0
+        return unsafe apus_long_double_truncate(bits, &result) ? result : nil
+    }
+
+    /// Lends the text with up to 17 significant digits, and an exponent if it is large or small.
+    public func withSignificantDigits<Result>(_ body: (Bytes) -> Result) -> Result {
+        guard !isNaN else { return Array("nan".utf8).withBytes(body) }
+        var text = [UInt8](repeating: 0, count: 32)
+        let count = Int(unsafe apus_long_double_format_significant(&text, 32, bits))
+        return text.withBytes { body($0[0..<count]) }
+    }
 
     /// A thousand times the number, rounded up. Nil above the range of `Int64`, and `Int64.min` below it.
     public var thousandfold: Int64? {

@@ -5,7 +5,7 @@ internal import ApusServer
 internal import Foundation
 
 struct CommandReference {
-    private let groups = Dictionary(grouping: CommandFamilies.all.joined(), by: \.group.rawValue)
+    private let groups = Dictionary(grouping: CommandFamilies.commands, by: \.group.name)
         .sorted { $0.key < $1.key }
 
     var page: String {

@@ -13,7 +13,9 @@ enum CheckTool {
         answerQuestion(arguments, usage: usage)
         guard arguments.count == 1 else { Launch.fail(usage) }
         let file = contents(arguments[0])
-        let check = file.withBytes { RDBCheck($0, name: arguments[0], now: Clock.unixMilliseconds()) }
+        let check = file.withBytes {
+            RDBCheck($0, name: arguments[0], now: Clock.unixMilliseconds(), valueTypes: CommandFamilies.valueTypes)
+        }
         check.lines.forEach { print($0) }
         exit(check.isIntact ? 0 : 1)
     }
@@ -24,7 +26,12 @@ enum CheckTool {
         answerQuestion(arguments, usage: usage)
         guard let (goal, path) = parse(arguments) else { Launch.fail(usage) }
         let isManifest = path.hasSuffix(".manifest")
-        var check = AOFCheck(goal, isSingle: !isManifest, now: Clock.unixMilliseconds())
+        var check = AOFCheck(
+            goal,
+            isSingle: !isManifest,
+            now: Clock.unixMilliseconds(),
+            valueTypes: CommandFamilies.valueTypes
+        )
         let parts = isManifest ? parts(of: path) : [(path, AOFCheck.Part.single)]
         for (index, (path, part)) in parts.enumerated() where !check.hasFailed {
             let name = String(path.split(separator: "/").last ?? "")

@@ -34,6 +34,9 @@ private let conversations: [[String]] = [
     ["SET a ab", "SET b c", "BITOP DIFF c a b", "BITOP ONE a a b", "BITOP ANDOR c none none"],
     ["SET a x", "SET a y IFNE z", "DELEX a IFEQ y", "INCREX n EX 10", "INCREX n BYFLOAT 0.5", "INCREX n PERSIST"],
     ["PFADD a x y z", "PFADD b q", "PFCOUNT a", "PFMERGE c a b", "PFDEBUG TODENSE a", "PFCOUNT a b"],
+    // Boxed values
+    ["ARSET a 0 x y", "ARMSET a 9 z", "ARSEEK a 5", "ARINSERT a i", "ARRING a 3 r s", "ARDEL a 0", "ARDELRANGE a 0 9"],
+    ["VADD a VALUES 2 1 0 x", "VADD a VALUES 2 0 1 y", "VADD a VALUES 2 1 1 x", "VSETATTR a x {}", "VREM a y"],
     // Lists
     [
         "RPUSH a 1 2 3 4 5 6 7", "LPUSH a 0", "LPUSHX a -1", "RPUSHX a 8", "LPOP a", "RPOP a 2", "LSET a 1 x",

@@ -320,7 +320,7 @@ private func check(_ keyspace: Keyspace) {
     for database in 0..<keyspace.databaseCount {
         keyspace.forEachKey(in: database) { entry in
             switch entry.type {
-            case .string: break
+            case .string, .boxed: break
             case .list: ListValue(entry: entry, keyspace: keyspace).checkInvariants()
             case .set: SetValue(entry: entry, keyspace: keyspace).checkInvariants()
             case .sortedSet: SortedSetValue(entry: entry, keyspace: keyspace).checkInvariants()
@@ -350,6 +350,7 @@ private func elements(of entry: Entry, in keyspace: Keyspace) -> [String] {
     }
     switch entry.type {
     case .string: add(entry.string)
+    case .boxed: Issue.record("these tests store no boxed values")
     case .list:
         let list = ListValue(entry: entry, keyspace: keyspace)
         list.forEach(in: 0..<list.count) { add($0) }

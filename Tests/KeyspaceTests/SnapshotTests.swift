@@ -59,6 +59,7 @@ private final class CollectedSnapshot: SnapshotOutput, @unchecked Sendable {
             for part in ordered { part.forEachPiece { text.append($0) } }
             #expect(text.count == value.count)
             return [text.withBytes(\.text)]
+        case .boxed: Issue.record("a boxed value was copied in parts")
         case .stream: return stream(value, parts.sorted { $0.position < $1.position })
         case .list:
             let ordered = parts.sorted { $0.position < $1.position }
@@ -113,6 +114,7 @@ extension Keyspace {
         var elements: [String] = []
         switch entry.type {
         case .string: return [entry.string.text]
+        case .boxed: Issue.record("these tests store no boxed values")
         case .list:
             ListValue(entry: entry, keyspace: self).visit(from: 0) {
                 elements.append($0.text)
@@ -200,6 +202,7 @@ private struct Run {
                 case .hash: _ = keyspace.make(HashValue.self, under: key, in: database)
                 case .set: _ = keyspace.make(SetValue.self, under: key, in: database)
                 case .sortedSet: _ = keyspace.make(SortedSetValue.self, under: key, in: database)
+                case .boxed: Issue.record("these tests store no boxed values")
                 case .string: _ = keyspace.edit(key, in: database, growingTo: 200 * count)
                 case .stream: _ = keyspace.make(StreamValue.self, under: key, in: database)
                 case .list: _ = keyspace.make(ListValue.self, under: key, in: database)
@@ -238,6 +241,7 @@ private struct Run {
                 let start = below(set.count + 1)
                 if below(20) == 0 { set.remove(start..<min(set.count, start + 30)) }
             }
+        case .boxed: Issue.record("these tests store no boxed values")
         case .stream: change(StreamValue(entry: entry, keyspace: keyspace), text, inserting)
         default: change(ListValue(entry: entry, keyspace: keyspace), text, inserting)
         }
@@ -374,6 +378,7 @@ private struct Run {
                 case .sortedSet: SortedSetValue(entry: entry, keyspace: keyspace).checkInvariants()
                 case .list: ListValue(entry: entry, keyspace: keyspace).checkInvariants()
                 case .stream: StreamValue(entry: entry, keyspace: keyspace).checkInvariants()
+                case .boxed: entry.box?.anyValue?.checkInvariants()
                 default: break
                 }
             }

@@ -32,6 +32,7 @@ func valueText(of entry: Entry, in keyspace: Keyspace) -> String {
         }
         hash.checkInvariants()
         parts.sort()
+    case .boxed: return entry.typeName.description
     case .stream: parts = texts(of: StreamValue(entry: entry, keyspace: keyspace))
     }
     return parts.joined(separator: " ")

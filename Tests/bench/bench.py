@@ -28,6 +28,7 @@ from rebalancing import Rebalancing
 from replication import Replication
 from scripts import Scripts
 from space import Space
+from vectors import vectors
 
 #: The parts of the benchmark in their default order, each with the function that runs it.
 PARTS = {
@@ -44,6 +45,7 @@ PARTS = {
     "memory": lambda *setting: Space(*setting).memory(),
     "types": lambda *setting: CPU(*setting).types(),
     "commands": commands,
+    "vectors": vectors,
     "eviction": lambda *setting: Space(*setting).eviction(),
     "expiry": lambda *setting: Space(*setting).expiry(),
     "growth": growth,

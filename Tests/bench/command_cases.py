@@ -6,6 +6,7 @@ words in `WORDS`. A line with `@list`, `@set` and so on runs twice: on a small c
 
 import dataclasses
 import random
+import struct
 from collections.abc import Callable, Iterable
 
 Word = str | bytes | int | float | tuple[str, ...]
@@ -34,6 +35,11 @@ def prose(count: int, seed: int) -> str:
     return " ".join(random.Random(seed).choices(["a", "node", "serves", "its", "slots", "well"], k=count))[:count]
 
 
+def vector(seed: int) -> bytes:
+    chance = random.Random(seed)
+    return struct.pack("<128f", *(chance.gauss(0, 1) for _ in range(128)))
+
+
 def shuffled(count: int) -> list[int]:
     return random.Random(1).sample(range(count), count)
 
@@ -60,6 +66,9 @@ COLLECTIONS: dict[str, Callable[[str, int], list[Line]]] = {
         ["XGROUP", "CREATE", key, "g", 0],
         ["XREADGROUP", "GROUP", "g", "c", "STREAMS", key, ">"],
     ],
+    "array": lambda key, n: filled("ARINSERT", key, ([f"member:{i}"] for i in range(n))),
+    "counts": lambda key, n: filled("ARINSERT", key, ([i] for i in range(n))),
+    "vectors": lambda key, n: [["VADD", key, "FP32", vector(i), f"member:{i}", "EF", 40] for i in range(n // 4 + 15)],
     "log": lambda key, n: filled("PFADD", key, ([f"{key}{i}"] for i in range(n))),
     "log2": lambda key, n: filled("PFADD", key, ([f"{key}{i}"] for i in range(n))),
     "log3": lambda key, n: filled("PFADD", key, ([f"{key}{i}"] for i in range(n))),
@@ -86,6 +95,7 @@ WORDS: dict[str, Line] = {
     "new": [f"new:{i}" for i in range(10)],
     "pairs": [word for i in range(10) for word in (f"new:{i}", "value")],
     "scores": [word for i in range(10) for word in (i + 0.5, f"new:{i}")],
+    "vector": [vector(-1)],
     "512KiB": [noise(512 << 10)],
     "get": ["return redis.call('GET', KEYS[1])"],
     "range": ["return redis.call('LRANGE', KEYS[1], 0, -1)"],
@@ -150,6 +160,18 @@ EVAL *sha1 1 @text | FCALL get 1 @text #library | MULTI; INCR n; GET n; EXEC | W
 PING | TIME | INFO | CLIENT LIST | CONFIG GET maxmemory | COMMAND INFO get | COMMAND DOCS | ACL WHOAMI | HELLO 2
 """
 
+#: Valkey lacks these commands.
+LINES_OF_REDIS = """
+ARGET @array 15 | ARSET @array 15 member:15 | ARMGET @array 1 5 15 | ARMSET @array 1 a 15 b | ARGETRANGE @array 0 19999
+ARRING k 100 *ten | ARINSERT k *ten; DEL k | ARDEL @array 5; ARSET @array 5 a | ARSCAN @array 0 19999 | ARLEN @array
+ARLASTITEMS @array 10 | AROP @counts 0 19999 SUM | ARGREP @array - + MATCH 77 | ARGREP @array - + RE 7[0-5]$
+DUMP @array | RESTORE k 0 <array REPLACE | COPY @array k REPLACE
+VSIM @vectors FP32 *vector NOTHREAD | VADD @vectors FP32 *vector e; VREM @vectors e | VEMB @vectors member:5
+VISMEMBER @vectors member:5 | VSETATTR @vectors member:5 {} | VRANGE @vectors - + 100 | VRANDMEMBER @vectors 10
+VLINKS @vectors member:5 | DUMP @vectors | RESTORE k 0 <vectors REPLACE
+DIGEST @text | INCREX n UBOUND 1000 EX 100 | SET k v; DELEX k IFEQ v
+"""
+
 
 def case(text: str, size: str) -> Case:
     """A word `<name` is the DUMP of that fixture, and `#` adds a fixture that no word names."""
@@ -167,5 +189,9 @@ def case(text: str, size: str) -> Case:
     return Case(f"`{text}`" + (f", {size}" if fixtures else ""), list(dict.fromkeys(fixtures)), commands)
 
 
-TEXTS = [text.strip() for line in LINES.strip().splitlines() for text in line.split("|")]
-CASES = list({(one := case(text, size)).title: one for text in TEXTS for size in SIZES}.values())
+def cases(lines: str) -> list[Case]:
+    texts = [text.strip() for line in lines.strip().splitlines() for text in line.split("|")]
+    return list({(one := case(text, size)).title: one for text in texts for size in SIZES}.values())
+
+
+CASES, CASES_OF_REDIS = cases(LINES), cases(LINES_OF_REDIS)

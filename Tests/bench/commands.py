@@ -11,7 +11,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from command_cases import CASES, FIXTURES, Case
+from command_cases import CASES, CASES_OF_REDIS, FIXTURES, Case
 from comparison import PEERS, Report, cpu_nanoseconds, end
 from wire import Error, command
 
@@ -84,10 +84,13 @@ def commands(folder: Path, servers: list[Any], quick: bool) -> None:
     nodes = {server.name: server.start(folder / server.name) for server in servers if server.workers != 2}
     try:
         measured = {case.title: measure(case, nodes, rounds) for case in CASES if wanted.search(case.title)}
+        pair = {name: node for name, node in nodes.items() if name != "Valkey"}
+        of_redis = {case.title: measure(case, pair, rounds) for case in CASES_OF_REDIS if wanted.search(case.title)}
         if wanted.search(title := "a new connection with one PING"):
             times = [{name: connection_nanoseconds(node, 500) for name, node in nodes.items()} for _ in range(rounds)]
             measured[title] = {name: statistics.median(time[name] for time in times) / 1000 for name in nodes}
     finally:
         end(nodes.values())
-    worst_first = dict(sorted(measured.items(), key=lambda row: -ratio(row[1])))
-    Report().compared("Server CPU for each command, µs", "commands", worst_first, ".2f")
+    for title, rows in ("each command", measured), ("the commands that Valkey lacks", of_redis):
+        if worst_first := dict(sorted(rows.items(), key=lambda row: -ratio(row[1]))):
+            Report().compared(f"Server CPU for {title}, µs", "commands", worst_first, ".2f")

@@ -39,6 +39,8 @@ BY_NAME = {
     "slot": ["0", "1", "8191", "16383"],
     "type": ["string", "list", "set", "zset", "hash", "stream", "normal", "pubsub"], "host": ["127.0.0.1"],
     "bit": ["0", "1"], "precision": ["4", "14"], "seconds": NUMBERS, "milliseconds": NUMBERS, "ttl": ["0", "1", "100000"],
+    "num": ["2", "2", "2", "1"], "dim": ["1", "2"], "bytes": ["abcdefgh", "1234@@@@", "abcd"], "numlinks": ["16", "16", "4"],
+    "expression": [".a > 1", '"x" in .c', "!(.a) or .a ** 2 % 3", "((((1"], "json": ['{"a":2,"c":["x",[1]]}', '{"a":'],
     "section": ["server", "memory", "keyspace", "all", "everything", "commandstats"], "protover": ["2", "3", "4"],
 }
 
@@ -64,6 +66,8 @@ KEYS = {
         "expiring": ["HSETEX", "PX", "300", "FIELDS", "2", "a", "1", "b", "2"],
     },
     "stream": {"stream": ["XADD", "1-1", "a", "1", "b", "2"], "longstream": ["XADD", "1-1", "f", "v"]},
+    "array": {"array": ["ARMSET", "0", "a", "1", "2", "5000000000", "d"], "longarray": ["ARINSERT", *map(str, range(5000))]},
+    "vector-set": {"vectors": ["VADD", "VALUES", "2", "1", "0", "a", "SETATTR", '{"a":2,"c":"xy"}']},
 }
 
 

@@ -29,6 +29,8 @@ OWN |= {"sentinel", *(f"sentinel|{name}" for name in (
 #: Commands that only Redis 8 has.
 NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himport", *(f"himport|{name}" for name in ("prepare", "set", "discard", "discardall", "help"))}
 NEWER_IN_REDIS |= {"delex", "digest", "increx", "trimslots", "lmovem", "blmovem", "sunioncard", "sdiffcard"}
+NEWER_IN_REDIS |= {f"ar{name}" for name in "count del delrange get getrange grep info insert lastitems len mget mset next op ring scan seek set".split()}
+NEWER_IN_REDIS |= {f"v{name}" for name in "add card dim emb getattr info ismember links randmember range rem setattr sim".split()}
 #: Commands that Valkey has from 9.2 on.
 NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}
 #: Facts that may differ from those of the server that the command is compared with.

@@ -245,14 +245,16 @@ def test_keys_of_all_nodes_and_types_are_shown_page_by_page(pair, browser):
     first.call("ZADD", "shown{b}zset", *itertools.chain(*enumerate(words)))
     second.call("SADD", "shown{a}set", *words)
     second.call("HSET", "shown{a}hash", *doubled)
+    first.call("ARSET", "shown{b}array", 2**60, *words)
     with second.wire() as wire:
+        wire.pipeline([("VADD", "shown{a}vectors", "VALUES", 1, 1, word.encode() + b"\xff") for word in words])
         wire.pipeline([("XADD", "shown{a}stream", "*", "word", word) for word in words] + [("SET", "a", 1)])
     browser.open(first.web.url + "/#/keys")
     browser.wait_for(".keys button", "shown{a}set")
     browser.type("[name=pattern]", "shown*" + ENTER)
-    wait_for_value(6, lambda: len(browser.texts(".keys button")))
+    wait_for_value(8, lambda: len(browser.texts(".keys button")))
 
-    for kind in ("list", "zset", "set", "hash", "stream"):
+    for kind in ("list", "zset", "set", "hash", "stream", "array", "vectors"):
         browser.click(".keys button", "}" + kind)
         rows = []
         for page in itertools.count(1):

@@ -210,7 +210,7 @@ def test_the_stock_configuration_of_redis_starts(start):
     node.options.insert(0, "redis.conf")
 
     assert set(node.start().call("CONFIG", "GET", *names)[::2]) == set(names)
-    assert "'array-slice-size' has no effect: Apus does not have arrays" in node.log()
+    assert "'array-slice-size' has no effect: arrays have one encoding" in node.log()
     assert "'search-timeout' has no effect: it is a setting of the module RediSearch" in node.log()
     assert node.call("CONFIG", "REWRITE") == "OK"
     assert "search-timeout 500" in (node.folder / "redis.conf").read_text().splitlines()

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusServer
 
 struct SnapshotLoader {
     private let slots: SlotSet
@@ -43,7 +44,7 @@ struct SnapshotLoader {
 /// Reads the items of an RDB file that arrives in pieces.
 struct SnapshotReader {
     private let origin: String
-    private let reader = RDBFileReader()
+    private let reader = RDBFileReader(RDBReadingRules(valueTypes: CommandFamilies.valueTypes))
 
     /// - Parameter origin: the name of the file or the node, for errors.
     init(_ origin: String) { self.origin = origin }

@@ -12,6 +12,9 @@
 /// Prefetches the cache line at `address`. Any address is allowed.
 static inline void apus_prefetch(const void *address) { __builtin_prefetch(address); }
 
+/// Whether `memmem` finds the part. Swift does not import that function.
+bool apus_contains(const void *bytes, size_t count, const void *part, size_t part_count);
+
 /// Tells the processor that this thread is waiting for a write by another one.
 static inline void apus_pause(void) {
 #if defined(__x86_64__)
@@ -100,6 +103,11 @@ apus_long_double apus_long_double_of(double number);
 apus_long_double apus_long_double_parse(const char *text, char **end);
 /// Like `snprintf` with 17 digits after the point.
 int apus_long_double_format(char *text, size_t capacity, apus_long_double number);
+/// Like `snprintf` with 17 significant digits.
+int apus_long_double_format_significant(unsigned char *text, size_t capacity, apus_long_double number);
+apus_long_double apus_long_double_of_integer(int64_t number);
+/// Stores the number without its fraction. Returns false if that is out of range.
+bool apus_long_double_truncate(apus_long_double number, int64_t *result);
 apus_long_double apus_long_double_sum(apus_long_double left, apus_long_double right);
 apus_long_double apus_long_double_negated(apus_long_double number);
 apus_long_double apus_long_double_greatest(void);

@@ -281,7 +281,7 @@ struct ScanOptions {
     }
 
     func fits(_ entry: Entry) -> Bool {
-        if let type, !type.isWord(entry.type.name) { return false }
+        if let type, !type.isWord(entry.typeName) { return false }
         return fits(entry.key)
     }
 

@@ -1,6 +1,7 @@
 // Commands about keys with values of any type: removing, checking, renaming, copying and moving them.
 
 internal import ApusKeyspace
+internal import ApusPersistence
 internal import ApusProtocol
 
 public enum KeyCommands {
@@ -85,7 +86,7 @@ public enum KeyCommands {
         since: "1.0.0",
         syntax: "<key:key>"
     ) { call throws(CommandError) in
-        call.reply.simple(call.peek(call.key(1))?.type.name ?? "none")
+        call.reply.simple(call.peek(call.key(1))?.typeName ?? "none")
     }
 
     static let touch = Command(
@@ -188,10 +189,13 @@ public enum KeyCommands {
         guard database != call.database || !source.bytes.isEqual(to: target.bytes) else { throw .sameObject }
 
         guard let original = call.read(source) else { return call.reply.integer(0) }
+        let isOfModule = original.box?.format?.isModule == true
         // A large copy moves to a thread of its own, but that is only possible for keys of a single database.
-        if database == call.database { try call.prepareToCopy(original, of: source) }
+        if database == call.database, original.type != .boxed { try call.prepareToCopy(original, of: source) }
         let keyspace = call.keyspace(of: target)
         guard replaces || !keyspace.contains(target, in: database) else { return call.reply.integer(0) }
+        // A replica of Redis could not follow.
+        guard !isOfModule else { throw .text("ERR not supported for this module key") }
         guard let entry = call.keyspace(of: source).duplicate(source, in: call.database) else {
             return call.reply.integer(0)
         }

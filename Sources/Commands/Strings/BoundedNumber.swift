@@ -2,7 +2,6 @@
 
 internal import ApusKeyspace
 internal import ApusProtocol
-internal import CApusSystem
 
 /// A type of number with which INCREX calculates.
 protocol BoundedNumber: ExpressibleByIntegerLiteral {
@@ -49,14 +48,8 @@ extension Int64: BoundedNumber {
 }
 
 extension LongDouble: BoundedNumber {
-    static var limits: (lower: LongDouble, upper: LongDouble) {
-        let greatest = LongDouble(inC: apus_long_double_greatest())
-        return (greatest.negated, greatest)
-    }
-
+    static var limits: (lower: LongDouble, upper: LongDouble) { (greatest.negated, greatest) }
     static var event: KeyEvent { .string("incrbyfloat") }
-
-    static func < (left: LongDouble, right: LongDouble) -> Bool { apus_long_double_is_less(left.inC, right.inC) }
 
     init(stored: StringValue) throws(CommandError) {
         guard let number = stored.withBytes({ parseLongDouble($0) }) else { throw .notAFloat }
@@ -91,11 +84,4 @@ extension LongDouble: BoundedNumber {
             reply.append("\r\n" as StaticString)
         }
     }
-
-    private var negated: LongDouble { LongDouble(inC: apus_long_double_negated(inC)) }
-
-    /// The only stored property of the number.
-    private var inC: apus_long_double { unsafe unsafeBitCast(self, to: apus_long_double.self) }
-
-    private init(inC bits: apus_long_double) { self = unsafe unsafeBitCast(bits, to: LongDouble.self) }
 }

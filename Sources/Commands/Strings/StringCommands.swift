@@ -24,7 +24,11 @@ public enum StringCommands {
         let key = call.key(1)
         guard let entry = call.read(key) else { return call.reply.null() }
         guard entry.isString else { throw .wrongType }
-        call.reply.bulk(entry.string)
+        let string = entry.string
+        if case .bytes(let bytes) = string, bytes.count >= 32 << 10 {
+            return call.host.reply(long: bytes, to: call.reply)
+        }
+        call.reply.bulk(string)
     }
 
     static let set = Command(

@@ -39,11 +39,11 @@ extension Call {
 }
 
 /// The count argument of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER.
-struct RandomDraw {
+public struct RandomDraw {
     /// The number of elements to return.
-    let count: Int
+    public let count: Int
     /// Whether an element may be returned several times. A negative count allows it.
-    let mayRepeat: Bool
+    public let mayRepeat: Bool
 
     /// The largest count if elements may repeat. The size of the collection does not limit such a reply, so a larger
     /// count could exhaust the server's memory.
@@ -56,7 +56,7 @@ struct RandomDraw {
     /// The most that the protocol adds to an element and its value or score.
     private static let framingByteCount = 64
 
-    init(_ call: Call, at index: Int) throws(CommandError) {
+    public init(_ call: Call, at index: Int) throws(CommandError) {
         let number = try call.integer(index)
         guard number != .min else {
             throw .text("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807")
@@ -70,7 +70,7 @@ struct RandomDraw {
     /// output limit or `largestReply`, or is about to. The client is disconnected then.
     ///
     /// - Parameter elementCount: the number of elements of the call's key.
-    func inPortions(of elementCount: Int, _ call: Call, _ write: (_ count: Int) -> Void) {
+    public func inPortions(of elementCount: Int, _ call: Call, _ write: (_ count: Int) -> Void) {
         let (reply, key) = (call.reply, call.key(1))
         let (limit, start) = (reply.limit, reply.count)
         reply.limit = min(limit, Self.largestReply)

@@ -43,6 +43,8 @@ public protocol CallHost: AnyObject {
     var payloadVersion: RDBVersion { get }
     /// Writes a line to the log.
     func report(_ text: String)
+    /// Replies with a long string, and may send it at once instead of copying it. The command must do nothing afterwards.
+    func reply(long string: Bytes, to reply: ReplyBuffer)
 }
 
 extension CallHost {
@@ -51,6 +53,7 @@ extension CallHost {
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public var payloadVersion: RDBVersion { .redis7 }
     public func report(_ text: String) {}
+    public func reply(long string: Bytes, to reply: ReplyBuffer) { reply.bulk(string) }
     public var mayUseAnySlot: Bool { !isClusterEnabled }
     public var mayReadAllKeys: Bool { true }
     public var followsRedis70: Bool { false }
@@ -146,7 +149,7 @@ public final class Call {
     ///
     /// If the count exceeds `longVisit` and the host allows it, this throws `takesLong`, and the command runs again on
     /// a thread of its own. So the body must not have changed anything yet.
-    func prepareToVisit(_ elementCount: Int) throws(CommandError) {
+    public func prepareToVisit(_ elementCount: Int) throws(CommandError) {
         if elementCount > Self.longVisit, host.mayLeaveWorker { throw .takesLong }
     }
 

@@ -55,29 +55,42 @@ public final class Command: Sendable {
         case function
     }
 
-    public enum Group: String, Sendable {
-        case bitmap, cluster, connection, generic, geo, hash, hyperloglog, list, pubsub, scripting, server, set, stream,
-            string,
-            transactions
-        case sortedSet = "sorted-set"
-
+    /// The group of a command in COMMAND DOCS.
+    public struct Group: Equatable, Sendable {
+        public let name: String
         /// The ACL category of most commands in the group.
-        var category: String? {
-            switch self {
-            case .cluster, .pubsub, .server: nil
-            case .generic: "keyspace"
-            case .sortedSet: "sortedset"
-            case .transactions: "transaction"
-            default: rawValue
-            }
-        }
+        let category: String?
+
+        public init(_ name: String, category: String?) { (self.name, self.category) = (name, category) }
+        public init(_ name: String) { self.init(name, category: name) }
+
+        public static let bitmap = Group("bitmap")
+        public static let cluster = Group("cluster", category: nil)
+        public static let connection = Group("connection")
+        public static let generic = Group("generic", category: "keyspace")
+        public static let geo = Group("geo")
+        public static let hash = Group("hash")
+        public static let hyperloglog = Group("hyperloglog")
+        public static let list = Group("list")
+        public static let pubsub = Group("pubsub", category: nil)
+        public static let scripting = Group("scripting")
+        public static let server = Group("server", category: nil)
+        public static let set = Group("set")
+        public static let sortedSet = Group("sorted-set", category: "sortedset")
+        public static let stream = Group("stream")
+        public static let string = Group("string")
+        public static let transactions = Group("transactions", category: "transaction")
     }
 
-    /// The ACL categories, in Redis's order.
-    public static let allCategories = [
-        "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo",
-        "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
-    ]
+    /// Returns the ACL categories of the built-in commands and of `commands`, in Redis's order.
+    public static func categories(of commands: some Sequence<Command>) -> [String] {
+        let first = ["keyspace", "read", "write", "set", "sortedset", "list", "hash", "string"]
+        let last = [
+            "bitmap", "hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous",
+            "connection", "transaction", "scripting",
+        ]
+        return first + Set(commands.flatMap(\.categories)).subtracting(first + last).sorted() + last
+    }
 
     /// Pairs of a version and what changed in it, in the order in which they are shown. A version may occur twice.
     public typealias History = KeyValuePairs<StaticString, StaticString>
@@ -118,10 +131,7 @@ public final class Command: Sendable {
     public let scope: Scope
     /// Whether the command may read or change keys, so that its reply may have to wait for `replica-write-quorum`.
     /// False for server commands such as INFO that are allowed on stale data.
-    public var usesData: Bool {
-        if case .nothing = scope { return false }
-        return group != .server || !flags.contains(.stale)
-    }
+    public let usesData: Bool
     /// The arguments after the name, in the notation of `Syntax.swift`.
     let syntax: String
     /// Arguments that the slow log and monitors do not show.
@@ -187,6 +197,7 @@ public final class Command: Sendable {
         self.categories = flags.impliedCategories.union(categories ?? group.category.map { [$0] } ?? [])
         self.tips = tips
         self.scope = scope
+        usesData = if case .nothing = scope { false } else { group != .server || !flags.contains(.stale) }
         self.syntax = syntax
         self.secrets = secrets
         self.usesOtherDatabases = usesOtherDatabases
@@ -238,7 +249,7 @@ public final class Command: Sendable {
         self.complexity = complexity
         self.categories = flags.impliedCategories.union(categories)
         self.tips = tips
-        scope = .nothing
+        (scope, usesData) = (.nothing, false)
         syntax = ""
         usesOtherDatabases = false
         let areHidden = subcommands.contains(where: \.isHidden)

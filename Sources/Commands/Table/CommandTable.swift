@@ -1,5 +1,6 @@
 // Finds the command of a request, usually with one probe of a hash table.
 
+public import ApusPersistence
 public import ApusProtocol
 internal import Synchronization
 
@@ -15,6 +16,10 @@ public final class CommandTable: @unchecked Sendable {
     public let indexCount: Int
     /// The top-level commands by the names that clients use.
     public let named: [String: Command]
+    /// The ACL categories.
+    public let categories: [String]
+    /// The boxed types of values that the commands store.
+    public let valueTypes: [any StoredValue.Type]
     private let slots: UnsafeMutablePointer<Slot>
     private let mask: Int
     /// The hash multiplier. It is chosen so that the command names rarely collide.
@@ -39,9 +44,9 @@ public final class CommandTable: @unchecked Sendable {
     private static let numbered = Mutex<[ObjectIdentifier: Command]>([:])
 
     /// - Parameter renamings: the `rename-command` lines in their order. An empty new name removes the command.
-    public init(families: [[Command]], renamings: [(old: String, new: String)] = []) {
+    public init(families: [[Command]], features: [Feature] = [], renamings: [(old: String, new: String)] = []) {
         var named: [String: Command] = [:]
-        let declared = families.joined().sorted { $0.name < $1.name }
+        let declared = (families + features.map(\.commands)).joined().sorted { $0.name < $1.name }
         for command in declared { named[command.name] = command }
         for (old, new) in renamings {
             let command = named.removeValue(forKey: old)
@@ -49,6 +54,7 @@ public final class CommandTable: @unchecked Sendable {
         }
         all = declared.flatMap { [$0] + $0.shownSubcommands.sorted { $0.name < $1.name } }
         indexCount = Self.number(all)
+        (categories, valueTypes) = (Command.categories(of: all), features.flatMap { $0.valueTypes })
 
         // The table has many slots, so a multiplier with few or no collisions is soon found.
         var capacity = 64
@@ -211,8 +217,9 @@ private struct FoldedName: Equatable {
     }
 }
 
+/// Returns the lowercase form of an ASCII letter, and any other byte as it is.
 @inline(__always)
-func folded(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
+public func folded(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
 
 extension Bytes {
     /// Whether these bytes are `word`, ignoring case.

@@ -10,6 +10,8 @@ public struct KeyEvent: Sendable {
     /// The class, which `notify-keyspace-events` names with one letter.
     public enum Kind: Sendable {
         case generic, string, list, set, hash, sortedSet, stream, expired, evicted, new, miss
+        /// The class of a boxed type.
+        case lettered(UInt8)
     }
 
     public let kind: Kind
@@ -17,6 +19,9 @@ public struct KeyEvent: Sendable {
 
     @inline(__always)
     private init(_ kind: Kind, _ name: StaticString) { (self.kind, self.name) = (kind, name) }
+
+    /// An event of a boxed type, whose class has this letter in `notify-keyspace-events`.
+    public init(_ name: StaticString, letter: UInt8) { self.init(.lettered(letter), name) }
 
     @inline(__always) public static func generic(_ name: StaticString) -> Self { Self(.generic, name) }
     @inline(__always) public static func string(_ name: StaticString) -> Self { Self(.string, name) }

@@ -34,7 +34,7 @@ struct CommandRights {
         let (allows, name) = (rule.first == UInt8(ascii: "+"), Rule(rule.dropFirst()))
         if name.first == UInt8(ascii: "@") {
             let category = Rule(name.dropFirst()).shown
-            guard Command.allCategories.contains(category) else { throw .unknownName }
+            guard context.table.categories.contains(category) else { throw .unknownName }
             set(context.table.all.filter { $0.categories.contains(category) }, allowed: allows)
         } else if let command = context.table.command(declaredAs: name.shown) {
             let former = self

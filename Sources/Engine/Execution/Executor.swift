@@ -66,12 +66,16 @@ public protocol ExecutorHost: AnyObject {
     ///
     /// - Parameter sleeps: whether to sleep for a moment if there is nothing to do.
     func serveWhileStalled(includingClients: Bool, sleeps: Bool)
+    /// Sends the parts of a reply to a client that has no other output, if that is allowed now and needs no waiting.
+    /// Returns the number of bytes that were sent.
+    func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int
 }
 
 extension ExecutorHost {
     public var steadyMilliseconds: Int64 { unixMicroseconds / 1000 }
     public var isBusCongested: Bool { false }
     public var hasEnded: Bool { false }
+    public func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int { 0 }
 }
 
 /// Runs commands on one worker.
@@ -93,7 +97,7 @@ public final class Executor {
             setBatchLarge(incidents.isBatchLarge)
         }
     }
-    public var payloadRules = RDBReadingRules()
+    public var payloadRules: RDBReadingRules
 
     // Each feature keeps its state in a struct with private fields. Their methods must not call the executor, because
     // that could overlap with their own access.
@@ -126,6 +130,7 @@ public final class Executor {
         self.index = index
         host = NoHost.only
         self.settings = settings
+        payloadRules = RDBReadingRules(valueTypes: core.table.valueTypes)
         gate = PartitionGate(mustTake: core.partitions.isShared || core.isClusterEnabled)
         meter = CommandMeter(
             commandCount: core.table.indexCount,

@@ -5,7 +5,8 @@
 //     lend the values of its keys                   ->    run the body again
 //     take them back, report the changes, reply     <-
 //
-// Meanwhile the command locks no partition. Its keys are in transit, so commands that may touch them must wait.
+// Meanwhile the command locks no partition. Its keys are in transit, so commands that may touch them must wait. A
+// command that only reads boxed values gets copies instead, and nothing waits for it.
 // Blocking commands, replayed commands and those of a transaction or script stay on their worker. So does SORT with
 // patterns, because it may read any key.
 
@@ -42,7 +43,7 @@ extension Executor {
         guard let workspace = core.workspaces.take(besides: core.partitions) else { return .postponed(.conditions) }
         let long = LongCommand(call, session, in: workspace, outputLimit: settings.replyByteLimit(of: session))
         long.borrow(from: call, during: snapshot)
-        beginTransit(of: long.keys)
+        beginTransit(of: long.keysInTransit)
         suspend(session, for: .longCommand(long))
         let (worker, wasSlotMine) = (session.worker, ownsSlot(of: long))
         host.startThread { [core] in
@@ -72,7 +73,7 @@ extension Executor {
             // The keys of a lost slot are gone, and replicas or an AOF replay must not create them again.
             if let recorder, let effects = long.call.effects, !effects.isEmpty, !isSlotLost { recorder.record(effects) }
             core.workspaces.giveBack(long.workspace, at: now)
-            endTransit(of: long.keys)
+            endTransit(of: long.keysInTransit)
             resumeDeferred()
         }
         let session = long.session

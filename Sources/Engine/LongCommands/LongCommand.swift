@@ -28,6 +28,8 @@ public final class LongCommand: CallHost, @unchecked Sendable {
     let call: Call
     let workspace: Partitions
     private var snapshot: Snapshot?
+    /// Whether the command reads copies of boxed values, so that other commands can use its keys meanwhile.
+    private var readsCopies = false
 
     public let isClusterEnabled: Bool
     public let longestString: Int
@@ -64,10 +66,22 @@ public final class LongCommand: CallHost, @unchecked Sendable {
 
     var arguments: Arguments { owned.arguments }
 
+    /// The keys for which other commands must wait.
+    var keysInTransit: [Key] { readsCopies ? [] : keys }
+
     /// Takes the values of the command's keys. Their partitions must be locked.
     ///
     /// - Parameter snapshot: the running snapshot, which may need the values.
     func borrow(from original: Call, during snapshot: Snapshot?) {
+        // A tracking client must get its reply before the news that the key has changed.
+        readsCopies =
+            command.flags.contains(.readonly) && session.tracking == nil
+            && keys.allSatisfy { original.keyspace(of: $0).lookUp($0, in: database, touching: false)?.type == .boxed }
+        guard !readsCopies else {
+            call.keyspace.adoptSettings(of: original.keyspace)
+            for key in keys { original.keyspace(of: key).share(key, in: database, with: call.keyspace) }
+            return
+        }
         self.snapshot = snapshot
         if let snapshot {
             for key in keys { original.keyspace(of: key).preserve(key, in: database, for: snapshot) }
@@ -90,13 +104,15 @@ public final class LongCommand: CallHost, @unchecked Sendable {
         call.run(command, arguments)
         call.concludeEffects()
         ticks = counter.now().since(start)
+        // A copy may be the last owner of its memory by now, and freeing that takes long.
+        for key in keys where readsCopies { call.keyspace.remove(key, in: database, lazily: false) }
     }
 
     /// Moves the values of the command's keys back to their partitions, which must be locked.
     ///
     /// - Parameter isSlotLost: whether this node has lost the keys' slot meanwhile.
     func giveBack(to original: Call, isSlotLost: Bool) {
-        for key in keys {
+        for key in keysInTransit {
             let keyspace = original.keyspace(of: key)
             // A key that is gone was deleted together with its slot.
             let isGone = lentKeys.contains(key.bytes.array) && !keyspace.hasLent(key, in: database)

@@ -52,6 +52,7 @@ extension KeyEvent.Kind {
         case .evicted: .evicted
         case .new: .newKey
         case .miss: .miss
+        case .lettered(let letter): KeyspaceEvents(letters: [letter]) ?? .module
         }
     }
 }

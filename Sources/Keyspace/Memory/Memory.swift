@@ -154,13 +154,13 @@ extension Memory {
     @inline(never)
     private func allocateLarge(_ byteCount: Int) -> UnsafeMutableRawPointer {
         guard let block = unsafe apus_allocate(byteCount) else { preconditionFailure("out of memory") }
-        countLarge(SizeClass.byteCount(byteCount))
+        countAllocatorBytes(SizeClass.byteCount(byteCount))
         return unsafe block
     }
 
     @inline(never)
     private func freeLarge(_ block: UnsafeMutableRawPointer, byteCount: Int) {
-        countLarge(-SizeClass.byteCount(byteCount))
+        countAllocatorBytes(-SizeClass.byteCount(byteCount))
         if unsafe !PinnedBytes.keep(block, byteCount: byteCount) { unsafe apus_free(block, byteCount) }
     }
 
@@ -170,11 +170,12 @@ extension Memory {
         to newCount: Int
     ) -> UnsafeMutableRawPointer {
         guard let moved = unsafe apus_reallocate(block, newCount) else { preconditionFailure("out of memory") }
-        countLarge(SizeClass.byteCount(newCount) - SizeClass.byteCount(count))
+        countAllocatorBytes(SizeClass.byteCount(newCount) - SizeClass.byteCount(count))
         return unsafe moved
     }
 
-    private func countLarge(_ change: Int) {
+    /// Counts memory that jemalloc has allocated or freed for this partition.
+    func countAllocatorBytes(_ change: Int) {
         unsafe parts.pointee.usedBytes += change
         unsafe parts.pointee.allocatorBytes += change
     }

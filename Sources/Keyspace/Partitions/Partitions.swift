@@ -16,6 +16,7 @@ public final class Partitions: @unchecked Sendable {
     private let keyspaces: UnsafeMutablePointer<Unmanaged<Keyspace>>
     private let locks: PartitionLocks
     private let locator: KeyLocator
+    private let census: BoxCensus
 
     /// - Parameters:
     ///   - isShared: whether several threads lock partitions.
@@ -31,14 +32,14 @@ public final class Partitions: @unchecked Sendable {
     ) {
         let tables = TableArray(databaseCount: databaseCount, slotCount: usesHashSlots ? slotCount : count)
         let locator = KeyLocator(seed: seed, slotMask: tables.slotMask, usesHashSlots: usesHashSlots)
-        self.init(count, isShared: isShared, tables, locator, random: ~seed, hugePages: hugePages)
+        self.init(count, isShared: isShared, tables, locator, BoxCensus(), random: ~seed, hugePages: hugePages)
     }
 
     /// Creates a single partition that is not part of `others`, but in which keys have the same hashes and slots. Only
     /// one thread at a time may use it.
     public convenience init(besides others: Partitions) {
         let tables = TableArray(databaseCount: others.databaseCount, slotCount: others.locator.slotMask + 1)
-        self.init(1, isShared: false, tables, others.locator, random: 0, hugePages: false)
+        self.init(1, isShared: false, tables, others.locator, others.census, random: 0, hugePages: false)
     }
 
     private init(
@@ -46,6 +47,7 @@ public final class Partitions: @unchecked Sendable {
         isShared: Bool,
         _ tables: TableArray,
         _ locator: KeyLocator,
+        _ census: BoxCensus,
         random: UInt64,
         hugePages: Bool
     ) {
@@ -53,7 +55,7 @@ public final class Partitions: @unchecked Sendable {
         self.count = count
         databaseCount = tables.databaseCount
         locks = PartitionLocks(count: count, isShared: isShared)
-        self.locator = locator
+        (self.locator, self.census) = (locator, census)
         unsafe keyspaces = .allocate(capacity: count)
         for index in 0..<count {
             let keyspace = Keyspace(
@@ -61,6 +63,7 @@ public final class Partitions: @unchecked Sendable {
                 of: count,
                 tables: tables,
                 locator: locator,
+                census: census,
                 random: random &+ UInt64(index),
                 hugePages: hugePages
             )

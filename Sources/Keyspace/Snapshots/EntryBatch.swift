@@ -31,7 +31,8 @@ public final class EntryBatch: @unchecked Sendable {
         let copy = Entry.make(entry.key, expiry: entry.expiry, payload: payload, memory: environment.memory)
         copy.access = entry.access
         entries.append((database, copy))
-        byteCount += copy.usedBytes
+        // A boxed value shares its memory with the original. A large one only fills the batch.
+        byteCount += copy.type == .boxed ? min(copy.usedBytes, 64 << 10) : copy.usedBytes
     }
 
     /// Visits the copies, database by database.

@@ -1,5 +1,5 @@
-// Values with elements: lists, sets, sorted sets, hashes and streams. This file defines how an entry holds them, and
-// what they have in common.
+// Values with elements: lists, sets, sorted sets, hashes, streams and boxed values. This file defines how an entry
+// holds them, and what they have in common.
 //
 // An entry points to the structure of its aggregate, and the encoding of the entry tells which structure it is.
 // `ListValue` and the similar types are views of such an entry. They change it in place, including the pointer and the
@@ -34,6 +34,7 @@ extension Aggregate {
         case .skiplist: return unsafe SortedMembers(base: base).usedBytes
         case .quicklist: return unsafe Quicklist(base: base).usedBytes
         case .stream: return unsafe StreamLog(base: base).usedBytes
+        case .boxed: return box.bookedBytes
         default: preconditionFailure("\(encoding) is not the encoding of an aggregate")
         }
     }
@@ -55,6 +56,7 @@ extension Aggregate {
         case .skiplist: return unsafe SortedMembers(base: base).freeSlice(budget: &budget, memory: memory)
         case .quicklist: return unsafe Quicklist(base: base).freeSlice(budget: &budget, memory: memory)
         case .stream: return unsafe StreamLog(base: base).freeSlice(budget: &budget, memory: memory)
+        case .boxed: return freeSliceOfBox(budget: &budget, memory: memory)
         default: preconditionFailure("\(encoding) is not the encoding of an aggregate")
         }
         budget -= 1
@@ -62,7 +64,7 @@ extension Aggregate {
     }
 
     /// The effort to free the aggregate, as Redis counts it: 1 for a single block, the number of nodes for a list,
-    /// `StreamLog.freeingEffort` for a stream, and otherwise the number of elements.
+    /// `StreamLog.freeingEffort` for a stream, the kilobytes of a boxed value, and otherwise the number of elements.
     var freeingEffort: Int {
         switch encoding {
         case .listpack, .integerSet: return 1
@@ -70,6 +72,7 @@ extension Aggregate {
         case .skiplist: return unsafe SortedMembers(base: base).count
         case .quicklist: return unsafe Quicklist(base: base).nodeCount
         case .stream: return unsafe StreamLog(base: base).freeingEffort
+        case .boxed: return box.bookedBytes / 1024
         default: preconditionFailure("\(encoding) is not the encoding of an aggregate")
         }
     }
@@ -83,6 +86,7 @@ extension Aggregate {
         case .skiplist: unsafe copy = SortedMembers(base: base).copy(in: environment).base
         case .quicklist: unsafe copy = Quicklist(base: base).copy(to: environment.memory).base
         case .stream: unsafe copy = StreamLog(base: base).copy(to: environment.memory).base
+        case .boxed: return Aggregate(box.copy(), in: environment.memory)
         default: preconditionFailure("\(encoding) is not the encoding of an aggregate")
         }
         return unsafe Aggregate(type, encoding, base: copy)
@@ -151,10 +155,14 @@ public protocol AggregateValue {
 extension Keyspace {
     /// Stores an aggregate without elements under `key`, which must not exist.
     public func make<Value: AggregateValue>(_: Value.Type, under key: Key, in database: Int) -> Value {
+        Value(entry: make(Value.makeEmpty(in: self), under: key, in: database), keyspace: self)
+    }
+
+    @inline(__always)
+    func make(_ aggregate: Aggregate, under key: Key, in database: Int) -> Entry {
         // A lookup may have hidden an expired entry. It must be removed, or the key would exist twice.
         if lazyExpiry == .hide { _ = find(key, in: database, writing: true) }
-        let payload = Payload.aggregate(Value.makeEmpty(in: self))
-        return Value(entry: put(payload, expiry: nil, under: key, at: nil, in: database), keyspace: self)
+        return put(.aggregate(aggregate), expiry: nil, under: key, at: nil, in: database)
     }
 
     /// Creates an aggregate that is not in the keyspace yet. `body` adds the elements.

@@ -82,7 +82,8 @@ extension TestClient {
                 words("HKEYS", key).sorted().flatMap {
                     [$0] + words("HGET", key, $0) + words("HPEXPIRETIME", key, "FIELDS", "1", $0)
                 }
-            default: streamDescription(of: key)
+            case "+stream": streamDescription(of: key)
+            default: words("DUMP", key)
             }
         return ([type] + words("PEXPIRETIME", key) + value).joined(separator: " ")
     }

@@ -1,12 +1,14 @@
 // The engine of a node, without real threads and sockets. The test advances the clock, delivers the workers' messages,
 // and runs the background work for which a real node would start threads.
 
+internal import ApusArrays
 internal import ApusCluster
 public import ApusCommands
 public import ApusConfiguration
 public import ApusEngine
 public import ApusKeyspace
 internal import ApusProtocol
+internal import ApusVectorSets
 internal import Synchronization
 
 /// Each reading advances this counter by a microsecond, so time limits end at the same point when a seed is repeated.
@@ -64,7 +66,8 @@ public final class TestNode {
                 StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
                 HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
                 SortCommands.all, TransactionCommands.all, PubSubCommands.all, others,
-            ]
+            ],
+            features: [.arrays, .vectorSets]
         )
     }
 

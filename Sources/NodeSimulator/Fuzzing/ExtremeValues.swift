@@ -49,6 +49,7 @@ enum Words {
         18446744073709551615-18446744073709551615 18446744073709551615-* 9223372036854775808-0
         """
     )
+    private static let attributes = list(#"{"a":2,"b":1,"c":["x",[1]]} {"c":"\u0078\\","a":{"b":1}} {"a": ["#)
     private static let scoreBounds = list("-inf +inf 0 1 (1 -1 5 100 (inf")
     private static let memberBounds = list("- + [a (b [c (m5 [")
 
@@ -66,7 +67,10 @@ enum Words {
         "index2": list("0 1"), "pattern": list("* a* ? [a-c] [^a k\\* *a*b*c* # weight_* hash->a nosort"),
         "type": list("string list set zset hash stream"), "bit": list("0 1"), "seconds": numbers,
         "milliseconds": numbers, "ttl": list("0 1 1000 100000"), "timeout": list("0 0 0.001 0.1 5 1e300 -1"),
-        "subcommand": list("GETREG DECODE ENCODING TODENSE"),
+        "subcommand": list("GETREG DECODE ENCODING TODENSE"), "num": list("2 2 2 1"), "dim": list("1 2"),
+        "bytes": list("abcdefgh 1234@@@@ wxyz0123 abcd"), "numlinks": list("16 16 4"),
+        "attributes": attributes, "json": attributes,
+        "expression": list(#".a>1 .a+.b==3 "x"in.c !(.a)or(.b**2%3) .a/0in[1,"x"] .c=="\u0078" ((((1"#),
     ]
 
     /// The typical values for an argument of `command`.
@@ -88,7 +92,9 @@ enum Words {
     /// The typical range bounds for `command`: stream IDs, members, scores or indices.
     private static func bounds(of command: Command) -> [[UInt8]] {
         if command.group == .stream { return streamIDs }
-        if command.name.hasSuffix("lex") || command.name == "zlexcount" { return memberBounds }
+        if command.name.hasSuffix("lex") || command.name == "vrange" || command.name == "zlexcount" {
+            return memberBounds
+        }
         return command.name.hasSuffix("score") ? scoreBounds : numbers + scoreBounds + memberBounds
     }
 
@@ -106,6 +112,8 @@ enum Words {
         case .geo: ["places", "sorted"]
         case .hash: ["hash", "largehash", "expiring"]
         case .stream: ["stream", "longstream"]
+        case _ where group.name == "array": ["array", "longarray"]
+        case _ where group.name == "vector-set": ["vectors"]
         default: allKeys
         }
     }
@@ -113,7 +121,7 @@ enum Words {
     static let allKeys = [
         "text", "number", "long", "bits", "log", "denselog", "list", "longlist", "set", "integers", "largeset",
         "sorted", "largesorted", "places", "hash", "largehash", "expiring", "stream", "longstream", "none", "new",
-        "weight_1",
+        "weight_1", "array", "longarray", "vectors",
     ]
 
     private static func numbered(_ count: Int, _ words: (Int) -> String) -> String {
@@ -139,7 +147,10 @@ enum Words {
             "ZADD sorted 1 a 2 b 2 c inf d", "ZADD largesorted " + numbered(1500) { "\(Double($0) / 4) m\($0)" },
             "GEOADD places 13.361389 38.115556 a 15.087269 37.502669 b", "HSET hash a 1 b text c 3.5",
             "HSET largehash " + numbered(1500) { "m\($0) \($0)" }, "HSETEX expiring PX 300 FIELDS 2 a 1 b 2",
-            "XADD stream 1-1 a 1 b 2", "SET weight_1 5",
+            "XADD stream 1-1 a 1 b 2", "SET weight_1 5", "ARMSET array 0 a 1 2 70 3.5 5000000000 d",
+            "ARINSERT longarray " + numbered(5000) { "\($0)" },
+            #"VADD vectors VALUES 2 1 0 a SETATTR {"a":2,"c":"xy"}"#, "VADD vectors VALUES 2 1 1 b",
+            "VADD vectors VALUES 2 -1 3 c",
         ]
         // Most commands about consumer groups need pending entries, which were read but not acknowledged.
         let groups = [

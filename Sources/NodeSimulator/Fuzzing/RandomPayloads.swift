@@ -39,7 +39,7 @@ struct RandomPayloads {
     mutating func next(using random: inout SeededGenerator) -> [UInt8] {
         var content = contents[Int.random(in: 0..<contents.count, using: &random)]
         for _ in 0..<([0, 1, 1, 2, 3, 8].randomElement(using: &random) ?? 1) { change(&content, using: &random) }
-        let version = [9, 10, 11, 11, 11, 80, 80].randomElement(using: &random) ?? 11
+        let version = [9, 10, 11, 11, 14, 14, 80, 80].randomElement(using: &random) ?? 11
         content += [UInt8(version), 0]
         let checksum = content.withBytes { CRC64.checksum(of: $0) }
         content += (0..<8).map { UInt8(truncatingIfNeeded: checksum >> (8 * $0)) }

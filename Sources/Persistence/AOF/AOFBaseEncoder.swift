@@ -70,6 +70,12 @@ public struct AOFBaseEncoder {
             let stream = StreamValue(entry: entry, keyspace: keyspace)
             commands.write(stream, key)
             if writesProducers, let messages = stream.savedMessages { commands.write(messages, of: key) }
+        case .boxed:
+            commands.begin("RESTORE", argumentCount: 4)
+            commands.write(key)
+            commands.write(0)
+            DumpPayload.encode(entry, in: keyspace).withBytes { commands.write($0) }
+            commands.write("REPLACE")
         }
         end(key, expiry: entry.expiry)
     }
@@ -110,6 +116,7 @@ public struct AOFBaseEncoder {
             case .stream:
                 part.forEachEntry(of: value) { commands.write($0, of: key) }
                 groups?.add(part, of: value)
+            case .boxed: preconditionFailure("a boxed value is copied as a whole")
             }
         }
         commands.endLargeBlock()

@@ -39,12 +39,13 @@ public struct AOFCheck {
     private let isSingle: Bool
     /// The Unix time in milliseconds.
     private let now: Int64
+    private let valueTypes: [any StoredValue.Type]
     private var line = 1
     private var hasIncrements = false
 
     /// - Parameter isSingle: whether there is no manifest.
-    public init(_ goal: Goal, isSingle: Bool, now: Int64) {
-        (self.goal, self.isSingle, self.now) = (goal, isSingle, now)
+    public init(_ goal: Goal, isSingle: Bool, now: Int64, valueTypes: [any StoredValue.Type] = []) {
+        (self.goal, self.isSingle, self.now, self.valueTypes) = (goal, isSingle, now, valueTypes)
         lines = ["Start checking \(isSingle ? "Old-Style" : "Multi Part") AOF"]
     }
 
@@ -136,7 +137,7 @@ public struct AOFCheck {
     /// Returns where the commands begin; nil if the RDB file before them is damaged.
     private mutating func checkPreamble(_ file: Bytes, name: String) -> Int? {
         guard hasRDBPreamble(file) else { return 0 }
-        let check = RDBCheck(file, name: name, now: now)
+        let check = RDBCheck(file, name: name, now: now, valueTypes: valueTypes)
         lines += check.lines
         guard check.isIntact else {
             fail("RDB preamble of AOF file is not sane, aborting.")

@@ -23,9 +23,10 @@ public struct RDBCheck {
     ///   - file: the content of the file. It may be mapped into memory, because it is read once from its beginning.
     ///   - name: the name of the file in the report.
     ///   - now: the Unix time in milliseconds, for counting the keys that have expired.
-    public init(_ file: Bytes, name: String, now: Int64) {
+    ///   - valueTypes: the boxed types whose values are checked.
+    public init(_ file: Bytes, name: String, now: Int64, valueTypes: [any StoredValue.Type] = []) {
         lines.append("[offset 0] Checking RDB file \(name)")
-        var rules = RDBReadingRules()
+        var rules = RDBReadingRules(valueTypes: valueTypes)
         rules.skipsModuleData = true
         let reader = RDBFileReader(rules)
         do {
@@ -53,7 +54,7 @@ public struct RDBCheck {
                 switch item {
                 case .key(let key):
                     note(expiry: key.expiry, now: now)
-                    lastType = key.type.number
+                    lastType = key.valueType.number
                     try key.check(in: keyspace)
                     lastType = nil
                 case .skippedModule(_, .some): note(expiry: nil, now: now)

@@ -57,14 +57,15 @@ public enum DumpPayload {
     /// type, so that as many servers as possible accept it.
     package static func encode(_ key: RDBKey) -> [UInt8] {
         let version: RDBVersion =
-            switch key.type.rawValue {
-            case ...RDBType.stream.rawValue: RDBVersion(9)
-            case ...RDBType.streamWithCounts.rawValue: .redis7
-            case ...RDBType.streamWithActivity.rawValue: .valkey8
-            case RDBType.volatileHash.rawValue: .valkey9
-            default: key.version
+            switch key.valueType {
+            case .boxed(let type): type.format.leastVersion
+            case .builtIn(.volatileHash): .valkey9
+            case .builtIn(let type) where type.rawValue <= RDBType.stream.rawValue: RDBVersion(9)
+            case .builtIn(let type) where type.rawValue <= RDBType.streamWithCounts.rawValue: .redis7
+            case .builtIn(let type) where type.rawValue <= RDBType.streamWithActivity.rawValue: .valkey8
+            case .builtIn: key.version
             }
-        var bytes = [key.type.number]
+        var bytes = [key.valueType.number]
         bytes.append(key.block[key.value])
         bytes += [UInt8(truncatingIfNeeded: version.number), UInt8(truncatingIfNeeded: version.number >> 8)]
         let checksum = bytes.withBytes { CRC64.checksum(of: $0) }
@@ -87,7 +88,7 @@ public enum DumpPayload {
     ) throws(DumpError) -> DetachedEntry {
         let (content, version) = try checkFooter(of: payload, rules)
         do {
-            return try decode(content, version, key: key, expiry: expiry, in: keyspace)
+            return try decode(content, version, rules, key: key, expiry: expiry, in: keyspace)
         } catch {
             throw .content(error)
         }
@@ -127,12 +128,17 @@ public enum DumpPayload {
     private static func decode(
         _ content: Bytes,
         _ version: RDBVersion,
+        _ rules: RDBReadingRules,
         key: Bytes,
         expiry: Int64?,
         in keyspace: Keyspace
     ) throws(RDBError) -> DetachedEntry {
         var decoder = RDBDecoder(content, version: version)
-        let entry = try decoder.readValue(of: try decoder.readType(), key: key, expiry: expiry, in: keyspace)
+        let number = try decoder.readByte()
+        guard let type = decoder.valueType(numbered: number, among: rules.valueTypes) else {
+            throw .unknownType(number, offset: 0)
+        }
+        let entry = try decoder.readValue(of: type, key: key, expiry: expiry, in: keyspace)
         guard decoder.isAtEnd else { throw .bytesLeft(content.count - decoder.offset, offset: decoder.offset) }
         return entry
     }

@@ -85,7 +85,7 @@ public struct RDBDecoder {
 
     /// Reads a string in any encoding, and calls `body` with its bytes. Unlike `readString`, this allocates no array
     /// for a short compressed string.
-    mutating func withString<Result: ~Copyable>(_ body: (Bytes) -> Result) throws(RDBError) -> Result {
+    public mutating func withString<Result: ~Copyable>(_ body: (Bytes) -> Result) throws(RDBError) -> Result {
         let start = offset
         guard offset < bytes.count, bytes[offset] == LengthForm.special | StringForm.compressed.rawValue else {
             return try readString().withBytes(body)

@@ -34,8 +34,18 @@ public struct RDBEncoder {
     public mutating func write(byte: UInt8) { bytes.append(byte) }
 
     public mutating func write(type: RDBType) {
-        bytes.append(type.number)
         if type == .volatileHash, !version.isValkey { version = .valkey9 }
+        write(typeNumber: type.number)
+    }
+
+    /// Writes the number of a boxed type, and raises the version to one that has it.
+    mutating func write(typeNumber: UInt8, since least: RDBVersion) {
+        if !version.includes(least) { version = least }
+        write(typeNumber: typeNumber)
+    }
+
+    private mutating func write(typeNumber: UInt8) {
+        bytes.append(typeNumber)
         if let key {
             self.key = nil
             write(string: key)
@@ -98,7 +108,7 @@ public struct RDBEncoder {
         }
     }
 
-    private mutating func write(uncompressed string: Bytes) {
+    mutating func write(uncompressed string: Bytes) {
         write(length: UInt64(string.count))
         write(raw: string)
     }

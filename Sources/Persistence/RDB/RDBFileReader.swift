@@ -16,8 +16,10 @@ public struct RDBReadingRules: Sendable {
     public var checksChecksum = true
     /// Whether unknown, newer RDB versions are accepted. An unknown type or opcode is still an error.
     public var acceptsNewerVersions = false
+    /// The boxed types that can be read.
+    public var valueTypes: [any StoredValue.Type]
 
-    public init() {}
+    public init(valueTypes: [any StoredValue.Type] = []) { self.valueTypes = valueTypes }
 }
 
 /// An incremental parser for RDB files. Call `append` or `fill` with the next bytes, then `next` until it returns nil,
@@ -150,7 +152,7 @@ public final class RDBFileReader {
         }
         guard block.count >= RDBVersion.magicByteCount else { return nil }
         let version = try RDBVersion(magic: block.bytes[0..<RDBVersion.magicByteCount], rules)
-        items = RDBItemDecoder(version: version)
+        items = RDBItemDecoder(version: version, valueTypes: rules.valueTypes)
         offset = RDBVersion.magicByteCount
         itemStart = offset
         phase = .items

@@ -33,6 +33,9 @@ public struct RDBVersion: Equatable, Sendable {
         number >= 1 && (rules.acceptsNewerVersions || number <= (isValkey ? Self.newest.valkey : Self.newest.redis))
     }
 
+    /// Whether this version has the types of a version of Redis.
+    func includes(_ other: RDBVersion) -> Bool { number >= other.number && !(isValkey && other.isOnlyOfRedis) }
+
     var hasCompactSets: Bool { number >= RDBVersion.valkey8.number }
     var hasActiveTimes: Bool { number >= RDBVersion.valkey8.number }
     var hasProducers: Bool { !isValkey && number >= RDBVersion.redis88.number }

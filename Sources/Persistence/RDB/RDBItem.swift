@@ -34,7 +34,7 @@ public struct RDBKey: Sendable {
     public let expiry: Int64?
     /// The idle time or access frequency of the key; nil if it was not saved.
     public let access: RDBAccess?
-    public let type: RDBType
+    let valueType: RDBValueType
     /// The position of the value in the file, after decompression if the whole file is compressed.
     public let offset: Int
 
@@ -50,6 +50,9 @@ public struct RDBKey: Sendable {
         /// In the file, the key is an integer or compressed.
         case decoded([UInt8])
     }
+
+    /// The type of the value; nil for a boxed one.
+    public var type: RDBType? { if case .builtIn(let type) = valueType { type } else { nil } }
 
     /// The size of the value in the file.
     public var byteCount: Int { value.count }
@@ -103,7 +106,7 @@ public struct RDBKey: Sendable {
     private func decode(_ name: Bytes, in keyspace: Keyspace) throws(RDBFileError) -> DetachedEntry? {
         do throws(RDBError) {
             var decoder = RDBDecoder(block[value], version: version)
-            let entry = try decoder.readValue(of: type, key: name, expiry: expiry, in: keyspace)
+            let entry = try decoder.readValue(of: valueType, key: name, expiry: expiry, in: keyspace)
             guard decoder.isAtEnd else {
                 throw .bytesLeft(value.count - decoder.offset, offset: decoder.offset)
             }

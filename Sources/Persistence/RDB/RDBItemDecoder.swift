@@ -5,12 +5,15 @@ internal import ApusProtocol
 /// Decodes items, and keeps the state for the next key: its database, expiry, idle time or frequency, and producers.
 struct RDBItemDecoder {
     let version: RDBVersion
+    private let valueTypes: [any StoredValue.Type]
     private var database = 0
     private var expiry: Int64?
     private var access: RDBAccess?
     private var producers: [UInt8]?
 
-    init(version: RDBVersion) { self.version = version }
+    init(version: RDBVersion, valueTypes: [any StoredValue.Type] = []) {
+        (self.version, self.valueTypes) = (version, valueTypes)
+    }
 
     /// Whether an item that begins with `opcode` is a key. The byte is then the type of its value.
     static func isKey(_ opcode: UInt8) -> Bool { opcode < 128 }
@@ -18,6 +21,7 @@ struct RDBItemDecoder {
     /// Whether an item whose layout is known can be decoded. False for a key with an unsupported value type.
     func canDecode(_ opcode: UInt8) -> Bool {
         !Self.isKey(opcode) || opcode == RDBOpcode.moduleValue || RDBType(number: opcode, in: version) != nil
+            || valueTypes.type(numbered: opcode, in: version) != nil
     }
 
     /// Returns the layout of an item after its first byte; nil if such an item is unknown.
@@ -37,7 +41,8 @@ struct RDBItemDecoder {
         case RDBOpcode.keyMetadata where version.hasKeyMetadata: return .keyMetadata
         case RDBOpcode.moduleValue: return .keyAndModule
         case RDBOpcode.end: return .nothing
-        default: return Self.isKey(opcode) ? .keyOnly : nil
+        default:
+            return Self.isKey(opcode) ? valueTypes.type(numbered: opcode, in: version)?.format.layout ?? .keyOnly : nil
         }
     }
 
@@ -47,8 +52,8 @@ struct RDBItemDecoder {
     mutating func decode(_ block: RDBBlock, _ range: Range<Int>, at position: Int) throws(RDBError) -> RDBItem? {
         let opcode = block.bytes[range.lowerBound]
         var decoder = RDBDecoder(block.bytes, version: version, from: range.lowerBound + 1)
-        if let type = RDBType(number: opcode, in: version) {
-            return .key(try key(of: type, &decoder, in: block, until: range.upperBound, at: position))
+        if Self.isKey(opcode) {
+            return try key(numbered: opcode, &decoder, in: block, until: range.upperBound, at: position)
         }
         switch opcode {
         case RDBOpcode.expiry: expiry = try decoder.readFixed(Int64.self)
@@ -60,10 +65,6 @@ struct RDBItemDecoder {
             guard name == RDBFileEncoder.producersFact else { return fact(name, value) }
             producers = value
         case RDBOpcode.library: return .library(try decoder.readString().array)
-        case RDBOpcode.moduleValue:
-            (expiry, access, producers) = (nil, nil, nil)
-            let key = try decoder.readString().array
-            return .skippedModule(name: moduleName(try decoder.readLength()), key: key)
         case RDBOpcode.moduleData: return .skippedModule(name: moduleName(try decoder.readLength()), key: nil)
         case RDBOpcode.slotImport where version.isValkey: return try slotImport(&decoder)
         case RDBOpcode.keyMetadata: return .skippedModule(name: "key metadata", key: nil)
@@ -72,24 +73,29 @@ struct RDBItemDecoder {
         return nil
     }
 
+    /// Decodes the name of a key. Its value belongs to a module if it has none of the known types.
     private mutating func key(
-        of type: RDBType,
+        numbered number: UInt8,
         _ decoder: inout RDBDecoder,
         in block: RDBBlock,
         until end: Int,
         at position: Int
-    ) throws(RDBError) -> RDBKey {
+    ) throws(RDBError) -> RDBItem {
         defer { (expiry, access, producers) = (nil, nil, nil) }
+        let text = try decoder.readString()
+        guard let type = decoder.valueType(numbered: number, among: valueTypes) else {
+            return .skippedModule(name: moduleName(try decoder.readLength()), key: text.array)
+        }
         let name: RDBKey.Name =
-            switch try decoder.readString() {
+            switch text {
             case .lent(let bytes): .inBlock(decoder.offset - bytes.count..<decoder.offset)
             case .owned(let bytes): .decoded(bytes)
             }
-        return RDBKey(
+        let key = RDBKey(
             database: database,
             expiry: expiry,
             access: access,
-            type: type,
+            valueType: type,
             offset: position + decoder.offset,
             version: version,
             block: block,
@@ -97,6 +103,7 @@ struct RDBItemDecoder {
             value: decoder.offset..<end,
             producers: producers
         )
+        return .key(key)
     }
 
     /// Decodes an item that consists of numbers.
@@ -146,8 +153,7 @@ struct RDBItemDecoder {
 
 /// Returns the name of a module type from its id: nine characters of six bits each, and ten bits for a version.
 private func moduleName(_ id: UInt64) -> String {
-    let characters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
-    return String((1...9).map { characters[Int(id >> UInt64(64 - 6 * $0) & 0x3F)] })
+    String((1...9).map { moduleAlphabet[Int(id >> UInt64(64 - 6 * $0) & 0x3F)] })
 }
 
 extension RDBVersion {

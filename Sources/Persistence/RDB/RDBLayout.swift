@@ -1,7 +1,7 @@
 // Describes the layout of each kind of item in an RDB file, so that an item's end can be found without decoding it.
 
 /// A part of an item in a file.
-indirect enum RDBPart {
+public indirect enum RDBPart {
     case length
     case string
     case bytes(Int)
@@ -10,8 +10,13 @@ indirect enum RDBPart {
     case score
     /// A list of module data: kind and content, until a kind is 0.
     case moduleData
+    /// A number, the parts of `header` once, and then the other parts as many times as the number says.
+    case counted(header: [RDBPart], [RDBPart])
+    /// A number, and then the parts that have this index.
+    case choice([[RDBPart]])
+
     /// A number, and then these parts that many times.
-    case repeated([RDBPart])
+    static func repeated(_ parts: [RDBPart]) -> RDBPart { .counted(header: [], parts) }
 }
 
 /// The parts of an item as a flat list of steps for `RDBSkipper`. Repetitions become jumps.
@@ -19,10 +24,15 @@ struct RDBLayout: Sendable {
     enum Step {
         case length, string, score, moduleData
         case bytes(Int)
-        /// Reads the number of repetitions. If it is zero, the step at `end` follows.
+        /// Reads the number of repetitions for the next `repeatStart`.
+        case count
+        /// If the number of repetitions is zero, the step at `end` follows.
         case repeatStart(end: Int)
         /// Returns to the step at `start` until all repetitions are done.
         case repeatEnd(start: Int)
+        /// Reads a number below `count`, and skips that many of the following steps.
+        case choice(count: Int)
+        case jump(to: Int)
     }
 
     private(set) var steps: [Step] = []
@@ -39,7 +49,10 @@ struct RDBLayout: Sendable {
             case .bytes(let count): steps.append(.bytes(count))
             case .score: steps.append(.score)
             case .moduleData: steps.append(.moduleData)
-            case .repeated(let parts):
+            case .choice(let alternatives): append(alternatives: alternatives)
+            case .counted(let header, let parts):
+                steps.append(.count)
+                append(header)
                 let start = steps.count
                 steps.append(.repeatStart(end: 0))
                 append(parts)
@@ -47,6 +60,20 @@ struct RDBLayout: Sendable {
                 steps[start] = .repeatStart(end: steps.count)
             }
         }
+    }
+
+    private mutating func append(alternatives: [[RDBPart]]) {
+        steps.append(.choice(count: alternatives.count))
+        let table = steps.count
+        steps += alternatives.map { _ in .jump(to: 0) }
+        var exits: [Int] = []
+        for (index, parts) in alternatives.enumerated() {
+            steps[table + index] = .jump(to: steps.count)
+            append(parts)
+            exits.append(steps.count)
+            steps.append(.jump(to: 0))
+        }
+        for exit in exits { steps[exit] = .jump(to: steps.count) }
     }
 }
 

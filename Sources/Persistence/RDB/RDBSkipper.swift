@@ -47,13 +47,19 @@ struct RDBSkipper {
             byteCount = count < ScoreText.firstSpecial ? UInt64(count) : 0
         case .moduleData:
             guard try !skipModuleItem(from: &decoder) else { return }  // Repeats this step for the next value.
-        case .repeatStart(let end):
-            let count = try decoder.readLength()
-            guard count > 0 else {
-                step = end
-                return
+        case .choice(let count):
+            let start = decoder.offset
+            guard case let index = try decoder.readLength(), index < count else {
+                throw .brokenCollection(offset: start)
             }
-            repetitions.append(count)
+            step += Int(index)
+        case .jump(let target): return step = target
+        case .count: repetitions.append(try decoder.readLength())
+        case .repeatStart(let end):
+            guard repetitions[repetitions.count - 1] > 0 else {
+                repetitions.removeLast()
+                return step = end
+            }
         case .repeatEnd(let start):
             repetitions[repetitions.count - 1] -= 1
             guard repetitions[repetitions.count - 1] == 0 else {

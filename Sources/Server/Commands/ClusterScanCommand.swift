@@ -151,7 +151,7 @@ private struct Options {
     }
 
     func fits(_ entry: Entry) -> Bool {
-        if let type, !type.isWord(entry.type.name) { return false }
+        if let type, !type.isWord(entry.typeName) { return false }
         return pattern.map { globMatches($0, entry.key) } ?? true
     }
 

@@ -203,7 +203,7 @@ enum CommandCommand {
         reply.integer(command.keyRange.first)
         reply.integer(command.keyRange.last)
         reply.integer(command.keyRange.step)
-        replySet(reply, Command.allCategories.filter { command.categories.contains($0) }.map { "@" + $0 })
+        replySet(reply, Command.categories(of: [command]).filter(command.categories.contains).map { "@" + $0 })
         reply.set(command.tips.count)
         for tip in command.tips { reply.bulk(tip) }
         reply.set(command.keys.count)
@@ -271,7 +271,7 @@ enum CommandCommand {
         var fields = Fields()
         fields.add("summary") { reply.bulk(command.summary) }
         fields.add("since") { reply.bulk(command.since) }
-        fields.add("group") { reply.bulk(command.group.rawValue) }
+        fields.add("group") { reply.bulk(command.group.name) }
         fields.add("complexity", nonEmpty: command.complexity) { reply.bulk($0) }
         switch command.status {
         case .current: break

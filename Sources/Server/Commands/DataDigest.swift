@@ -6,12 +6,13 @@ internal import ApusProtocol
 internal import CApusOpenSSL
 
 /// A digest of 160 bits. The digest of no data is zero.
-struct DataDigest {
+struct DataDigest: ValueDigest {
     private var words = InlineArray<5, UInt32>(repeating: 0)
     /// Whether the times of expiries count. For Redis and Valkey, only their presence counts.
     private let includesTimes: Bool
 
-    init(includesTimes: Bool = false) { self.includesTimes = includesTimes }
+    init() { includesTimes = false }
+    init(includesTimes: Bool) { self.includesTimes = includesTimes }
 
     /// Adds a database, whose keys are spread over `keyspaces`.
     mutating func add(database: Int, of keyspaces: [Keyspace]) {
@@ -29,7 +30,7 @@ struct DataDigest {
 
     /// Adds the type, the value and the expiry of a key.
     mutating func add(valueOf entry: Entry, in keyspace: Keyspace) {
-        append(number: entry.type.numberInRedis)
+        append(number: entry.typeNumberInRedis)
         switch entry.type {
         case .string: append(entry.string)
         case .list:
@@ -59,6 +60,7 @@ struct DataDigest {
                 add(element)
             }
         case .stream: append(StreamValue(entry: entry, keyspace: keyspace))
+        case .boxed: entry.box?.anyValue?.digest(into: &self)
         }
         add(expiry: entry.expiry, mark: Self.keyExpiryMark)
     }
@@ -119,7 +121,7 @@ struct DataDigest {
     // MARK: Combining
 
     /// Adds `bytes` so that the order of calls matters.
-    private mutating func append(_ bytes: Bytes) {
+    mutating func append(_ bytes: Bytes) {
         add(bytes)
         words = hashOfWords
     }
@@ -127,7 +129,7 @@ struct DataDigest {
     /// Adds `bytes` so that the order of calls does not matter.
     private mutating func add(_ bytes: Bytes) { combine(with: Self.hash(of: bytes)) }
 
-    private mutating func add(_ other: DataDigest) { combine(with: other.hashOfWords) }
+    mutating func add(_ other: DataDigest) { combine(with: other.hashOfWords) }
 
     private mutating func combine(with hash: InlineArray<5, UInt32>) {
         for index in words.indices { words[index] ^= hash[index] }
@@ -146,15 +148,16 @@ struct DataDigest {
     }
 }
 
-extension ValueType {
-    fileprivate var numberInRedis: Int {
-        switch self {
+extension Entry {
+    fileprivate var typeNumberInRedis: Int {
+        switch type {
         case .string: 0
         case .list: 1
         case .set: 2
         case .sortedSet: 3
         case .hash: 4
         case .stream: 6
+        case .boxed: box?.type.kind.digestNumber ?? 0
         }
     }
 }

@@ -213,9 +213,10 @@ enum UserCommands {
         syntax: "[<category>]"
     ) { call throws(CommandError) in
         guard call.arguments.count <= 3 else { throw .subcommandSyntax }
-        guard call.arguments.count == 3 else { return call.reply.texts(Command.allCategories.map { Array($0.utf8) }) }
+        let categories = call.node.core.table.categories
+        guard call.arguments.count == 3 else { return call.reply.texts(categories.map { Array($0.utf8) }) }
         let name = call.arguments[2]
-        guard let category = Command.allCategories.first(where: { name.isWord($0) }) else {
+        guard let category = categories.first(where: { name.isWord($0) }) else {
             return call.reply.error("ERR Unknown category '", quoting: name[0..<min(128, name.count)], "'")
         }
         let commands = call.node.core.table.all.filter { $0.categories.contains(category) }

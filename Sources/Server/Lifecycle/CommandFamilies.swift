@@ -1,11 +1,17 @@
 // The list of all commands of the server, by family.
 
+internal import ApusArrays
 package import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
+package import ApusPersistence
+internal import ApusVectorSets
 
 package enum CommandFamilies {
-    package static let all: [[Command]] = [
+    /// The parts that have targets of their own.
+    private static let features: [Feature] = [.arrays, .vectorSets]
+
+    private static let all: [[Command]] = [
         StringCommands.all,
         BitmapCommands.all,
         ListCommands.all,
@@ -42,11 +48,14 @@ package enum CommandFamilies {
         DebugCommands.all,
     ]
 
+    package static var commands: [Command] { all.joined() + features.flatMap(\.commands) }
+    package static var valueTypes: [any StoredValue.Type] { features.flatMap { $0.valueTypes } }
+
     /// The table of all nodes that rename no command.
-    static let standardTable = CommandTable(families: all)
+    static let standardTable = CommandTable(families: all, features: features)
 
     static func table(for configuration: Configuration) -> CommandTable {
         let renamings = configuration.renamedCommands.map { ($0.from, $0.to) }
-        return renamings.isEmpty ? standardTable : CommandTable(families: all, renamings: renamings)
+        return renamings.isEmpty ? standardTable : CommandTable(families: all, features: features, renamings: renamings)
     }
 }

@@ -49,6 +49,17 @@ extension Worker {
         flush(client)
     }
 
+    func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int {
+        guard let client = session as? Client, !client.isEncrypted, !client.hasOutput, client.held == nil,
+            client.deferredPushes == nil, !client.isReplica, !client.sendsChanges, !mustHoldReplies(usesData: true)
+        else { return 0 }
+        // After an error, the whole reply takes the usual way, which closes the connection.
+        let count = max(0, Socket.send(parts, to: client.file))
+        traffic.noteWrite(byteCount: count)
+        client.sentByteCount &+= Int64(count)
+        return count
+    }
+
     /// Larger replies are always sent at once, because waiting needs a copy.
     private static let longestWaitingReply = 16 << 10
 

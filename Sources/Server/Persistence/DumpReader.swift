@@ -1,8 +1,27 @@
 // Chooses the RDB version of a snapshot. Redis and Valkey have different versions for hash fields with an expiry, and
-// neither reads that of the other.
+// neither reads that of the other. Arrays need a version of Redis.
 
+internal import ApusCommands
 internal import ApusConfiguration
+internal import ApusKeyspace
 internal import ApusPersistence
+
+/// The properties of the data that limit the choice of a version.
+struct DumpContents {
+    /// Whether a hash has a field with an expiry.
+    let hasVolatileFields: Bool
+    /// The version that the newest boxed type needs; nil if every version has all types.
+    let versionOfTypes: RDBVersion?
+
+    /// - Parameter call: a call that has locked all partitions.
+    init(_ call: Call) {
+        hasVolatileFields = call.keyspaces.contains { keyspace in
+            (0..<call.databaseCount).contains { keyspace.volatileHashCount(in: $0) > 0 }
+        }
+        let versions = call.keyspace.boxedTypes.compactMap { ($0 as? any StoredValue.Type)?.format.leastVersion }
+        versionOfTypes = versions.filter(\.isOnlyOfRedis).max { $0.number < $1.number }
+    }
+}
 
 /// The kind of server or program that will read a snapshot.
 enum DumpReader {
@@ -15,8 +34,11 @@ enum DumpReader {
     case valkey9
 
     /// Returns the version that is nearest to `rdb-min-version`, among those that fit the reader and the data.
-    func version(_ configuration: Configuration, hasVolatileFields: Bool) -> RDBVersion {
-        let chosen = RDBVersion(configuration.leastDumpVersion.number)
+    func version(_ configuration: Configuration, for contents: DumpContents) -> RDBVersion {
+        if let needed = contents.versionOfTypes { return needed }
+        let (chosen, hasVolatileFields) = (
+            RDBVersion(configuration.leastDumpVersion.number), contents.hasVolatileFields
+        )
         switch self {
         case .file: return hasVolatileFields && !chosen.isOnlyOfRedis ? .valkey9 : chosen
         case .redis:

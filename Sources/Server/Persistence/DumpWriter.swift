@@ -55,15 +55,8 @@ struct DumpHeader: Sendable {
             )
         }
         libraries = storage.core.scripts.librarySources
-        version = reader.version(configuration, hasVolatileFields: call.hasVolatileFields)
+        version = reader.version(configuration, for: DumpContents(call))
         (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)
-    }
-}
-
-extension Call {
-    /// Whether any hash in the locked partitions has a field with an expiry.
-    var hasVolatileFields: Bool {
-        keyspaces.contains { keyspace in (0..<databaseCount).contains { keyspace.volatileHashCount(in: $0) > 0 } }
     }
 }
 

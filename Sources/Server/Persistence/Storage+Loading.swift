@@ -77,7 +77,7 @@ extension Storage {
 
     /// Returns the rules for RDB files and DUMP payloads.
     func readingRules(_ configuration: Configuration) -> RDBReadingRules {
-        var rules = RDBReadingRules()
+        var rules = RDBReadingRules(valueTypes: core.table.valueTypes)
         rules.checksChecksum = !skipsChecksums.load(ordering: .relaxed)
         rules.acceptsNewerVersions = configuration.dumpVersionCheck == .relaxed
         rules.skipsModuleData = configuration.skipsModuleData

@@ -133,7 +133,7 @@ final class SnapshotDelivery: SaveFollower {
 
     /// Runs at the moment of the snapshot, with all partitions locked.
     private func begin(_ executor: Executor, for reader: DumpReader) {
-        checkReaders(ofSnapshotFor: reader, hasVolatileFields: executor.call.hasVolatileFields)
+        checkReaders(ofSnapshotFor: reader, DumpContents(executor.call))
         let log = replication.storage.changeLog
         log.keep(executor)
         log.selectAgain()
@@ -147,14 +147,16 @@ final class SnapshotDelivery: SaveFollower {
     }
 
     /// Disconnects the replicas that need another RDB version than the snapshot has. They ask again, and get their own.
-    private func checkReaders(ofSnapshotFor reader: DumpReader, hasVolatileFields: Bool) {
-        let version = reader.version(configuration, hasVolatileFields: hasVolatileFields)
+    private func checkReaders(ofSnapshotFor reader: DumpReader, _ contents: DumpContents) {
+        let version = reader.version(configuration, for: contents)
         for receiver in receivers {
-            let needed = receiver.reader.version(configuration, hasVolatileFields: hasVolatileFields)
+            let needed = receiver.reader.version(configuration, for: contents)
             if needed != version {
                 replication.log.notice("A replica needs the RDB version \(needed.number), and gets a later snapshot")
                 receiver.disconnect()
-            } else if hasVolatileFields, receiver.reader == .redis || receiver.reader == .valkey8 {
+            } else if contents.versionOfTypes != nil {
+                replication.log.notice("The snapshot has types of Redis 8.8, so replicas must be Apus or that version")
+            } else if contents.hasVolatileFields, receiver.reader == .redis || receiver.reader == .valkey8 {
                 replication.log.notice("The snapshot has expiring hash fields, so replicas need Redis 7.4 or Valkey 9")
             }
         }

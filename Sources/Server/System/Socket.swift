@@ -1,5 +1,6 @@
 // TCP and Unix sockets: system calls with Swift errors.
 
+internal import ApusProtocol
 internal import CApusSystem
 internal import Glibc
 
@@ -144,6 +145,18 @@ package enum Socket {
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPIDLE, &idle, 4)
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPINTVL, &interval, 4)
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPCNT, &count, 4)
+    }
+
+    /// Like `send`, for bytes in several places.
+    static func send(_ parts: [Bytes], to file: Int32) -> Int {
+        var vectors = unsafe parts.map {
+            unsafe iovec(iov_base: UnsafeMutableRawPointer(mutating: $0.base), iov_len: $0.count)
+        }
+        return unsafe vectors.withUnsafeMutableBufferPointer { vectors in
+            var message = unsafe msghdr()
+            unsafe (message.msg_iov, message.msg_iovlen) = (vectors.baseAddress, vectors.count)
+            return unsafe sendmsg(file, &message, Int32(MSG_NOSIGNAL))
+        }
     }
 
     /// Enables Nagle's algorithm, which saves bandwidth and adds a delay.

@@ -74,6 +74,33 @@ export const readers = {
     headings: ["Member", "#Score"],
     ...byRange("ZRANGE", rowCount, (reply) => pairs(reply).map((row) => row.map(text)), "WITHSCORES"),
   },
+  array: {
+    length: "ARCOUNT",
+    unit: "value",
+    headings: ["#Index", "Value"],
+    start: "0",
+    command: (key, cursor) => ["ARSCAN", key, cursor, "18446744073709551614", "LIMIT", String(rowCount + 1)],
+    page: (/** @type {[number | string, Word][]} */ found) => ({
+      rows: found.slice(0, rowCount).map(([index, value]) => [String(index), text(value)]),
+      next: found[rowCount]?.[0].toString(),
+    }),
+  },
+  vectorset: {
+    length: "VCARD",
+    unit: "element",
+    headings: ["Element"],
+    start: "",
+    // The cursor is the next name in JSON, because a name need not be text.
+    command(key, cursor) {
+      const name = /** @type {Word | undefined} */ (cursor ? JSON.parse(cursor) : undefined);
+      const first = !name ? "-" : typeof name === "string" ? `[${name}` : { base64: btoa(`[${atob(name.base64)}`) };
+      return ["VRANGE", key, first, "+", String(rowCount + 1)];
+    },
+    page: (/** @type {Word[]} */ names) => ({
+      rows: names.slice(0, rowCount).map((name) => [text(name)]),
+      next: names.length > rowCount ? JSON.stringify(names[rowCount]) : undefined,
+    }),
+  },
   stream: {
     length: "XLEN",
     unit: "message",

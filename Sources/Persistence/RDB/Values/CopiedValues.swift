@@ -15,6 +15,7 @@ extension RDBEncoder {
             write(type: .string)
             write(length: UInt64(value.count))  // Not compressed, because that needs the whole string at once.
         case .stream: if let stream = value.stream { begin(stream, blockCount: value.nodeCount) }
+        case .boxed: preconditionFailure("a boxed value is copied as a whole")
         }
     }
 
@@ -27,6 +28,7 @@ extension RDBEncoder {
         case .list: part.forEachNode { write(node: $0) }
         case .string: part.forEachPiece { write(raw: $0) }
         case .stream: part.forEachBlock(of: value) { write(block: $0, $1) }
+        case .boxed: break
         }
     }
 }

@@ -15,6 +15,11 @@ extension RDBEncoder {
         case .sortedSet: write(sortedSet: SortedSetValue(entry: entry, keyspace: keyspace))
         case .hash: write(hash: HashValue(entry: entry, keyspace: keyspace))
         case .stream: write(stream: StreamValue(entry: entry, keyspace: keyspace))
+        case .boxed:
+            guard let value = entry.box?.anyValue as? any StoredValue else {
+                preconditionFailure("a type has no format")
+            }
+            write(boxed: value)
         }
     }
 
@@ -26,7 +31,39 @@ extension RDBEncoder {
     }
 }
 
+/// A type of value that can be read.
+enum RDBValueType {
+    case builtIn(RDBType)
+    case boxed(any StoredValue.Type)
+
+    /// The number of the type in the format.
+    var number: UInt8 {
+        switch self {
+        case .builtIn(let type): type.number
+        case .boxed(let type): type.format.number
+        }
+    }
+}
+
 extension RDBDecoder {
+    /// Returns the type of the next value, which has this number; nil if it is neither built in nor among `types`.
+    func valueType(numbered number: UInt8, among types: [any StoredValue.Type]) -> RDBValueType? {
+        if let type = RDBType(number: number, in: version) { return .builtIn(type) }
+        return boxedType(numbered: number, among: types).map { .boxed($0) }
+    }
+
+    mutating func readValue(
+        of type: RDBValueType,
+        key: Bytes,
+        expiry: Int64?,
+        in keyspace: Keyspace
+    ) throws(RDBError) -> DetachedEntry {
+        switch type {
+        case .builtIn(let type): return try readValue(of: type, key: key, expiry: expiry, in: keyspace)
+        case .boxed(let type): return try readBoxed(type, key: key, expiry: expiry, in: keyspace)
+        }
+    }
+
     /// Reads a value of `type` as an entry of `key`. The entry is not in a database yet.
     public mutating func readValue(
         of type: RDBType,

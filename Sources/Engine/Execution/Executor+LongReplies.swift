@@ -1,0 +1,24 @@
+// Sends a long string from the keyspace to the socket without copying it into the reply.
+//
+// The command still has the lock of its key, so no writer can change the string meanwhile. The socket takes what it has
+// room for, and only the rest is copied.
+
+internal import ApusCommands
+public import ApusProtocol
+
+extension Executor {
+    public func reply(long string: Bytes, to reply: ReplyBuffer) {
+        guard let session, reply.mark == 0, !isInTransaction, !isInScript, !isReplaying, !isStalled,
+            session.obstacles.isSubset(of: .restricted), !obstacles.contains(.countedBySlot),
+            string.count + 32 < min(reply.limit, settings.largeReplyByteCount)
+        else { return reply.bulk(string) }
+        Array("$\(string.count)\r\n".utf8).withBytes { head in
+            let parts = [head, string, head[head.count - 2..<head.count]]
+            var sentCount = host.sendAtOnce(parts, to: session)
+            for part in parts {
+                reply.append(part[min(sentCount, part.count)..<part.count])
+                sentCount = max(0, sentCount - part.count)
+            }
+        }
+    }
+}

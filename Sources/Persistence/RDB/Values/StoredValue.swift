@@ -1,0 +1,131 @@
+// What files, payloads and replicas need from a boxed type of value.
+
+public import ApusKeyspace
+public import ApusProtocol
+
+/// A boxed value with an RDB format. An append-only file and a slot migration carry it in a RESTORE command.
+public protocol StoredValue: BoxedValue {
+    static var format: ValueFormat { get }
+
+    /// Reads what `write` has written. The bytes cannot be trusted, and a count in them must not decide an allocation.
+    init(from decoder: inout RDBDecoder) throws(RDBError)
+    /// Writes the value without its type, and without the id and the end mark of a module.
+    func write(to encoder: inout RDBEncoder)
+}
+
+/// How a type is marked in a file, and how a reader finds the end of a value without decoding it.
+public struct ValueFormat: Sendable {
+    let number: UInt8
+    let moduleID: UInt64?
+    /// The oldest version of the format that has the type.
+    public let leastVersion: RDBVersion
+    /// The layout of a key with its value.
+    let layout: RDBLayout
+
+    /// A type that has a number of its own in the versions of Redis.
+    public init(type number: UInt8, since version: RDBVersion, layout: [RDBPart]) {
+        (self.number, moduleID, leastVersion, self.layout) = (number, nil, version, RDBLayout([.string] + layout))
+    }
+
+    /// A type that is a module in Redis. Its values consist of the numbers and strings of a module.
+    ///
+    /// - Parameter name: nine characters. The version of its encoding is 0.
+    public init(module name: String) {
+        precondition(name.count == 9, "the name of a module's type has nine characters")
+        moduleID = name.reduce(0) { $0 << 6 | UInt64(moduleAlphabet.firstIndex(of: $1) ?? 0) } << 10
+        (number, leastVersion, layout) = (RDBOpcode.moduleValue, RDBVersion(9), .keyAndModule)
+    }
+
+    public var isModule: Bool { moduleID != nil }
+}
+
+/// The characters in the name of a module's type, by their numbers of six bits.
+let moduleAlphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
+
+/// The kinds of the fields in a module's value.
+private enum ModuleField: UInt64 {
+    case end = 0
+    case number = 2
+    case string = 5
+}
+
+extension AnyBox {
+    /// Nil for a type that cannot be saved.
+    public var format: ValueFormat? { (type as? any StoredValue.Type)?.format }
+}
+
+extension [any StoredValue.Type] {
+    /// The type that has a number of its own.
+    func type(numbered number: UInt8, in version: RDBVersion) -> Element? {
+        first { !$0.format.isModule && $0.format.number == number && version.includes($0.format.leastVersion) }
+    }
+
+    func type(ofModule id: UInt64) -> Element? { first { $0.format.moduleID == id } }
+}
+
+extension RDBEncoder {
+    mutating func write(boxed value: any StoredValue) {
+        let format = Swift.type(of: value).format
+        write(typeNumber: format.number, since: format.leastVersion)
+        if let id = format.moduleID { write(length: id) }
+        value.write(to: &self)
+        if format.isModule { write(length: ModuleField.end.rawValue) }
+    }
+
+    public mutating func write(moduleNumber number: UInt64) {
+        write(length: ModuleField.number.rawValue)
+        write(length: number)
+    }
+
+    /// - Parameter compressing: false for bytes that are not worth trying.
+    public mutating func write(moduleString string: Bytes, compressing: Bool = true) {
+        write(length: ModuleField.string.rawValue)
+        if compressing { write(string: string) } else { write(uncompressed: string) }
+    }
+}
+
+extension RDBDecoder {
+    /// Reads a value after its type, which for a module begins with the id.
+    mutating func readBoxed<Value: StoredValue>(
+        _: Value.Type,
+        key: Bytes,
+        expiry: Int64?,
+        in keyspace: Keyspace
+    ) throws(RDBError) -> DetachedEntry {
+        let start = offset
+        if Value.format.isModule { _ = try readLength() }
+        let value = try Value(from: &self)
+        if Value.format.isModule { try read(.end) }
+        guard value.count > 0 else { throw .emptyCollection(offset: start) }
+        return keyspace.makeDetached(boxing: value, key: key, expiry: expiry)
+    }
+
+    /// Returns the type among `types` that a value with this type number has. The decoder must be before the value.
+    func boxedType(numbered number: UInt8, among types: [any StoredValue.Type]) -> (any StoredValue.Type)? {
+        guard number == RDBOpcode.moduleValue else { return types.type(numbered: number, in: version) }
+        var ahead = self
+        return (try? ahead.readLength()).flatMap(types.type(ofModule:))
+    }
+
+    public mutating func readModuleNumber() throws(RDBError) -> UInt64 {
+        try read(.number)
+        return try readLength()
+    }
+
+    public mutating func readModuleNumber(in range: ClosedRange<Int>) throws(RDBError) -> Int {
+        guard let number = Int(exactly: try readModuleNumber()), range.contains(number) else {
+            throw .brokenCollection(offset: offset)
+        }
+        return number
+    }
+
+    public mutating func readModuleString() throws(RDBError) -> RDBString {
+        try read(.string)
+        return try readString()
+    }
+
+    private mutating func read(_ field: ModuleField) throws(RDBError) {
+        let start = offset
+        guard try readLength() == field.rawValue else { throw .brokenCollection(offset: start) }
+    }
+}

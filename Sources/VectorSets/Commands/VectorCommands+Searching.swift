@@ -1,0 +1,161 @@
+// VSIM, which finds the elements of a vector set that are most similar to a vector.
+
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+
+extension VectorCommands {
+    static let search = Command(
+        "vsim",
+        "Returns the elements of a vector set that are most similar to a vector or an element.",
+        arity: .atLeast(4),
+        keys: .one(at: 1, [.readOnly, .access]),
+        flags: .readonly,
+        group: .vectorSet,
+        since: "8.0.0",
+        complexity: "O(log(N)) where N is the number of elements; O(N) with TRUTH or a rare FILTER",
+        syntax: """
+            <key:key> query(ELE <element> | FP32 <bytes> | VALUES values{<num:integer> <value:double>...}) [WITHSCORES]
+            [WITHATTRIBS] [COUNT <count:integer>] [EPSILON <delta:double>] [EF <breadth:integer>] [FILTER <expression>]
+            [FILTER-EF <effort:integer>] [TRUTH] [NOTHREAD]
+            """
+    ) { call throws(CommandError) in
+        guard let set = try call.vectorSet()?.value else { return call.reply.array(0) }
+        var (index, vector) = (2, [Float]())
+        if call.arguments[2].isWord("ELE") {
+            guard let node = set.labels.node(named: call.arguments[3]) else {
+                throw .text("ERR element not found in set")
+            }
+            (index, vector) = (4, set.space.vector(of: set.index.vectors[node]))
+        } else {
+            vector = try call.vector(at: &index)
+        }
+        if vector.count != set.space.dimension
+            || set.projection?.inputDimension == vector.count && !call.arguments[2].isWord("ELE")
+        {
+            guard let projection = set.projection else { return call.reply.error(set.dimensionMismatch(vector.count)) }
+            guard projection.inputDimension == vector.count else {
+                return call.reply.error(projection.mismatch(vector.count))
+            }
+            try call.prepareToVisit(projection.work)
+            vector = projection.apply(to: vector)
+        }
+        let request = try SearchRequest(call, from: index)
+        var filter: Filter?
+        do throws(FilterError) {
+            if let text = request.filterText { filter = try Filter(text) }
+        } catch {
+            return request.refuse(error, call.reply)
+        }
+        let found = try set.space.record(of: vector).withBytes { (query) throws(CommandError) in
+            try request.run(query, filter, in: set, call)
+        }
+        request.write(found.prefix { Double($0.distance) <= 2 * request.epsilon }, of: set, to: call.reply)
+    }
+}
+
+/// The options of VSIM.
+private struct SearchRequest {
+    /// The most by which a score may be below 1.
+    private(set) var epsilon = 1.0
+    private(set) var filterText: Bytes?
+    private var count = 10
+    private var breadth = 100
+    /// FILTER-EF: the most nodes that a filtered search expands.
+    private var effort: Int?
+    private var (hasScores, hasAttributes, isExact) = (false, false, false)
+
+    init(_ call: Call, from start: Int) throws(CommandError) {
+        var index = start
+        while index < call.arguments.count {
+            let word = call.arguments[index]
+            index += 1
+            if word.isWord("WITHSCORES") {
+                hasScores = true
+            } else if word.isWord("WITHATTRIBS") {
+                hasAttributes = true
+            } else if word.isWord("TRUTH") {
+                isExact = true
+            } else if !word.isWord("NOTHREAD") {
+                guard index < call.arguments.count else { throw .text("ERR syntax error in VSIM command") }
+                try readValue(of: word, at: index, call)
+                index += 1
+            }
+        }
+    }
+
+    private mutating func readValue(of option: Bytes, at index: Int, _ call: Call) throws(CommandError) {
+        if option.isWord("COUNT") {
+            count = try call.number(index, in: 1...Int.max, "ERR invalid COUNT")
+        } else if option.isWord("EF") {
+            breadth = try call.breadth(index)
+        } else if option.isWord("FILTER-EF") {
+            effort = try call.number(index, in: 1...Int.max, "ERR invalid FILTER-EF")
+        } else if option.isWord("FILTER") {
+            filterText = call.arguments[index]
+        } else if option.isWord("EPSILON") {
+            epsilon = parseDouble(call.arguments[index], allowsHexadecimal: true) ?? 0
+            guard epsilon > 0 else { throw .text("ERR invalid EPSILON") }
+        } else {
+            throw .text("ERR syntax error in VSIM command")
+        }
+    }
+
+    func refuse(_ error: FilterError, _ reply: ReplyBuffer) {
+        guard case .syntax(let offset) = error, let filterText else {
+            return reply.error("ERR FILTER expression is nested deeper than \(FilterParser.greatestDepth) levels")
+        }
+        let rest = filterText[offset..<min(filterText.count, offset + 1024)]
+        reply.error("ERR syntax error in FILTER expression near: ", quoting: rest)
+    }
+
+    // MARK: Searching
+
+    func run(_ query: Bytes, _ filter: Filter?, in set: VectorSet, _ call: Call) throws(CommandError) -> [Neighbor] {
+        let wanted = min(count, set.count)
+        let breadth = max(breadth, wanted)
+        // In a small set, the graph would lead to most nodes anyway.
+        let scans = isExact || set.count <= 8 * breadth
+        guard var filter else {
+            try call.prepareToVisit(scans ? set.count * set.space.work / 2 : set.searchWork(breadth: breadth))
+            if scans { return set.index.scan(for: query, count: wanted) }
+            let start = set.index.descend(towards: query, to: 0)
+            return Array(set.index.search(for: query, from: start, in: 0, breadth: breadth).prefix(wanted))
+        }
+        let filterWork = filter.work
+        func accepts(_ node: Int) -> Bool { set.labels.withAttributes(of: node) { filter.matches($0) } ?? false }
+        if !scans {
+            // Without FILTER-EF, the search gives way to a scan when that would not take much longer.
+            let stepLimit = effort ?? max(8 * breadth, set.count / 16)
+            // The time depends on the filter's results, so the search begins on the worker.
+            let quickLimit =
+                call.host.mayLeaveWorker ? Call.longVisit / (set.searchWork(breadth: 2) + filterWork) : .max
+            let (found, isComplete) = set.index.search(
+                for: query,
+                count: wanted,
+                breadth: breadth,
+                stepLimit: min(stepLimit, quickLimit),
+                where: accepts
+            )
+            if !isComplete, quickLimit < stepLimit { throw .takesLong }
+            if isComplete || effort != nil { return found }
+        }
+        try call.prepareToVisit(set.count * (set.space.work + filterWork))
+        return set.index.scan(for: query, count: wanted, where: accepts)
+    }
+
+    // MARK: Replying
+
+    /// With options, RESP3 has a map from names to scores, to attributes, or to pairs of both. RESP2 has a flat array.
+    func write(_ found: ArraySlice<Neighbor>, of set: VectorSet, to reply: ReplyBuffer) {
+        let detailCount = (hasScores ? 1 : 0) + (hasAttributes ? 1 : 0)
+        let isMap = reply.version == 3 && detailCount > 0
+        if isMap { reply.map(found.count) } else { reply.array(found.count * (1 + detailCount)) }
+        for neighbor in found {
+            set.labels.withName(of: neighbor.node) { reply.bulk($0) }
+            if isMap, detailCount == 2 { reply.array(2) }
+            if hasScores { reply.double(neighbor.score) }
+            if hasAttributes { set.labels.withAttributes(of: neighbor.node) { reply.bulk($0) } ?? reply.null() }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+"""Samples of the types of values that are not built in. test_boxed_values.py runs the same tests on each."""
+
+import dataclasses
+import random
+import struct
+from collections.abc import Callable
+
+
+def packed(vector):
+    return struct.pack(f"<{len(vector)}f", *vector)
+
+
+def random_vector(seed, dimension):
+    chance = random.Random(seed)
+    return [chance.gauss(0, 1) for _ in range(dimension)]
+
+
+@dataclasses.dataclass(frozen=True)
+class Kind:
+    name: str
+    group: str
+    count_command: str
+    #: Each returns a command for a key, the number of an element and, to add it, a number that decides its content.
+    add: Callable
+    remove: Callable
+    #: Returns a command that reads all elements, and takes long for `LARGE` of them.
+    read: Callable
+    #: The reply to COPY.
+    copy: object = 1
+
+    def fill(self, node, key, count, version=0):
+        with node.wire(timeout=60) as wire:
+            for first in range(0, count, 500):
+                wire.pipeline([self.add(key, number, version) for number in range(first, min(count, first + 500))])
+
+
+#: A value with this many elements has several chunks, and is freed in slices.
+LARGE = 3000
+
+KINDS = [
+    Kind(
+        "array",
+        "array",
+        "ARCOUNT",
+        lambda key, n, version: ("ARSET", key, n * 3, [n, n + 0.5, f"v{n}", "long" * 70][(n + version) % 4]),
+        lambda key, n: ("ARDEL", key, n * 3),
+        lambda key: ("ARGREP", key, "-", "+", "RE", "[0-9]x", "RE", "^v.*1$", "WITHVALUES"),
+    ),
+    Kind(
+        "vectorset",
+        "vector-set",
+        "VCARD",
+        lambda key, n, version: (
+            *("VADD", key, "FP32", packed(random_vector(f"{n} {version}", 24)), n, "EF", 20),
+            *(("SETATTR", f'{{"n":{n}}}') if n % 2 else ()),
+        ),
+        lambda key, n: ("VREM", key, n),
+        lambda key: ("VSIM", key, "FP32", packed(range(24)), "TRUTH", "FILTER", ".n >= 0" + " and 1" * 50),
+        "ERR not supported for this module key",
+    ),
+]
