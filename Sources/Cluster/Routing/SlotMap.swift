@@ -94,7 +94,8 @@ public final class SlotMap: Sendable {
 
     /// A map for the commands of another node that moves `slots` here. It allows no keys of other slots.
     public init(importing slots: SlotSet) {
-        (endpoints, owners, migrating, importing) = ([], Array(repeating: .max, count: slotCount), [:], [:])
+        (endpoints, migrating, importing) = ([], [:], [:])
+        owners = (0..<slotCount).map { slots.contains($0) ? NodeIndex.myself.rawValue : .max }
         (isPrimary, primary, health) = (true, nil, .ok)
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
         (preferredEndpoint, topologyHash, barredReplicas, singleShard) = (.ip, 0, [], SingleShard())
