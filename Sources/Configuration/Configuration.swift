@@ -197,6 +197,7 @@ public struct Configuration: Sendable {
     public var slotMigrationPauseByteCount = 0
     /// The maximum rate at which a slot migration sends its snapshot; 0 means no limit.
     public var slotMigrationBytesPerSecond = 0
+    public var migrationTasks = MigrationTaskSettings()
     /// Bytes per second; 0 means no limit.
     public var clusterHeartbeatBandwidth = 0
 

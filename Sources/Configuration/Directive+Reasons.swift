@@ -16,9 +16,6 @@ extension Directive {
         case "client-default-resp", "debug-context", "enable-debug-assert", "use-exit-on-panic":
             "it only serves the tests of other servers"
         case "cluster-compatibility-sample-ratio": "Apus does not count the commands that a cluster would refuse"
-        case "cluster-slot-migration-handoff-max-lag-bytes", "cluster-slot-migration-max-archived-tasks",
-            "cluster-slot-migration-sync-buffer-drain-timeout", "cluster-slot-migration-write-pause-timeout":
-            "it belongs to CLUSTER MIGRATION, and Apus moves slots with CLUSTER MIGRATESLOTS"
         case "cluster-config-save-behavior": "a node that cannot save nodes.conf always ends, so it never votes twice"
         case "cluster-message-gossip-perc": "gossip is chosen by its news, and cluster-heartbeat-bandwidth limits it"
         case "crash-memcheck-enabled": "a crash report does not test the memory, which other threads still use"

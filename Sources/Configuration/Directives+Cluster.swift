@@ -104,6 +104,32 @@ extension Directive {
             .meaning("The bytes per second at which a migration sends its snapshot; 0 means no limit."),
         Directive("slot-migration-max-failover-repl-bytes", \.slotMigrationPauseByteCount, .memoryOrNoLimit)
             .meaning("The unsent changes at which a migration pauses writes to hand over; -1 means at once."),
+        Directive("cluster-slot-migration-handoff-max-lag-bytes", \.migrationTasks.pauseByteCount, .memory())
+            .meaning("The bytes of changes that a target of Redis may lack when this node pauses writes to hand over."),
+        Directive(
+            "cluster-slot-migration-write-pause-timeout",
+            \.migrationTasks.pauseMilliseconds,
+            .integer(0...Int.max, stored: Longest.milliseconds)
+        )
+        .meaning(
+            "The milliseconds for which a migration to or from Redis pauses writes at most. Set it on both nodes."
+        ),
+        Directive(
+            "cluster-slot-migration-sync-buffer-drain-timeout",
+            \.migrationTasks.catchUpMilliseconds,
+            .integer(0...Int.max, stored: Longest.milliseconds),
+            .hidden
+        )
+        .meaning("The milliseconds in which the target must catch up, in a migration to or from Redis."),
+        Directive(
+            "cluster-slot-migration-max-archived-tasks",
+            \.migrationTasks.logLength,
+            .integer(1...int32.upperBound),
+            .hidden
+        )
+        .meaning("The number of finished tasks that CLUSTER MIGRATION STATUS shows."),
+        Directive("cluster-trust-internal-secret", \.migrationTasks.trustsInternalSecret, .boolean)
+            .meaning("Lets Redis import slots without a password. Anyone who reaches the bus can then read all keys."),
         Directive(
             "cluster-ping-interval",
             \.clusterPingIntervalMilliseconds,

@@ -29,6 +29,7 @@ OWN |= {"sentinel", *(f"sentinel|{name}" for name in (
 #: Commands that only Redis 8 has.
 NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himport", *(f"himport|{name}" for name in ("prepare", "set", "discard", "discardall", "help"))}
 NEWER_IN_REDIS |= {"delex", "digest", "increx", "trimslots", "lmovem", "blmovem", "sunioncard", "sdiffcard"}
+NEWER_IN_REDIS |= {"cluster|migration"}
 #: Commands that Valkey has from 9.2 on.
 NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}
 #: Facts that may differ from those of the server that the command is compared with.
@@ -130,6 +131,14 @@ def test_facts_of_newer_stream_commands_are_the_documented_ones(server, name, ar
 
     assert (found["arity"], found["flags"], found["keys"], found["since"], found["group"]) == (arity, flags, (1, 1, 1), since, b"stream")
     assert found["categories"] == ["@fast", "@stream", "@write"]
+
+
+def test_facts_of_cluster_migration_are_those_of_redis_8(server, start):
+    with server.wire() as ours, start("redis8").wire() as theirs:
+        for wire in (ours, theirs):
+            wire.call("HELLO", "3")
+
+        assert all_facts(ours, "cluster|migration") == all_facts(theirs, "cluster|migration")
 
 
 def picked(node, line):

@@ -59,6 +59,26 @@ public enum ClusterError: Error, Equatable, Sendable {
     case otherOwner
     case noMigrations
     case unknownMigration
+
+    // CLUSTER MIGRATION
+    case taskOnReplica
+    case taskWithOpenSlots
+    case overlappingTask(ClosedRange<Int>)
+    case taskSlotWithoutOwner(Int)
+    case taskWithSeveralSources
+    case taskForOwnSlots
+    case taskForForeignSlots
+    case taskTargetNotPrimary(NodeID)
+    case unknownTaskTarget(String)
+    case unknownTaskOption(String)
+    case importBesideTask
+    case exportBesideTask
+    case invalidTaskID
+    case otherKindOfTarget
+    case noTask
+    case onlyForMigration
+    case noDescriptors
+
     /// The text says why the autopilot cannot do it.
     case autopilot(String)
 
@@ -127,6 +147,26 @@ public enum ClusterError: Error, Equatable, Sendable {
         case .otherOwner: "Target node does not agree about current slot ownership"
         case .noMigrations: "No migrations ongoing"
         case .unknownMigration: "No such slot migration job"
+
+        case .taskOnReplica: "slot migration not allowed on replica."
+        case .taskWithOpenSlots: "all slot states must be STABLE to start a slot migration task."
+        case .overlappingTask(let range):
+            "overlapping import exists for slot range: \(range.lowerBound)-\(range.upperBound)"
+        case .taskSlotWithoutOwner(let slot): "slot has no owner: \(slot)"
+        case .taskWithSeveralSources: "slots belong to different source nodes"
+        case .taskForOwnSlots: "this node is already the owner of the slot range"
+        case .taskForForeignSlots: "This node is not the owner of the slots"
+        case .taskTargetNotPrimary(let id): "Destination node \(id) is not a master"
+        case .unknownTaskTarget(let name): "Node \(name.prefix(128)) not found in cluster"
+        case .unknownTaskOption(let name): "Unknown option \(name.prefix(128))"
+        case .importBesideTask: "another ASM task is already in progress"
+        case .exportBesideTask: "Another ASM task is already in progress"
+        case .invalidTaskID: "Invalid task id"
+        case .otherKindOfTarget: "The request does not fit the kind of server that the destination node runs"
+        case .noTask: "No slot migration task in progress"
+        case .onlyForMigration: "This connection can only be used for a slot migration"
+        case .noDescriptors: "This node has no free descriptors"
+
         case .autopilot(let reason): reason
         }
     }

@@ -11,6 +11,7 @@ public struct SlotExportRequest: Equatable, Sendable {
     public let target: NodeID
     /// Whether the target is known to check `TARGET id` in the request.
     public let checksOwnID: Bool
+    public let runsRedis8: Bool
     /// The address or name of the target. The two ports are those for clients.
     public let host: String
     public let port: Int
@@ -53,6 +54,7 @@ extension ClusterState {
                     ranges: ranges,
                     target: target,
                     checksOwnID: nodes[index].hasIdentity,
+                    runsRedis8: nodes[index].internalSecret != nil,
                     host: endpoint.ip,
                     port: Int(endpoint.port),
                     tlsPort: Int(endpoint.tlsPort)

@@ -71,6 +71,12 @@ public struct SlotMigrationResult: Equatable, Sendable {
     public let state: SlotMigrationState
     public let message: String
 
+    /// Nil while the migration is running.
+    public init?(_ notice: MigrationNotice) {
+        guard let result = notice.result else { return nil }
+        (name, state, message) = (notice.name, result, "")
+    }
+
     /// Nil: the words are not valid.
     public init?(_ words: [String]) {
         guard words.count == 4 || words.count == 6, words[0].uppercased() == "STATE", words[2].uppercased() == "NAME",

@@ -33,6 +33,27 @@ public struct SlotRanges: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
+    /// Parses pairs of first and last slot as Redis does. The ranges are sorted, and adjacent ones are joined.
+    public init(pairs words: ArraySlice<String>) throws(ClusterError) {
+        let numbers = try words.map { word throws(ClusterError) in
+            let slot = try Self.slot(word)
+            guard "\(slot)" == word else { throw .invalidSlot }
+            return slot
+        }
+        guard numbers.count % 2 == 0 else { throw .rangeWithoutEnd }
+        guard !numbers.isEmpty else { throw .noRanges }
+        var next = 0
+        for (start, end) in stride(from: 0, to: numbers.count, by: 2).map({ (numbers[$0], numbers[$0 + 1]) }).sorted(
+            by: <
+        ) {
+            guard start <= end else { throw .reversedRange(start: start, end: end) }
+            guard start >= next else { throw .slotGivenTwice(start) }
+            slots.formUnion(SlotSet(start...end))
+            next = end + 1
+        }
+        ranges = slots.ranges.map { $0.lowerBound...$0.upperBound - 1 }
+    }
+
     private mutating func insert(_ range: ClosedRange<Int>) {
         ranges.append(range)
         slots.formUnion(SlotSet(range))

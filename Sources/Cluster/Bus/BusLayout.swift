@@ -67,6 +67,8 @@ enum BusLayout {
         static let forgotten: UInt16 = 2
         static let shard: UInt16 = 3
         static let clientIPv4: UInt16 = 4
+        /// Redis 8 has given the same number another meaning. The length tells the two apart.
+        static let internalSecret: UInt16 = 4
         static let clientIPv6: UInt16 = 5
         static let clientPort: UInt16 = 6
         static let clientTLSPort: UInt16 = 7

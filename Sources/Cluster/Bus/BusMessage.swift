@@ -169,6 +169,6 @@ public enum PingExtension: Equatable, Sendable {
     case clientPort(UInt16)
     case clientTLSPort(UInt16)
     case availabilityZone(String)
-    /// An extension of an unknown type, or with content that is not valid. It is ignored.
+    /// An extension of an unknown type, or with content that is not valid for its type in Valkey.
     case unknown(type: UInt16, content: [UInt8])
 }

@@ -2,12 +2,14 @@
 
 extension ClusterState {
     /// The extensions that this node announces, in the order of Valkey 9.1, without empty texts.
-    mutating func extensions() -> [PingExtension] {
+    mutating func extensions(for receiver: NodeIndex?) -> [PingExtension] {
         let announcement = configuration.announcement
         var extensions: [PingExtension] = []
         if !announcement.hostname.isEmpty { extensions.append(.hostname(announcement.hostname)) }
         if !announcement.nodename.isEmpty { extensions.append(.nodename(announcement.nodename)) }
-        if !announcement.clientIPv4.isEmpty { extensions.append(.clientIPv4(announcement.clientIPv4)) }
+        // Redis 8 would adopt the address as its `InternalSecret`. Only Valkey and Apus have the light header.
+        let readsIPv4 = receiver.map { nodes[$0].flags.contains(.understandsLightPublish) } ?? false
+        if readsIPv4, !announcement.clientIPv4.isEmpty { extensions.append(.clientIPv4(announcement.clientIPv4)) }
         if !announcement.clientIPv6.isEmpty { extensions.append(.clientIPv6(announcement.clientIPv6)) }
         if announcement.clientPort != 0 { extensions.append(.clientPort(announcement.clientPort)) }
         if announcement.clientTLSPort != 0 { extensions.append(.clientTLSPort(announcement.clientTLSPort)) }
@@ -24,6 +26,7 @@ extension ClusterState {
     mutating func receive(_ extensions: [PingExtension], from sender: NodeIndex) {
         var announcement = NodeAnnouncement()  // A missing extension means that the value is empty now.
         var shard: ShardID?
+        var secret: InternalSecret?
         var forgotten: [(NodeID, Duration)] = []
         for item in extensions {
             switch item {
@@ -37,8 +40,14 @@ extension ClusterState {
             case .shard(let name): shard = name
             case .forgotten(let id, let secondsLeft):
                 forgotten.append((id, .seconds(Int64(clamping: min(secondsLeft, UInt64(UInt32.max))))))
+            case .unknown(BusLayout.Extension.internalSecret, let content): secret = InternalSecret(content)
             case .unknown: break
             }
+        }
+        // A heartbeat has no extensions until its sender knows that this node understands them.
+        if !extensions.isEmpty, secret != nodes[sender].internalSecret {
+            nodes[sender].internalSecret = secret
+            deferred.slotMap = true
         }
         if announcement != nodes[sender].announcement {
             nodes[sender].announcement = announcement

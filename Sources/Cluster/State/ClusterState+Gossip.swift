@@ -30,7 +30,7 @@ extension ClusterState {
         if type != .pong { links[id].unansweredSince.append(now) }
         var heartbeat = Heartbeat(gossip: entries)
         let isCapable = receiver.map { nodes[$0].flags.contains(.understandsExtensions) } ?? false
-        if isCapable || links[id].carriesExtensions { heartbeat.extensions = extensions() }
+        if isCapable || links[id].carriesExtensions { heartbeat.extensions = extensions(for: receiver) }
         var header = header(.extensions, flags)
         header.membership?.flags.formUnion(mark)
         if let receiver, !nodes[receiver].isInHandshake {

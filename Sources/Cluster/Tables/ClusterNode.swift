@@ -71,6 +71,8 @@ public struct ClusterNode: Sendable {
     var knowsRivalSince: Instant?
     /// The node's last message about the voters.
     var rollMessage: RollMessage?
+    /// The secret in the node's last heartbeat; nil unless the node runs Redis 8.
+    var internalSecret: InternalSecret?
 
     /// The link that this node opened to the other one, even while the link is being opened.
     var outbound: LinkID?

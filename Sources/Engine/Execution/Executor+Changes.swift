@@ -11,6 +11,14 @@ extension Executor: CallHost {
     public var longestString: Int { isReplaying ? max(settings.bulkByteCount, 512 << 20) : settings.bulkByteCount }
     public var followsRedis70: Bool { settings.followsRedis70 }
     public var payloadVersion: RDBVersion { settings.payloadVersion }
+    /// Redis 8 moves slots with RESTORE and the checksum 0. Its replicas and files get the same payloads.
+    public var payloadRules: RDBReadingRules {
+        guard isReplaying, call.arguments.count > 3 else { return readingRules }
+        var rules = readingRules
+        let payload = call.arguments[3]
+        if payload.count >= 8, payload.word64(at: payload.count - 8) == 0 { rules.checksChecksum = false }
+        return rules
+    }
     public func report(_ text: String) { host.log(text, isWarning: true) }
 
     /// Makes the call report changes if clients watch, track or wait for keys of the locked partitions, if key events

@@ -93,7 +93,8 @@ public final class Executor {
             setBatchLarge(incidents.isBatchLarge)
         }
     }
-    public var payloadRules = RDBReadingRules()
+    /// The rules for the payloads of clients.
+    public var readingRules = RDBReadingRules()
 
     // Each feature keeps its state in a struct with private fields. Their methods must not call the executor, because
     // that could overlap with their own access.

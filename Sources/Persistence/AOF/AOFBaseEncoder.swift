@@ -12,7 +12,6 @@ public struct AOFBaseEncoder {
     private var commands: CommandWriter
     /// The consumer groups of the large stream that is being written. They are written after the stream's entries.
     private var groups: CopiedGroups?
-    /// False for another node, which may be one of Valkey and lack the commands about producers.
     private let writesProducers: Bool
 
     /// The number of elements that one command adds at most, as in Redis.
@@ -22,10 +21,16 @@ public struct AOFBaseEncoder {
     ///   - logOffset: the change log offset that is written in each checksum line (`AOFBlock`). Nil omits
     ///     the checksum lines, for commands that are sent to another node.
     ///   - serverVersion: the version that the file names; nil leaves the line of `AOFFormat` out.
+    ///   - writesProducers: false for a node of Valkey, which lacks the commands about the producers of streams.
     ///   - output: gets the bytes of the file. They are valid during the call.
-    public init(logOffset: Int64?, serverVersion: String? = nil, output: @escaping (Bytes) -> Void) {
+    public init(
+        logOffset: Int64?,
+        serverVersion: String? = nil,
+        writesProducers: Bool = true,
+        output: @escaping (Bytes) -> Void
+    ) {
         commands = CommandWriter(logOffset: logOffset, serverVersion: serverVersion, output: output)
-        writesProducers = logOffset != nil
+        self.writesProducers = writesProducers
     }
 
     /// Writes the source text of a function library.

@@ -217,7 +217,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             if durably { file.sync() }
         case .syncNodesConfiguration: file.syncInBackground()
         case .publishSlotMap:
-            let map = state.slotMap
+            let (map, members) = (state.slotMap, state.redisMembers)
+            port.redisMembers.withLock { $0 = members }
             node.publish(map)
             singleShard.follow(map, on: node)
         case .openLink(let link, let ip, let port): network.open(link, to: ip, port: Int(port))

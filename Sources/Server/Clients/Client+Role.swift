@@ -9,6 +9,8 @@ extension Client {
         case primary(FollowedPrimary)
         /// The client moves slots to this node.
         case importSource(SlotImport)
+        /// The client will ask for slots. When its reply is sent, another thread takes over the connection.
+        case exportTarget
     }
 
     var replica: Replica? { if case .replica(let replica) = role { replica } else { nil } }
@@ -24,7 +26,7 @@ extension Client {
         @inline(__always) get {
             switch role {
             case .primary, .importSource: true
-            case .ordinary, .replica: false
+            case .ordinary, .replica, .exportTarget: false
             }
         }
     }

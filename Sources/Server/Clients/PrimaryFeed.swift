@@ -22,6 +22,8 @@ struct PrimaryFeed {
 
     mutating func addImport(_ migration: SlotMigration) { imports.append(migration) }
 
+    func hasRunningImport(_ name: NodeID) -> Bool { imports.contains { $0.name == name && !$0.current.isFinal } }
+
     /// Replaces the imports by those of a snapshot.
     mutating func replaceImports(with migrations: [SlotMigration]) { imports = migrations }
 

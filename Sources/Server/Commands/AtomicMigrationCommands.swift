@@ -87,6 +87,9 @@ enum AtomicMigrationCommands {
         if client.isPrimary { return track(call, word) }
         switch word {
         case "ESTABLISH": try establish(call)
+        case "OPEN": try MigrationTaskCommands.leaveWorker(call)
+        case "SYNC", "RDBCHANNEL", "CONF":
+            throw .text("ERR CLUSTER SYNCSLOTS subcommands are only allowed for internal clients")
         case "FINISH" where SlotMigrationResult(call.words(from: 3)) != nil:
             call.reply.error("ERR \(ClusterError.unknownMigration.text)")
         case "CAPA": break  // The sender expects no reply.
@@ -96,24 +99,40 @@ enum AtomicMigrationCommands {
         }
     }
 
-    /// On a replica, records that the primary has begun or finished an import of slots.
+    /// On a replica, records that the primary has begun or finished a migration.
     private static func track(_ call: Call, _ word: String) {
-        let (node, words) = (call.node, call.words(from: 3))
+        let words = call.words(from: 3)
         if word == "ESTABLISH", let request = try? SlotImportRequest(words) {
-            let migration = SlotMigration(tracking: request.name, request.ranges)
-            call.worker.primaryFeed.addImport(migration)
-            node.core.post(.perform { node.slotMigrations.track(migration, $0) }, to: call.worker.index)
+            beginTracking(request.name, request.ranges, call)
         } else if word == "FINISH", let result = SlotMigrationResult(words) {
-            // The stream waits until the keys of a failed import are deleted, because a new attempt may follow.
-            let ticket = call.executor.mayWait ? call.leaveGap() : nil
-            let resume: @Sendable () -> Void = {
-                if let ticket { node.core.post(.answer(ticket, []), to: ticket.worker) }
+            endTracking(result, call)
+        } else if word == "CONF", words.count == 2, words[0].uppercased() == "ASM-TASK",
+            let notice = MigrationNotice(words[1])
+        {
+            if notice.isExport {
+                call.node.slotMigrations.notePrimaryExport(notice)
+            } else if let result = SlotMigrationResult(notice) {
+                endTracking(result, call)
+            } else if !call.worker.primaryFeed.hasRunningImport(notice.name) {
+                beginTracking(notice.name, notice.ranges, call)
             }
-            node.core.post(
-                .perform { node.slotMigrations.endTracking(result, $0, then: resume) },
-                to: call.worker.index
-            )
         }
+    }
+
+    private static func beginTracking(_ name: NodeID, _ ranges: SlotRanges, _ call: Call) {
+        let (node, migration) = (call.node, SlotMigration(tracking: name, ranges))
+        call.worker.primaryFeed.addImport(migration)
+        node.core.post(.perform { node.slotMigrations.track(migration, $0) }, to: call.worker.index)
+    }
+
+    private static func endTracking(_ result: SlotMigrationResult, _ call: Call) {
+        let node = call.node
+        // The stream waits until the keys of a failed import are deleted, because a new attempt may follow.
+        let ticket = call.executor.mayWait ? call.leaveGap() : nil
+        let resume: @Sendable () -> Void = {
+            if let ticket { node.core.post(.answer(ticket, []), to: ticket.worker) }
+        }
+        node.core.post(.perform { node.slotMigrations.endTracking(result, $0, then: resume) }, to: call.worker.index)
     }
 
     /// Makes the client the source of a migration to this node.
@@ -139,5 +158,5 @@ enum AtomicMigrationCommands {
 }
 
 extension Call {
-    fileprivate func words(from index: Int) -> [String] { (index..<arguments.count).map { arguments[$0].text } }
+    func words(from index: Int) -> [String] { (index..<arguments.count).map { arguments[$0].text } }
 }

@@ -15,7 +15,8 @@ enum ClusterCommands {
         helpSince: "5.0.0",
         subcommands: ClusterViewCommands.all + ClusterAdministrationCommands.all + ClusterSlotCommands.all
             + ClusterTopologyCommands.all + ClusterEventsCommand.all
-            + SlotStatsCommand.all + AtomicMigrationCommands.all + AutopilotCommands.all + EverywhereCommand.all
+            + SlotStatsCommand.all + AtomicMigrationCommands.all + MigrationTaskCommands.all + AutopilotCommands.all
+            + EverywhereCommand.all
     )
 
     static let readonly = Command(

@@ -102,6 +102,9 @@ enum ConnectionCommands {
                 """
             )
         }
+        if call.arguments.count == 3, call.arguments[1].array.elementsEqual(InternalSecret.userName.utf8) {
+            return try MigrationTaskCommands.authenticateRedis(call, secret: call.arguments[2])
+        }
         let user = call.arguments.count == 3 ? call.arguments[1].array : User.defaultName
         try authenticate(call, user: user, password: call.arguments[call.arguments.count - 1])
         call.reply.ok()

@@ -110,7 +110,7 @@ extension DebugCommands {
     ) { call throws(CommandError) in
         call.node.storage.skipsChecksums.store(try call.integer(2) != 0, ordering: .relaxed)
         call.askWorkers {
-            $0.executor.payloadRules = $0.node.storage.readingRules($0.configuration)
+            $0.executor.readingRules = $0.node.storage.readingRules($0.configuration)
         } _: { _, reply in
             reply.ok()
         }

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusPersistence
 internal import ApusProtocol
 internal import Glibc
 internal import Synchronization
@@ -29,12 +30,20 @@ final class SlotExport: Sendable {
     let events: Mailbox<Event>
     /// Whether writes to the migrating slots are sent as events.
     let isRecording = Atomic<Bool>(false)
-    private let request: SlotExportRequest
+    let request: SlotExportRequest
     private let migrations: SlotMigrations
     /// Nil if the process had no free descriptors.
     private let poller: Poller?
+    /// The connection that the target has opened for a `MigrationTask`, until the thread takes it.
+    private let accepted: Mutex<MigrationConnection?>
 
-    init(_ migration: SlotMigration, _ request: SlotExportRequest, _ migrations: SlotMigrations) {
+    init(
+        _ migration: SlotMigration,
+        _ request: SlotExportRequest,
+        _ migrations: SlotMigrations,
+        accepted: MigrationConnection? = nil
+    ) {
+        self.accepted = Mutex(accepted)
         (self.migration, self.request, self.migrations) = (migration, request, migrations)
         let poller = Poller()
         self.poller = poller
@@ -53,7 +62,8 @@ final class SlotExport: Sendable {
         migrations.log.notice("\(migration.description): begins. The target is node \(request.target)")
         migrations.record(.moving, migration)
         do throws(SlotMigrationFailure) {
-            let conversation = SlotExportConversation(self, try connect(), migrations)
+            let connection = if let accepted = takeAccepted() { accepted } else { try connect() }
+            let conversation = SlotExportConversation(self, connection, migrations)
             defer { conversation.end() }
             try conversation.run(events, poller)
         } catch {
@@ -65,8 +75,22 @@ final class SlotExport: Sendable {
         migrations.didEnd(self)
     }
 
+    /// Answers the target of a `MigrationTask`. As in Redis, it also gets the function libraries.
+    private func takeAccepted() -> MigrationConnection? {
+        guard let connection = accepted.withLock({ $0.take() }) else { return nil }
+        if !request.runsRedis8 { connection.queue(Array("+OK\r\n".utf8)) }  // Redis gets its reply from the relay.
+        let libraries = migrations.core.scripts.librarySources
+        if !libraries.isEmpty {
+            let payload = DumpPayload.encode(libraries: libraries)
+            connection.queue(
+                ChangeGroup.command([Array("FUNCTION".utf8), Array("RESTORE".utf8), payload, Array("REPLACE".utf8)])
+            )
+        }
+        return connection
+    }
+
     /// Connects to the target, authenticates if configured, and sends CLUSTER SYNCSLOTS ESTABLISH with the slot ranges.
-    private func connect() throws(SlotMigrationFailure) -> SlotExportConnection {
+    private func connect() throws(SlotMigrationFailure) -> MigrationConnection {
         let configuration = migrations.storage.configuration.current
         let port = configuration.tls.encryptsReplication ? request.tlsPort : request.port
         let address = SocketAddress(host: request.host, port: port)
@@ -107,8 +131,7 @@ final class SlotExport: Sendable {
         guard reply == "+OK" else {
             throw SlotMigrationFailure("Received error during handshake to target: \(reply)")
         }
-        let (transport, received) = connection.release()
-        return SlotExportConnection(transport, received: received)
+        return MigrationConnection(connection)
     }
 
     private func ask(

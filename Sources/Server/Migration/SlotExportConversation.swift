@@ -11,7 +11,7 @@ internal import Synchronization
 /// Thread: that of the export.
 final class SlotExportConversation {
     private let export: SlotExport
-    private let connection: SlotExportConnection
+    private let connection: MigrationConnection
     private let migrations: SlotMigrations
     private let configuration: Configuration
     private var snapshot: SnapshotThread?
@@ -42,7 +42,7 @@ final class SlotExportConversation {
 
     private var migration: SlotMigration { export.migration }
 
-    init(_ export: SlotExport, _ connection: SlotExportConnection, _ migrations: SlotMigrations) {
+    init(_ export: SlotExport, _ connection: MigrationConnection, _ migrations: SlotMigrations) {
         (self.export, self.connection, self.migrations) = (export, connection, migrations)
         configuration = migrations.storage.configuration.current
     }
@@ -137,7 +137,8 @@ final class SlotExportConversation {
     private func sendSnapshot() {
         let (export, migrations, transport) = (export, migrations, connection.transport)
         let timeout = configuration.replicationTimeoutSeconds
-        let output = SlotSnapshotOutput(transport, timeoutSeconds: timeout)
+        let knowsProducers = export.request.checksOwnID || export.request.runsRedis8
+        let output = SlotSnapshotOutput(transport, timeoutSeconds: timeout, knowsProducers: knowsProducers)
         let thread = SnapshotThread(migrations.storage, configuration, slots: migration.slots) { output }
         snapshot = thread
         thread.start(
@@ -146,6 +147,7 @@ final class SlotExportConversation {
                 export.isRecording.store(true, ordering: .relaxed)
                 migrations.changes.add(export)
                 migrations.storage.changeLog.migrationsDidChange(by: 1, executor)
+                migrations.tellRedisReplicas(of: export.migration)
             },
             atEnd: { result in
                 let failure: SystemError? = if case .failure(let error) = result { error } else { nil }
@@ -241,8 +243,13 @@ final class SlotExportConversation {
             (waitingChanges, waitingByteCount, isStreaming) = ([], 0, true)
             migration.move(to: .sendsChanges)
         case .writesArePaused:
-            let limit = Int64(min(configuration.clusterManualFailoverTimeoutMilliseconds, 1 << 40)) * 2
-            (pauseEnd, pauseStart) = (Clock.steadyMilliseconds() + limit, Clock.monotonicNanoseconds())
+            let limit =
+                export.request.runsRedis8
+                ? Int64(configuration.migrationTasks.pauseMilliseconds)
+                : Int64(min(configuration.clusterManualFailoverTimeoutMilliseconds, 1 << 40)) * 2
+            let now = Clock.steadyMilliseconds()
+            (pauseEnd, pauseStart) = (now + limit, Clock.monotonicNanoseconds())
+            migration.update { $0.pausedAt = now }
             migration.move(to: .isPaused)
             connection.queue(.pause)
         case .ownershipIsGranted(let offer): sendGrant(offer: offer)

@@ -97,6 +97,7 @@ extension SlotMigrations {
         executor.withPartitions(core.partitions.all) {
             for slot in migration.slots { executor.call.keyspace(ofSlot: slot).reveal(slot) }
             storage.changeLog.append(words: migration.end)
+            tellRedisReplicas(of: migration)
             storage.changeLog.migrationsDidChange(by: -1, executor)
         }
         executor.wakeReaders()

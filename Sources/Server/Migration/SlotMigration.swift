@@ -14,6 +14,8 @@
 // If the migration fails before step 5, the source keeps the slots, and the target deletes the keys that it has got.
 // After a restart it deletes them too, like all keys of slots that it does not own. Its replicas get the keys at once,
 // and hide them as well (`SlotMigrations+Tracking`).
+//
+// CLUSTER MIGRATION has the same steps, but its target opens the connection (`MigrationTask`).
 
 internal import ApusCluster
 internal import ApusEngine
@@ -36,6 +38,10 @@ final class SlotMigration: Sendable {
         var copiedByteCount = 0
         /// The size of the changes that were not sent yet.
         var unsentByteCount = 0
+        /// When the source has paused writes.
+        var pausedAt: Int64?
+        /// Until when a source of Redis is sure to wait for the target's claim, in milliseconds since boot.
+        var takingDeadline = Int64.max
     }
 
     let name: NodeID

@@ -10,6 +10,23 @@ internal import ApusProtocol
 internal import Synchronization
 
 extension SlotMigrations {
+    /// Tells replicas that run Redis the state of a migration. If one of them is promoted, it then deletes the keys of
+    /// the slots that it does not own. Partitions are locked.
+    func tellRedisReplicas(of migration: SlotMigration) {
+        guard cluster?.redisMembers.withLock({ $0.wantNotices }) == true, let source = migration.source,
+            let target = migration.target
+        else { return }
+        let notice = MigrationNotice(
+            name: migration.name,
+            from: source,
+            to: target,
+            isExport: migration.isExport,
+            migration.current,
+            migration.ranges
+        )
+        storage.changeLog.append(words: notice.command)
+    }
+
     /// Hides the keys of slots that the primary is importing. Some of them may have arrived already. Thread: the first
     /// worker's, while no command is running.
     func track(_ migration: SlotMigration, _ executor: Executor) {
@@ -46,6 +63,9 @@ extension SlotMigrations {
     /// Ends the migrations to the former primary, after this node has become a primary. Thread: the first worker's.
     func endTracking(_ executor: Executor) {
         guard let map = core.conditions.current.slotMap, map.isPrimary else { return }
+        // The former primary may have failed before it could delete the keys that it had given away.
+        let given = SlotSet(takePrimaryExport().filter { map.owner(of: $0) != nil && !map.holds($0) })
+        if !given.isEmpty { core.dropKeys(of: given, log) }
         for migration in all where migration.current == .followsPrimary {
             let isOwned = migration.slots.allSatisfy(map.isMine)
             endTracking(migration, isOwned ? .succeeded : .failed, isOwned ? "" : "The primary has failed", executor)

@@ -16,19 +16,28 @@ final class SlotMigrations: Sendable {
         var exports: [SlotExport] = []
         /// The exports that begin when others have ended, oldest first.
         var waiting: [(migration: SlotMigration, request: SlotExportRequest)] = []
+        /// The slots of the last export that a primary of Redis has announced to this replica.
+        var primaryExport = SlotSet()
     }
 
     let replication: Replication
     /// Passes the changes of slots that are being moved to their exports.
     let changes: SlotChangeFeed
+    let tasks = MigrationTasks()
+    /// Begins an import on a connection that this node has opened. Runs on a worker.
+    let adoptSource: @Sendable (ImportConnection, SlotMigration, Executor) -> Void
     /// Closes the connection to the source of an import. Runs on the worker that has this connection.
     let closeSource: @Sendable (SlotMigration, Executor) -> Void
     private let state = Mutex(State())
     /// The limit for concurrent exports. Each export needs a thread and several descriptors.
     private static let greatestExportCount = 8
 
-    init(_ replication: Replication, closeSource: @escaping @Sendable (SlotMigration, Executor) -> Void) {
-        (self.replication, self.closeSource) = (replication, closeSource)
+    init(
+        _ replication: Replication,
+        adoptSource: @escaping @Sendable (ImportConnection, SlotMigration, Executor) -> Void,
+        closeSource: @escaping @Sendable (SlotMigration, Executor) -> Void
+    ) {
+        (self.replication, self.adoptSource, self.closeSource) = (replication, adoptSource, closeSource)
         changes = SlotChangeFeed(replication.core.table)
     }
 
@@ -75,6 +84,12 @@ final class SlotMigrations: Sendable {
         }
     }
 
+    func notePrimaryExport(_ notice: MigrationNotice) {
+        state.withLock { $0.primaryExport = notice.result == .failed ? SlotSet() : notice.ranges.slots }
+    }
+
+    func takePrimaryExport() -> SlotSet { state.withLock { exchange(&$0.primaryExport, with: SlotSet()) } }
+
     /// The running imports that are past `waitsForSource`, as values of auxiliary fields for an RDB file.
     var facts: [String] {
         all.filter { !$0.isExport && !$0.current.isFinal && $0.current != .waitsForSource }.map(\.fact)
@@ -96,6 +111,9 @@ final class SlotMigrations: Sendable {
         state.withLock { $0.waiting.append((migration, request)) }
         startExports()
     }
+
+    /// Starts an export at once, because its target waits on an open connection.
+    func start(_ export: SlotExport) { state.withLock { if export.start() { $0.exports.append(export) } } }
 
     /// Adds a step of an export to the node's timeline.
     func record(_ kind: Incident.Kind, _ migration: SlotMigration) {
@@ -125,6 +143,11 @@ final class SlotMigrations: Sendable {
         let exports = all.filter { $0.isExport && !$0.current.isFinal && $0.current != .isGranted }
         for migration in exports { end(migration, .cancelled) }
         return exports.count
+    }
+
+    /// Ends an export, unless its target may already own the slots.
+    func abandonExport(_ migration: SlotMigration, _ result: SlotMigrationState, _ failure: SlotMigrationFailure) {
+        if migration.current != .isGranted { end(migration, result, failure.message) }
     }
 
     private func end(_ migration: SlotMigration, _ result: SlotMigrationState, _ message: String = "") {

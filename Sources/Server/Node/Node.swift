@@ -32,7 +32,11 @@ package final class Node: @unchecked Sendable {
     // These three are created in `init`, because two threads could otherwise create one at the same time.
     private(set) lazy var storage = Storage(core, lifecycle, log, configuration, pollers: storagePollers, host: self)
     private(set) lazy var replication = Replication(storage, encryption, cluster, host: self)
-    private(set) lazy var slotMigrations = SlotMigrations(replication) { $1.worker.closeSource(of: $0) }
+    private(set) lazy var slotMigrations = SlotMigrations(
+        replication,
+        adoptSource: { $2.worker.adoptSource($0, of: $1) },
+        closeSource: { $1.worker.closeSource(of: $0) }
+    )
     /// The channel for requests to the cluster's thread; nil without cluster mode.
     let cluster: ClusterPort?
     var nodesFile: NodesFile?

@@ -299,7 +299,7 @@ extension Worker {
         core.memory.clientsDidGrow(by: -client.countedByteCount)
         if client.isMonitor { removeMonitor(client) }
         switch client.role {
-        case .ordinary: break
+        case .ordinary, .exportTarget: break
         case .replica: unregister(client)
         case .primary(let primary): primaryDidClose(client, primary.link)
         case .importSource(let current): node.slotMigrations.abandonImport(current.migration, .lostSource)
@@ -308,7 +308,11 @@ extension Worker {
         client.discardOutput()
         client.input.release()
         poller.unwatch(client.file)
-        client.transport.close()
+        if case .exportTarget = client.role, !client.obstacles.contains(.killed) {
+            node.slotMigrations.answerRequests(on: client.transport)
+        } else {
+            client.transport.close()
+        }
         node.clientDidClose()
     }
 

@@ -268,7 +268,7 @@ extension Worker {
         let permission = self.configuration.debugCommandPermission
         self.configuration = configuration
         executor.settings = ExecutionSettings(configuration, core.ticks)
-        executor.payloadRules = node.storage.readingRules(configuration)
+        executor.readingRules = node.storage.readingRules(configuration)
         executor.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
         housekeeping.defragmenter.policy = DefragmentationPolicy(configuration, workerCount: core.workerCount)
         replyGate.adopt(configuration)

@@ -25,6 +25,7 @@ extension Worker {
             }
             node.storage.changeLog.migrationsDidChange(by: 1, executor)
             node.storage.changeLog.append(words: migration.beginning)
+            node.slotMigrations.tellRedisReplicas(of: migration)
         }
         executor.wakeReaders()
         // A replica must keep its role until it is closed. The reply to its command closes it.
@@ -32,6 +33,31 @@ extension Worker {
             return node.slotMigrations.abandonImport(migration, .lostSource)
         }
         client.role = .importSource(SlotImport(migration))
+    }
+
+    /// Begins an import on a connection that this node has opened.
+    func adoptSource(_ connection: ImportConnection, of migration: SlotMigration) {
+        let client = Client(
+            id: node.nextClientID(),
+            worker: index,
+            transport: connection.transport,
+            peer: connection.peer,
+            local: Socket.local(of: connection.transport.file) ?? SocketAddress(host: "", port: 0),
+            isUnixSocket: false,
+            now: executor.now,
+            isAuthenticated: true
+        )
+        if poller.watch(client.file, token: client.token) {
+            node.clientDidOpen()
+            connection.received.withBytes { client.input.append($0) }
+            clients.add(client)
+            clients.noteActivity(of: client)
+            client.isReadable = true
+            makeReady(client)
+        } else {
+            connection.transport.close()
+        }
+        beginImport(migration, on: client.id)
     }
 
     /// Runs commands of the source.
@@ -74,7 +100,7 @@ extension Worker {
         case .ownershipGrant:
             let end = current.ownershipRequestTime + Self.longestTaking
             guard let epoch = arguments.first.flatMap({ UInt64($0) }) else {
-                return node.slotMigrations.takeSlots(of: migration, before: end)
+                return node.slotMigrations.takeSlots(of: migration, before: min(end, migration.progress.takingDeadline))
             }
             let keysEnd = UInt64(clamping: current.keysEnd)
             let transfer = SlotTransfer(

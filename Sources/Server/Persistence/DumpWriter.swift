@@ -109,7 +109,9 @@ struct CommandsWriter: DataWriter {
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
     }
 
-    init(toNode output: @escaping (Bytes) -> Void) { encoder = AOFBaseEncoder(logOffset: nil, output: output) }
+    init(toNode output: @escaping (Bytes) -> Void, writesProducers: Bool) {
+        encoder = AOFBaseEncoder(logOffset: nil, writesProducers: writesProducers, output: output)
+    }
 
     mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int) {
         select(database)

@@ -67,6 +67,9 @@ final class KeyLoader {
             storage.loading.withLock { $0.streamDatabase = isValid ? Int(database) : 0 }
         case .fact(let name, let value) where name.text == DumpHeader.slotImport:
             storage.loading.withLock { $0.slotImports.append(value.text) }
+        case .fact(let name, let value) where name.text == MigrationNotice.fieldName:
+            guard let notice = MigrationNotice(value.text), !notice.isExport, notice.result == nil else { break }
+            storage.loading.withLock { $0.slotImports.append("\(notice.name) \(notice.ranges)") }
         case .fact(let name, let value) where name.text == OpenSlots.fieldName:
             storage.loading.withLock { $0.openSlots = value.text }
         case .slotImport(let job, let slots):

@@ -13,6 +13,8 @@ protocol SnapshotDestination: AnyObject {
     var byteCount: Int { get }
     /// The first error. Nothing is written after it.
     var failure: SystemError? { get }
+    /// Whether the node that gets slots has the commands about the producers of streams.
+    var knowsProducers: Bool { get }
     /// Called once, after the moment of the snapshot and before the first `write`.
     func begin()
     func write(_ bytes: Bytes)
@@ -20,6 +22,7 @@ protocol SnapshotDestination: AnyObject {
 }
 
 extension SnapshotDestination {
+    var knowsProducers: Bool { false }
     func begin() {}
 }
 
@@ -118,7 +121,7 @@ final class SnapshotThread: Sendable {
     }
 
     private func makeWriter(_ header: DumpHeader, _ file: any SnapshotDestination) -> any DataWriter {
-        if slots != nil { return CommandsWriter(toNode: file.write) }
+        if slots != nil { return CommandsWriter(toNode: file.write, writesProducers: file.knowsProducers) }
         return isBase ? configuration.baseWriter(header, file.write) : DumpWriter(header, file.write)
     }
 

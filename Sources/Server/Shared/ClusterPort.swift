@@ -54,6 +54,8 @@ final class ClusterPort: Sendable {
     let poller: Poller
     /// Renewed twice per second; nil before the first tick.
     let figures = Mutex<ClusterFigures?>(nil)
+    /// Renewed with each slot map.
+    let redisMembers = Mutex(RedisMembers())
     private let links = Atomic<Int>(0)
     private let unsent = Atomic<Int>(0)
     private let lagging = Atomic<Bool>(false)

@@ -183,6 +183,12 @@ package enum Socket {
         return (files[0], files[1])
     }
 
+    /// Makes `close` reset the connection, so that the kernel does not send the remaining bytes later.
+    static func dropUnsentBytesAtClose(_ file: Int32) {
+        var option = linger(l_onoff: 1, l_linger: 0)
+        unsafe setsockopt(file, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
+    }
+
     /// Returns and clears the socket's pending error code; 0 if there is none.
     static func pendingError(_ file: Int32) -> Int32 {
         var (code, length): (Int32, UInt32) = (0, 4)

@@ -111,6 +111,7 @@ import Testing
         #expect(subject.sent.first?.header.traits == .extensions)
 
         peer.header.traits = .extensions
+        peer.header.flags.insert(.understandsLightPublish)
         subject.receive(.ping(Heartbeat()), from: peer, on: inbound)
 
         guard case .pong(let rich) = try #require(subject.sent.first).body else { throw WrongBody(nil) }

@@ -1,4 +1,4 @@
-// The connection of a slot migration on the source: sends commands, and receives the messages of the target.
+// A connection of a slot migration that no worker serves: sends and receives commands without blocking.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -26,6 +26,8 @@ struct SlotMigrationFailure: Error {
     static let slowTarget = SlotMigrationFailure(
         "Too many changes waited for the target (client-output-buffer-limit replica)"
     )
+    static let endlessChanges = SlotMigrationFailure("Sync buffer drain timeout")
+    static let noDescriptors = SlotMigrationFailure(ClusterError.noDescriptors.text)
     static let lostSource = SlotMigrationFailure(
         "Connection lost to source. Check CLUSTER GETSLOTMIGRATIONS on the source node for more information."
     )
@@ -43,8 +45,13 @@ extension SlotMigrationMessage {
     }
 }
 
-/// Memory: owns its descriptor. Thread: one.
-final class SlotExportConnection {
+/// Memory: owns its descriptor. Thread: one at a time.
+final class MigrationConnection: @unchecked Sendable {
+    /// The number of bytes after which `read` and `takeCommands` stop.
+    static let portion = 256 << 10
+    /// Redis ignores it, but counts it as a sign of life.
+    static let emptyLine = [UInt8(ascii: "\n")]
+
     let transport: Transport
     private let input = InputBuffer()
     private let output = ReplyBuffer()
@@ -52,56 +59,95 @@ final class SlotExportConnection {
     private var partial = PartialRequest()
     private(set) var isClosed = false
 
-    init(_ transport: Transport, received: [UInt8]) {
-        self.transport = transport
+    init(_ transport: Transport) { self.transport = transport }
+
+    /// Takes over a connection after its handshake.
+    convenience init(_ connection: PrimaryConnection) {
+        let (transport, received) = connection.release()
+        self.init(transport)
         received.withBytes { input.append($0) }
     }
 
     deinit { transport.close() }
 
     var unsentByteCount: Int { output.count }
+    /// The bytes that `read` has got, and `takeCommands` has not taken.
+    var unreadByteCount: Int { input.count }
 
     func queue(_ message: SlotMigrationMessage) { queue(message.command) }
-    func queue(_ command: [UInt8]) { command.withBytes { output.append($0) } }
+    func queue(_ command: [UInt8]) { command.withBytes { queue($0) } }
+    func queue(_ command: Bytes) { output.append(command) }
 
-    /// Sends as much as the socket takes.
-    func flush() {
+    /// Sends as much as the socket takes, and returns the number of bytes.
+    @discardableResult
+    func flush() -> Int {
+        var total = 0
         while !output.isEmpty, !isClosed {
             let bytes = output.unsent
             let count = transport.send(bytes)
             if count > 0 {
                 output.didSend(count)
+                total += count
             } else if errno == EAGAIN {
-                return
+                return total
             } else if errno != EINTR {
                 isClosed = true
             }
         }
         output.clear()
+        return total
+    }
+
+    /// Reads from the socket, and returns the number of bytes. If it is less than `portion`, the socket is empty.
+    func read() -> Int {
+        var total = 0
+        while !isClosed, total < Self.portion {
+            let count = unsafe input.fill(atMost: 16 << 10) { unsafe transport.receive(into: $0, capacity: $1) }
+            if count == 0 || count < 0 && errno != EAGAIN && errno != EINTR { isClosed = true }
+            if count < 0, errno == EAGAIN { break }
+            total += max(0, count)
+        }
+        return total
+    }
+
+    /// Calls `body` with the words and the bytes of each complete command, until `limit` bytes were taken. Returns the
+    /// number of these bytes.
+    func takeCommands(
+        upTo limit: Int = portion,
+        _ body: (Arguments, Bytes) throws(SlotMigrationFailure) -> Void
+    ) throws(SlotMigrationFailure) -> Int {
+        let (bytes, limits) = (input.bytes, RequestLimits(bulkByteCount: 1 << 40))
+        var start = 0
+        defer { input.consume(start) }
+        while start < min(limit, bytes.count) {
+            let (end, stop) = requests.fill(from: bytes, at: start, limits: limits, partial: &partial, atMost: 1)
+            if case .failed = stop { throw .command }
+            if requests.count > 0 { try body(requests[0], bytes[start..<end]) }
+            start = end
+            if stop == .incomplete { break }
+        }
+        return start
     }
 
     /// Returns the messages that have arrived.
     func receive() throws(SlotMigrationFailure) -> [SlotMigrationMessage] {
-        while !isClosed {
-            let count = unsafe input.fill(atMost: 4096) { unsafe transport.receive(into: $0, capacity: $1) }
-            if count == 0 || count < 0 && errno != EAGAIN && errno != EINTR { isClosed = true }
-            if count < 0, errno == EAGAIN { break }
+        while read() >= Self.portion {
+            guard input.count < 16 * Self.portion else { throw .unknownMessage }
         }
         var messages: [SlotMigrationMessage] = []
-        while !input.isEmpty {
-            let (end, stop) = requests.fill(from: input.bytes, at: 0, limits: RequestLimits(), partial: &partial)
-            for index in 0..<requests.count { messages.append(try Self.message(requests[index])) }
-            input.consume(end)
-            if case .failed = stop { throw .command }
-            if end == 0 || stop == .incomplete { break }
+        _ = try takeCommands(upTo: .max) { words, _ throws(SlotMigrationFailure) in
+            guard words.count == 3, let word = words.slotMessage else { throw .command }
+            guard let message = SlotMigrationMessage(word: word) else { throw .unknownMessage }
+            messages.append(message)
         }
         return messages
     }
+}
 
-    private static func message(_ words: Arguments) throws(SlotMigrationFailure) -> SlotMigrationMessage {
-        guard words.count == 3, words[0].isWord("CLUSTER"), words[1].isWord("SYNCSLOTS") else { throw .command }
-        guard let message = SlotMigrationMessage(word: words[2].text) else { throw .unknownMessage }
-        return message
+extension Arguments {
+    /// The word after CLUSTER SYNCSLOTS, in capitals; nil for other commands.
+    var slotMessage: String? {
+        count >= 3 && self[0].isWord("CLUSTER") && self[1].isWord("SYNCSLOTS") ? self[2].text.uppercased() : nil
     }
 }
 
@@ -109,11 +155,13 @@ final class SlotExportConnection {
 final class SlotSnapshotOutput: SnapshotDestination, @unchecked Sendable {
     private let transport: Transport
     private let timeoutMilliseconds: Int32
+    let knowsProducers: Bool
     private(set) var byteCount = 0
     private(set) var failure: SystemError?
 
     /// - Parameter connection: its descriptor is duplicated, so that it stays valid if the export ends first.
-    init(_ connection: Transport, timeoutSeconds: Int) {
+    init(_ connection: Transport, timeoutSeconds: Int, knowsProducers: Bool) {
+        self.knowsProducers = knowsProducers
         transport = connection.duplicate()
         timeoutMilliseconds = Int32(clamping: timeoutSeconds * 1000)
         if transport.file < 0 { failure = SystemError("dup") }
