@@ -13,15 +13,22 @@ struct AtomicMover {
         }
     }
 
-    let dialect: Dialect
+    private let dialect: Dialect
     private let cluster: RemoteCluster
     private let source: Survey.Node
 
-    /// Returns nil if the node has no atomic migration.
-    init?(_ cluster: RemoteCluster, _ node: Survey.Node) throws {
-        let replies = try cluster.connection(to: node).pipeline(Dialect.allCases.map(\.listing))
-        guard let known = zip(Dialect.allCases, replies).first(where: { $1.error == nil }) else { return nil }
-        (self.cluster, source, dialect) = (cluster, node, known.0)
+    /// Returns nil if the node has no atomic migration, or none that fits `target`.
+    ///
+    /// Apus has both dialects. The target's first one decides, so slots move key by key from Redis to Apus: the atomic
+    /// migration of Redis 8.8.0 loses the writes of MSETEX.
+    init?(_ cluster: RemoteCluster, _ node: Survey.Node, to target: Survey.Node? = nil) throws {
+        func dialects(of member: Survey.Node) throws -> [Dialect] {
+            let replies = try cluster.connection(to: member).pipeline(Dialect.allCases.map(\.listing))
+            return zip(Dialect.allCases, replies).filter { $1.error == nil }.map(\.0)
+        }
+        let own = try dialects(of: node)
+        guard let shared = try (target.map(dialects) ?? own).first, own.contains(shared) else { return nil }
+        (self.cluster, source, dialect) = (cluster, node, shared)
     }
 
     /// Whether the node takes part in a migration.

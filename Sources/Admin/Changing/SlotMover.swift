@@ -75,9 +75,7 @@ struct SlotMover {
     private mutating func move(_ batch: SlotSet, from source: Survey.Node, to target: Survey.Node, _ survey: Survey)
         throws -> String?
     {
-        if !movesKeyByKey, let mover = try AtomicMover(cluster, source),
-            try mover.dialect == AtomicMover(cluster, target)?.dialect
-        {
+        if !movesKeyByKey, let mover = try AtomicMover(cluster, source, to: target) {
             return try mover.move(batch, to: target)
         }
         let mover = KeyMover(cluster, survey)
