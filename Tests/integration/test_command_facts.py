@@ -31,6 +31,7 @@ NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himpo
 NEWER_IN_REDIS |= {"delex", "digest", "increx", "trimslots", "lmovem", "blmovem", "sunioncard", "sdiffcard"}
 NEWER_IN_REDIS |= {f"ar{name}" for name in "count del delrange get getrange grep info insert lastitems len mget mset next op ring scan seek set".split()}
 NEWER_IN_REDIS |= {f"v{name}" for name in "add card dim emb getattr info ismember links randmember range rem setattr sim".split()}
+NEWER_IN_REDIS |= {"cluster|migration"}
 #: Commands that Valkey has from 9.2 on.
 NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}
 #: Facts that may differ from those of the server that the command is compared with.
@@ -132,6 +133,14 @@ def test_facts_of_newer_stream_commands_are_the_documented_ones(server, name, ar
 
     assert (found["arity"], found["flags"], found["keys"], found["since"], found["group"]) == (arity, flags, (1, 1, 1), since, b"stream")
     assert found["categories"] == ["@fast", "@stream", "@write"]
+
+
+def test_facts_of_cluster_migration_are_those_of_redis_8(server, start):
+    with server.wire() as ours, start("redis8").wire() as theirs:
+        for wire in (ours, theirs):
+            wire.call("HELLO", "3")
+
+        assert all_facts(ours, "cluster|migration") == all_facts(theirs, "cluster|migration")
 
 
 def picked(node, line):

@@ -97,7 +97,8 @@ public final class Executor {
             setBatchLarge(incidents.isBatchLarge)
         }
     }
-    public var payloadRules: RDBReadingRules
+    /// The rules for the payloads of clients.
+    public var readingRules: RDBReadingRules
 
     // Each feature keeps its state in a struct with private fields. Their methods must not call the executor, because
     // that could overlap with their own access.
@@ -130,7 +131,7 @@ public final class Executor {
         self.index = index
         host = NoHost.only
         self.settings = settings
-        payloadRules = RDBReadingRules(valueTypes: core.table.valueTypes)
+        readingRules = RDBReadingRules(valueTypes: core.table.valueTypes)
         gate = PartitionGate(mustTake: core.partitions.isShared || core.isClusterEnabled)
         meter = CommandMeter(
             commandCount: core.table.indexCount,
