@@ -289,3 +289,15 @@ def test_an_invalidation_does_not_overtake_the_reply_of_a_long_command(start, wo
         other.pipeline([("GET", f"key:{number}") for number in range(100)])
 
         assert sorter.read() == [b"1"]
+
+
+@pytest.mark.parametrize("change", ["SET k 2", "FLUSHALL"])
+def test_the_invalidation_for_an_own_change_arrives_with_its_reply(server, change):
+    with server.wire() as wire:
+        wire.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON"]])
+        for _ in range(100):
+            wire.call("GET", "k")
+
+            assert wire.call(*change.split()) == "OK"
+            assert wire.buffer.startswith(b">2\r\n$10\r\ninvalidate\r\n")
+            wire.read()

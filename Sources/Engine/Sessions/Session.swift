@@ -54,6 +54,8 @@ open class Session {
             mayGetPushes = isSubscriber || tracking != nil || isTrackingTarget
         }
     }
+    /// Whether CLIENT TRACKING is on. This is cheaper than a look at `tracking`.
+    public final var cachesKeys: Bool { @inline(__always) get { obstacles.contains(.tracksReads) } }
     /// Whether a client has named this one in CLIENT TRACKING … REDIRECT. It is not reset.
     public final var isTrackingTarget = false { didSet { if isTrackingTarget { mayGetPushes = true } } }
     /// Whether the client may get published messages or invalidations.

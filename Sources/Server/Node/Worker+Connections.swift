@@ -243,7 +243,7 @@ extension Worker {
     private func finish(_ client: Client, _ interruption: Interruption?) {
         clients.noteActivity(of: client)
         if executor.hasRecordedInRun { client.changeOffset = node.storage.changeLog.endOffset }
-        sendReplies(to: client, mayWait: agenda.hasEvents && interruption == nil)
+        sendReplies(to: client, mayWait: (agenda.hasEvents || client.cachesKeys) && interruption == nil)
         pushDeferred(to: client)
         if client.isClosed { return }
         // A ready client is counted in the next turn, after the replies that wait for it were sent.

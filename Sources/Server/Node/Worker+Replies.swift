@@ -52,19 +52,24 @@ extension Worker {
     /// Larger replies are always sent at once, because waiting needs a copy.
     private static let longestWaitingReply = 16 << 10
 
-    /// Whether it saves CPU to send the replies together with those of other clients.
+    /// Whether the replies should leave at the end of this turn.
     ///
     /// With scripts or TLS, a run takes so long that an application with many connections falls asleep between two
     /// replies. The worker then pays for waking it each time. Replies that leave together wake it only once.
+    ///
+    /// A client that caches keys must get the invalidations for its own changes together with their replies. Otherwise
+    /// it could read the old value from its cache after the reply.
     @inline(__always)
     private func gainsFromWaiting(_ client: Client) -> Bool {
-        (client.isEncrypted || client.lastCommand?.flags.contains(.runsScript) == true) && client.pending == nil
+        (client.isEncrypted || client.cachesKeys || client.lastCommand?.flags.contains(.runsScript) == true)
+            && client.pending == nil
             && executor.reply.count <= Self.longestWaitingReply && !client.isReplica && !client.sendsChanges
     }
 
     /// Writes pending replies and then messages until the socket takes no more, unless the replies are held.
     func flush(_ client: Client) {
         guard client.hasOutput, client.held == nil else { return }
+        if client.cachesKeys, client.pending != nil { client.keepPushes() }  // They leave with one system call.
         if let pending = client.pending {
             guard write(pending, of: client) else { return close(client) }
             if pending.isEmpty { client.pending = nil }
