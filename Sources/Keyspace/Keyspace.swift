@@ -413,6 +413,7 @@ public final class Keyspace {
     @discardableResult
     public func flush(_ database: Int, lazily: Bool) -> Int {
         let count = self[database].keyCount
+        self[database].averageTTL = 0
         if retire(database) { return count }
         unlistAllHashes(of: database, lazily: lazily)
         var start = 0

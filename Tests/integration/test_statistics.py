@@ -7,6 +7,8 @@ import time
 
 import pytest
 
+from wire import wait_for
+
 
 def figures(node):
     """Returns the fields of INFO commandstats as a dictionary for each command."""
@@ -120,3 +122,12 @@ def test_many_clients_get_their_own_replies(server):
     for thread in threads:
         thread.join()
     assert wrong == []
+
+
+def test_a_flush_resets_the_mean_ttl(server):
+    server.call("SET", "a", 1, "EX", 1_000_000)
+    wait_for(lambda: server.client().info("keyspace")["db0"]["avg_ttl"] > 0)
+    server.call("FLUSHALL")
+    server.call("SET", "a", 1, "EX", 100)
+
+    assert server.client().info("keyspace")["db0"]["avg_ttl"] <= 100_000
