@@ -225,7 +225,12 @@ public struct Configuration: Sendable {
     /// Whether syncs of the append-only file are skipped while a rewrite or another snapshot runs.
     public var skipsSyncDuringRewrite = false
     public var dumpVersionCheck = DumpVersionCheck.strict
-    public var leastDumpVersion = DumpVersion.redis7
+    private var chosenDumpVersion: DumpVersion?
+    /// Follows `compatibleVersion` until it is set.
+    public var leastDumpVersion: DumpVersion {
+        get { chosenDumpVersion ?? compatibleVersion.dumpVersion }
+        set { chosenDumpVersion = newValue }
+    }
     public var skipsModuleData = false
     /// The maximum memory, in bytes, of the entries that a snapshot has copied but not yet written.
     public var snapshotMemoryLimit = 1 << 30

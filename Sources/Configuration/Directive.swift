@@ -57,17 +57,20 @@ public struct Directive: Sendable {
     let lines: @Sendable (Configuration) -> [Line]
 
     /// Declares a directive whose value is a field of the configuration. The initial value of the field is the default.
+    ///
+    /// - Parameter standard: returns the default, if that depends on other directives.
     init<Value>(
         _ name: String,
         _ field: any WritableKeyPath<Configuration, Value> & Sendable,
         _ kind: Kind<Value>,
         aliases: [String] = [],
-        _ traits: Traits = []
+        _ traits: Traits = [],
+        standard: (@Sendable (Configuration) -> Value)? = nil
     ) {
         self.init(
             name,
             kind,
-            standard: Configuration.standard[keyPath: field],
+            standard: { standard?($0) ?? Configuration.standard[keyPath: field] },
             aliases: aliases,
             traits,
             isEffective: !traits.contains(.inert),
@@ -87,7 +90,7 @@ public struct Directive: Sendable {
         Directive(
             name,
             kind,
-            standard: standard,
+            standard: { _ in standard },
             aliases: aliases,
             traits,
             isEffective: false,
@@ -99,7 +102,7 @@ public struct Directive: Sendable {
     private init<Value>(
         _ name: String,
         _ kind: Kind<Value>,
-        standard: Value,
+        standard: @escaping @Sendable (Configuration) -> Value,
         aliases: [String],
         _ traits: Traits,
         isEffective: Bool,
@@ -118,7 +121,7 @@ public struct Directive: Sendable {
             put(try kind.read(arguments, get(configuration)), &configuration)
         }
         shown = { kind.show(get($0)) }
-        lines = { kind.lines(get($0), standard) }
+        lines = { kind.lines(get($0), standard($0)) }
     }
 
     /// Adds the sentence that docs/configuration.md and the sample file show.

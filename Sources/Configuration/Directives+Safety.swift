@@ -91,9 +91,10 @@ extension Directive {
         .ignored("rdb-save-incremental-fsync", .boolean, true),
         Directive("rdb-version-check", \.dumpVersionCheck, .choice)
             .meaning("With `relaxed`, a file of a newer RDB version is read as long as all its contents are known."),
-        Directive("rdb-min-version", \.leastDumpVersion, .choice)
+        Directive("rdb-min-version", \.leastDumpVersion, .choice, standard: { $0.compatibleVersion.dumpVersion })
             .meaning(
-                "The RDB version of files; 12 and 14 are only for Redis, and expiring hash fields raise 10 and 11 to 80."
+                "The RDB version of files; 12 and 14 are only for Redis, and expiring hash fields raise 10 and 11 to 80. "
+                    + "With `compatible-version 8.8`, the default is 14."
             ),
         Directive("rdb-skip-module-data", \.skipsModuleData, .boolean)
             .meaning("Skips the keys of modules when a file is loaded, instead of refusing the file."),

@@ -130,7 +130,7 @@ public struct ShutdownOptions: OptionSet, Sendable {
     ]
 }
 
-/// The events that are published on the keyspace (`K`) and keyevent (`E`) channels.
+/// The classes of events that are published, and the kinds of channels that get them.
 public struct KeyspaceEvents: OptionSet, Sendable {
     public let rawValue: Int
     public init(rawValue: Int) { self.rawValue = rawValue }
@@ -150,6 +150,21 @@ public struct KeyspaceEvents: OptionSet, Sendable {
     public static let keyeventChannel = KeyspaceEvents(rawValue: 1 << 12)
     public static let miss = KeyspaceEvents(rawValue: 1 << 13)
 
+    public static let overwritten = KeyspaceEvents(rawValue: 1 << 20)
+    public static let typeChanged = KeyspaceEvents(rawValue: 1 << 21)
+    /// The channels whose messages name hash fields. Redis calls a field a subkey here.
+    public static let subkeyspaceChannel = KeyspaceEvents(rawValue: 1 << 22)
+    public static let subkeyeventChannel = KeyspaceEvents(rawValue: 1 << 23)
+    public static let subkeyspaceItemChannel = KeyspaceEvents(rawValue: 1 << 24)
+    public static let subkeyspaceEventChannel = KeyspaceEvents(rawValue: 1 << 25)
+
+    public static let fieldChannels: KeyspaceEvents = [
+        .subkeyspaceChannel, .subkeyeventChannel, .subkeyspaceItemChannel, .subkeyspaceEventChannel,
+    ]
+    public static let channels = fieldChannels.union([.keyspaceChannel, .keyeventChannel])
+    /// The events for which a command must find out more than its change needs.
+    public static let details = fieldChannels.union([.overwritten, .typeChanged])
+
     /// The classes that the letter `A` includes.
     public static let all: KeyspaceEvents = [
         .generic, .string, .list, .set, .hash, .sortedSet, .expired, .evicted, .stream, .module,
@@ -159,8 +174,11 @@ public struct KeyspaceEvents: OptionSet, Sendable {
         (UInt8(ascii: "g"), .generic), (UInt8(ascii: "$"), .string), (UInt8(ascii: "l"), .list),
         (UInt8(ascii: "s"), .set), (UInt8(ascii: "h"), .hash), (UInt8(ascii: "z"), .sortedSet),
         (UInt8(ascii: "x"), .expired), (UInt8(ascii: "e"), .evicted), (UInt8(ascii: "t"), .stream),
-        (UInt8(ascii: "d"), .module), (UInt8(ascii: "n"), .newKey), (UInt8(ascii: "K"), .keyspaceChannel),
-        (UInt8(ascii: "E"), .keyeventChannel), (UInt8(ascii: "m"), .miss),
+        (UInt8(ascii: "d"), .module), (UInt8(ascii: "n"), .newKey), (UInt8(ascii: "o"), .overwritten),
+        (UInt8(ascii: "c"), .typeChanged), (UInt8(ascii: "K"), .keyspaceChannel),
+        (UInt8(ascii: "E"), .keyeventChannel), (UInt8(ascii: "m"), .miss), (UInt8(ascii: "S"), .subkeyspaceChannel),
+        (UInt8(ascii: "T"), .subkeyeventChannel), (UInt8(ascii: "I"), .subkeyspaceItemChannel),
+        (UInt8(ascii: "V"), .subkeyspaceEventChannel),
     ]
 
     /// Creates the events that `letters` name; nil if a letter is unknown.
@@ -177,7 +195,7 @@ public struct KeyspaceEvents: OptionSet, Sendable {
         }
     }
 
-    /// The letters in the order in which Redis shows them. Unlike Redis 7.0, this keeps an `n` next to an `A`.
+    /// The letters in the order in which Redis shows them. Unlike Redis, this keeps `n`, `o` and `c` next to an `A`.
     public var letters: [UInt8] {
         let isComplete = isSuperset(of: .all)
         let single = Self.letters.filter { contains($0.event) && !(isComplete && Self.all.contains($0.event)) }
@@ -298,9 +316,19 @@ public enum DefaultChannels: String, Choice {
 public enum CompatibleVersion: String, Choice {
     case redis70 = "7.0"
     case redis72 = "7.2"
+    case redis88 = "8.8"
 
     /// The version in INFO and HELLO. Clients choose features by it.
-    public var text: String { self == .redis70 ? "7.0.15" : "7.2.4" }
+    public var text: String {
+        switch self {
+        case .redis70: "7.0.15"
+        case .redis72: "7.2.4"
+        case .redis88: "8.8.0"
+        }
+    }
+
+    /// The default of `rdb-min-version`.
+    var dumpVersion: DumpVersion { self == .redis88 ? .redis88 : .redis7 }
 }
 
 /// A `rename-command` line. An empty new name removes the command.

@@ -47,6 +47,8 @@ public struct Conditions: Sendable {
     public var monitors: [SessionAddress] = []
     /// Whether clients want to be told about changes of keys with certain prefixes (`Broadcasts`).
     var isBroadcasting = false
+    /// Whether the costs of commands are added to their keys (`KeyProfiler`).
+    var isProfilingKeys = false
     /// The number of keys in transit (`KeysInTransit`).
     public var keysInTransit = 0
     /// The number of decisions about the cluster that depend on the present keys. Until they are made, writes wait.

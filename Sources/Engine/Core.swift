@@ -45,6 +45,8 @@ public final class Core: @unchecked Sendable {
     public let occupancy = Occupancy()
     public let denials = Mutex(DenialLog())
     public let hotKeys = HotKeys()
+    public let keyProfiler = KeyProfiler()
+    public let keySizes = KeySizeBoard()
     public let channels: ChannelRegistry
     public let broadcasts = Broadcasts()
     public let trackingTotals = TrackingTotals()

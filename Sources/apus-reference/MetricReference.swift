@@ -19,7 +19,8 @@ struct MetricReference {
             \(sections.map { Markdown.link(toHeading: $0.title) }.joined(separator: " · "))
             """
         let tables = sections.map { section in
-            let note = section.isDefault ? "" : "INFO shows this section only by its name, or with `all`.\n\n"
+            let others = section.needsName ? "" : ", or with `all`"
+            let note = section.isDefault ? "" : "INFO shows this section only by its name\(others).\n\n"
             let table = Markdown.table(["field", "series", "kind", "unit", "meaning"], section.metrics.map(Self.row))
             return "## \(section.title)\n\n" + note + table
         }

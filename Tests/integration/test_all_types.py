@@ -75,9 +75,10 @@ def avoid(words):
     return any(avoids(words) for avoids in AVOIDED) or words[0].upper() == "SORT" and "STORE" in map(str.upper, words)
 
 
-def same(words, ours, theirs):
+def same(words, ours, theirs, forgiven=(*FORGIVEN, test_stream_groups.same_without_lag)):
+    """By default, the lag of a consumer group may differ. It follows Redis 8, with which test_redis8_mode.py compares it."""
     words = [word.decode("latin-1") if isinstance(word, bytes) else word for word in words]
-    return any(forgives(words, ours, theirs) for forgives in FORGIVEN)
+    return any(forgives(words, ours, theirs) for forgives in forgiven)
 
 
 #: Commands that read a whole value, for every type.

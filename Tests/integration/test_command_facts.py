@@ -28,7 +28,7 @@ OWN |= {"sentinel", *(f"sentinel|{name}" for name in (
 ))}
 #: Commands that only Redis 8 has.
 NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himport", *(f"himport|{name}" for name in ("prepare", "set", "discard", "discardall", "help"))}
-NEWER_IN_REDIS |= {"delex", "digest", "increx", "trimslots", "lmovem", "blmovem", "sunioncard", "sdiffcard"}
+NEWER_IN_REDIS |= {"delex", "digest", "increx", "trimslots", "lmovem", "blmovem", "sunioncard", "sdiffcard", "hotkeys|start", "hotkeys|stop"}
 #: Commands that Valkey has from 9.2 on.
 NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}
 #: Facts that may differ from those of the server that the command is compared with.

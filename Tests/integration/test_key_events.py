@@ -61,7 +61,7 @@ def events(node, commands, classes="KEAnm"):
     assert node.call("CONFIG", "SET", "notify-keyspace-events", classes) == "OK"
     with node.wire() as listener, node.wire() as client:
         listener.call("HELLO", "3")
-        listener.call("PSUBSCRIBE", "__key*")
+        listener.call("PSUBSCRIBE", "__*key*")
         for line in commands.replace("\n", "|").split("|"):
             if not line.strip():
                 continue

@@ -103,7 +103,7 @@ def test_events_are_those_of_redis_8(server, redis8):
     assert events(server, commands) == events(redis8, commands)
 
 
-@pytest.mark.parametrize("name", ["delex", "digest", "increx", "trimslots"])
+@pytest.mark.parametrize("name", ["delex", "digest", "increx", "trimslots", "hotkeys|start", "hotkeys|stop"])
 def test_facts_are_those_of_redis_8(server, redis8, name):
     def unordered(reply):
         return sorted(map(unordered, reply), key=repr) if isinstance(reply, list) else reply

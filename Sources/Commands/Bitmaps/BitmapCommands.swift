@@ -62,7 +62,9 @@ public enum BitmapCommands {
         complexity: "O(N) where N is the number of bytes",
         syntax: "<key:key> [range{<start:integer> [end-unit-block{<end:integer> [unit@7.0.0(BYTE | BIT)]}]}]"
     ) { call throws(CommandError) in
-        guard call.arguments.count != 3 || !call.followsRedis70 else { throw .syntax }
+        guard call.arguments.count != 3 || !(call.followsRedis70 || call.followsRedis88) else { throw .syntax }
+        // Redis checks the end before the unit.
+        if call.arguments.count == 5, call.followsRedis88 { _ = try call.integer(3) }
         let part = try StringPart(call, from: 2)
         guard let entry = call.read(call.key(1)) else { return call.reply.integer(0) }
         guard entry.isString else { throw .wrongType }
@@ -134,6 +136,7 @@ public enum BitmapCommands {
         }
         // A source is changed in place. So is another string of the right length, which saves an allocation.
         let previous = keyspace.lookUp(target, in: call.database, touching: false)
+        let former = previous?.type
         if let previous, isSource || previous.isString && previous.string.byteCount == byteCount {
             if previous.hasExpiry { keyspace.setExpiry(nil, of: target, in: call.database) }
         } else if previous != nil {
@@ -141,7 +144,8 @@ public enum BitmapCommands {
         }
         let result = keyspace.edit(target, in: call.database, growingTo: byteCount)
         combine(call, operation, into: result)
-        call.didChange(target, .string("set"), isNew: previous == nil)
+        call.notifyReplacement(of: former, by: .string, target)
+        call.didChange(target, .string("set"), isNew: former == nil)
         // Valkey and Redis before 8.2 lack these operations, so replicas get the result.
         if operation.isFromRedis8 { call.propagate("SET", target, result.bytes) }
         call.reply.integer(byteCount)

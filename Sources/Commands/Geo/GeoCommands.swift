@@ -114,7 +114,7 @@ public enum GeoCommands {
         call.reply.array(call.arguments.count - 2)
         for index in stride(from: 2, to: call.arguments.count, by: 1) {
             if let found = value?.find(call.arguments[index]) {
-                call.reply.position(GeoCell(score: found.score).center)
+                call.replyPosition(GeoCell(score: found.score).center)
             } else {
                 call.reply.nullArray()
             }
@@ -261,7 +261,7 @@ public enum GeoCommands {
             hit.member.withBytes { call.reply.bulk($0) }
             if search.withDistance { call.reply.distance(hit.distance / search.unit) }
             if search.withHash { call.reply.integer(Int64(hit.score)) }
-            if search.withPosition { call.reply.position(GeoCell(score: hit.score).center) }
+            if search.withPosition { call.replyPosition(GeoCell(score: hit.score).center) }
         }
     }
 
@@ -281,15 +281,22 @@ extension ReplyBuffer {
     /// Writes a distance with four decimal places.
     func distance(_ distance: Double) { withFixedText(distance, digitsAfterPoint: 4) { bulk($0) } }
 
-    func position(_ position: GeoPosition) {
-        array(2)
+    /// Writes a coordinate with 17 decimal places.
+    fileprivate func longCoordinate(_ number: Double) {
+        withLongDoubleText(ofDouble: number) { text in
+            guard version == 3 else { return bulk(text) }
+            append(",")
+            append(text)
+            append("\r\n")
+        }
+    }
+}
+
+extension Call {
+    fileprivate func replyPosition(_ position: GeoPosition) {
+        reply.array(2)
         for number in [position.longitude, position.latitude] {
-            withLongDoubleText(ofDouble: number) { text in
-                guard version == 3 else { return bulk(text) }
-                append(",")
-                append(text)
-                append("\r\n")
-            }
+            if followsRedis88 { reply.double(number) } else { reply.longCoordinate(number) }
         }
     }
 }

@@ -60,6 +60,9 @@ struct GeoSearch {
     private var center: GeoPosition?
     private var hasCenter = false
     private var outline: GeoShape.Outline?
+    /// The positions of the options that have set `center` and `outline`.
+    private var centerIndex: Int?
+    private var outlineIndex: Int?
     private var shape: GeoShape?
 
     init(_ call: Call, _ form: Form) throws(CommandError) {
@@ -86,7 +89,7 @@ struct GeoSearch {
             value = try call.read(call.key(2), as: SortedSetValue.self)
             try readWords(call, from: 3, form)
         }
-        try check(form, followsRedis70: call.followsRedis70)
+        try check(form, followsRedis: call.followsRedis70 || call.followsRedis88)
         if case .polygon(let corners) = outline {
             shape = GeoShape(polygon: corners)
         } else if let outline, let center {
@@ -129,7 +132,9 @@ struct GeoSearch {
 
     private func position(_ call: Call, ofMember index: Int) throws(CommandError) -> GeoPosition? {
         guard let value else { return nil }
-        guard let found = value.find(call.arguments[index]) else { throw .noSuchMember(at: index) }
+        guard let found = value.find(call.arguments[index]) else {
+            throw call.followsRedis88 ? .text("ERR could not decode requested zset member") : .noSuchMember(at: index)
+        }
         return GeoCell(score: found.score).center
     }
 
@@ -193,30 +198,37 @@ struct GeoSearch {
         let word = call.arguments[index]
         let left = call.arguments.count - index - 1
         let isPolygon = if case .polygon = outline { true } else { false }
-        if left >= 1, !hasCenter, !isPolygon, word.isWord("FROMMEMBER") {
+        // Redis lets an option replace an earlier one with the same name.
+        func isRepeated(_ earlier: Int?) -> Bool {
+            call.followsRedis88 && earlier.map { call.arguments[$0].text.uppercased() } == word.text.uppercased()
+        }
+        let maySetCenter = !isPolygon && (!hasCenter || isRepeated(centerIndex))
+        if left >= 1, maySetCenter, word.isWord("FROMMEMBER") {
             center = try position(call, ofMember: index + 1)
-            hasCenter = true
+            (hasCenter, centerIndex) = (true, index)
             return index + 2
         }
-        if left >= 2, !hasCenter, !isPolygon, word.isWord("FROMLONLAT") {
+        if left >= 2, maySetCenter, word.isWord("FROMLONLAT") {
             center = try call.position(index + 1)
-            hasCenter = true
+            (hasCenter, centerIndex) = (true, index)
             return index + 3
         }
-        guard outline == nil else { return nil }
+        guard outline == nil || isRepeated(outlineIndex) else { return nil }
         if left >= 2, word.isWord("BYRADIUS") {
             try readRadius(call, at: index + 1)
+            outlineIndex = index
             return index + 3
         }
         if left >= 3, word.isWord("BYBOX") {
             try readBox(call, at: index + 1)
+            outlineIndex = index
             return index + 4
         }
         if left >= 1, !hasCenter, word.isWord("BYPOLYGON") { return try readPolygon(call, at: index + 1) }
         return nil
     }
 
-    private func check(_ form: Form, followsRedis70: Bool) throws(CommandError) {
+    private func check(_ form: Form, followsRedis: Bool) throws(CommandError) {
         let isPolygon = if case .polygon = outline { true } else { false }
         let wantsMore = withDistance || withHash || withPosition
         switch form {
@@ -232,7 +244,7 @@ struct GeoSearch {
             }
             guard outline != nil else {
                 throw .text(
-                    followsRedis70
+                    followsRedis
                         ? "ERR exactly one of BYRADIUS and BYBOX can be specified for GEOSEARCH"
                         : "ERR exactly one of BYRADIUS, BYBOX and BYPOLYGON can be specified for GEOSEARCH"
                 )
@@ -246,7 +258,7 @@ struct GeoSearch {
             }
             guard outline != nil else {
                 throw .text(
-                    followsRedis70
+                    followsRedis
                         ? "ERR exactly one of BYRADIUS and BYBOX can be specified for GEOSEARCHSTORE"
                         : "ERR exactly one of BYRADIUS, BYBOX and BYPOLYGON can be specified for GEOSEARCHSTORE"
                 )

@@ -12,7 +12,7 @@ extension HashCommands {
             FIELDS fields{<numfields:integer> <field>...}
             """
     ) { call throws(CommandError) in
-        try expire(call, inSeconds: true, from: call.now)
+        try expire(call, .seconds)
     }
 
     static let hpexpire = expiring(
@@ -23,7 +23,7 @@ extension HashCommands {
             FIELDS fields{<numfields:integer#0> <field>...}
             """
     ) { call throws(CommandError) in
-        try expire(call, inSeconds: false, from: call.now)
+        try expire(call, .milliseconds)
     }
 
     static let hexpireat = expiring(
@@ -34,7 +34,7 @@ extension HashCommands {
             FIELDS fields{<numfields:integer#0> <field>...}
             """
     ) { call throws(CommandError) in
-        try expire(call, inSeconds: true, from: 0)
+        try expire(call, .unixSeconds)
     }
 
     static let hpexpireat = expiring(
@@ -45,7 +45,7 @@ extension HashCommands {
             FIELDS fields{<numfields:integer#0> <field>...}
             """
     ) { call throws(CommandError) in
-        try expire(call, inSeconds: false, from: 0)
+        try expire(call, .unixMilliseconds)
     }
 
     /// Declares HEXPIRE or one of its variants.
@@ -69,31 +69,25 @@ extension HashCommands {
         )
     }
 
-    /// Runs HEXPIRE or a variant. The time argument counts from `origin`, in Unix milliseconds: now, or 0.
-    private static func expire(_ call: Call, inSeconds: Bool, from origin: Int64) throws(CommandError) {
-        let wordIndex = try FieldList.wordIndex(in: call, from: 3)
-        var condition = try ExpiryCondition(call.arguments, in: 3..<wordIndex)
-        let fields = try FieldList(call, wordAt: wordIndex, takesOptions: true)
-        if !fields.laterOptions.isEmpty { condition = try ExpiryCondition(call.arguments, in: fields.laterOptions) }
-        let number = try call.integer(2)
-        guard number >= 0 else { throw .invalidExpireTime }
-        let time = try expiryTime(number, inSeconds: inSeconds, from: origin)
-
+    /// Runs HEXPIRE or a variant. `kind` is the meaning of its time argument.
+    private static func expire(_ call: Call, _ kind: ExpiryClause.Kind) throws(CommandError) {
+        let request = try FieldExpiryRequest(call, kind)
+        let (time, condition, fields) = (request.time, request.condition, request.fields)
         let key = call.key(1)
         guard let hash = try call.find(key, as: HashValue.self) else {
             return call.replyOutcome(.noSuchField, times: fields.count)
         }
         call.reply.array(fields.count)
-        var hasChanged = false
+        var changed = ChangedFields(call)
         for index in fields.positions {
             let outcome = expire(call.arguments[index], of: hash, at: time, if: condition, call)
             if outcome == .set || outcome == .removed {
-                hasChanged = true
+                changed.add(index)
                 call.propagateExpiry(time, of: call.arguments[index], key)
             }
             call.reply.integer(outcome.rawValue)
         }
-        if hasChanged { call.didRemove(from: hash, key, ExpiryRule.at(time).fieldEvent(call)) }
+        call.didChange(changed, of: hash, key, ExpiryRule.at(time).fieldEvent(call))
     }
 
     private static func expire(
@@ -119,13 +113,13 @@ extension HashCommands {
         complexity: "O(N) where N is the number of fields given",
         syntax: "<key:key> FIELDS fields{<numfields:integer#0> <field>...}"
     ) { call throws(CommandError) in
-        let fields = try FieldList(call, wordAt: 2)
+        let fields = try FieldList.afterKey(in: call)
         let key = call.key(1)
         guard let hash = try call.find(key, as: HashValue.self) else {
             return call.replyOutcome(.noSuchField, times: fields.count)
         }
         call.reply.array(fields.count)
-        var hasChanged = false
+        var changed = ChangedFields(call)
         for index in fields.positions {
             let field = call.arguments[index]
             guard let found = hash.find(field) else {
@@ -137,11 +131,11 @@ extension HashCommands {
                 continue
             }
             hash.setExpiry(nil, of: field, found)
-            hasChanged = true
+            changed.add(index)
             call.propagateExpiry(nil, of: field, key)
             call.reply.integer(FieldOutcome.set.rawValue)
         }
-        if hasChanged { call.didChange(hash, key, "hpersist") }
+        call.didChange(changed, of: hash, key, "hpersist")
     }
 
     // MARK: Reading the expiry
@@ -191,7 +185,7 @@ extension HashCommands {
     }
 
     private static func replyExpiry(_ call: Call, inSeconds: Bool, from origin: Int64) throws(CommandError) {
-        let fields = try FieldList(call, wordAt: 2, orThrow: .syntax)
+        let fields = try FieldList.afterKey(in: call, orThrow: .syntax)
         let hash = try call.read(call.key(1), as: HashValue.self)
         call.reply.array(fields.count)
         for index in fields.positions {
@@ -203,7 +197,9 @@ extension HashCommands {
                 call.reply.integer(FieldOutcome.noExpiry.rawValue)
                 continue
             }
-            call.reply.time(expiry, inSeconds: inSeconds, from: origin)
+            // Redis rounds up, and Valkey to the nearest second.
+            let rounding: Int64 = inSeconds && call.followsRedis88 && expiry < .max - 1000 ? 499 : 0
+            call.reply.time(expiry + rounding, inSeconds: inSeconds, from: origin)
         }
     }
 }
@@ -223,11 +219,14 @@ extension ExpiryRule {
     /// The name of the event when fields of a hash get this expiry.
     func fieldEvent(_ call: Call) -> StaticString {
         guard case .at(let time) = self else { return "hpersist" }
-        return call.isPast(time) ? "hexpired" : "hexpire"
+        return call.isPast(time) ? call.eventOfPastExpiry : "hexpire"
     }
 }
 
 extension Call {
+    /// The name of the event when a command removes fields because it gives them an expiry in the past.
+    var eventOfPastExpiry: StaticString { followsRedis88 ? "hdel" : "hexpired" }
+
     fileprivate func replyOutcome(_ outcome: FieldOutcome, times count: Int) {
         reply.array(count)
         for _ in 0..<count { reply.integer(outcome.rawValue) }

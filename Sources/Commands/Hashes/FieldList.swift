@@ -1,5 +1,6 @@
 // Parses `FIELDS numfields field [field ...]`, the last arguments of HEXPIRE, HSETEX, HGETDEL and similar commands.
 
+internal import ApusKeyspace
 internal import ApusProtocol
 
 /// The fields that a command names after the word FIELDS.
@@ -9,7 +10,7 @@ struct FieldList {
     /// The positions of the fields.
     let positions: StrideTo<Int>
     let count: Int
-    /// The positions of the options after the fields. Only a primary or a file of Redis 8 may have them.
+    /// The positions of the options after the fields. Only Redis 8 allows them.
     let laterOptions: Range<Int>
 
     /// Returns the position of the word FIELDS, which is searched from argument `start` on.
@@ -47,5 +48,48 @@ struct FieldList {
         count = (end - first) / step
         guard number > 0, number == Int64(count), (end - first) % step == 0 else { throw mismatch }
         positions = stride(from: first, to: end, by: step)
+    }
+
+    /// Parses the fields as Redis 8.8 does for a command with options, which may also follow the fields.
+    ///
+    /// - Parameter invalidCount: the error for a `numfields` that is not a positive 32-bit integer.
+    init(_ call: Call, amongOptionsAt wordIndex: Int, step: Int = 1, invalidCount: CommandError) throws(CommandError) {
+        let first = wordIndex + 2
+        guard first < call.arguments.count else { throw Self.tooFew }
+        count = try call.integer(
+            wordIndex + 1,
+            in: 1...Int64(Int32.max),
+            orThrow: invalidCount,
+            otherwise: invalidCount
+        )
+        let end = first + count * step
+        guard end <= call.arguments.count else { throw Self.tooFew }
+        self.wordIndex = wordIndex
+        (positions, laterOptions) = (stride(from: first, to: end, by: step), end..<call.arguments.count)
+    }
+
+    /// Parses the arguments of a command without options, such as HTTL.
+    ///
+    /// - Parameter mismatch: Valkey's error for a `numfields` that differs from the number of fields.
+    static func afterKey(in call: Call, orThrow mismatch: CommandError = mismatch) throws(CommandError) -> FieldList {
+        guard call.followsRedis88 else { return try FieldList(call, wordAt: 2, orThrow: mismatch) }
+        try call.requireHashOrNothing()
+        guard call.arguments[2].isWord("FIELDS") else {
+            throw .text("ERR Mandatory argument FIELDS is missing or not at the right position")
+        }
+        guard parseInteger(call.arguments[3]) ?? 0 > 0 else {
+            throw .text("ERR Number of fields must be a positive integer")
+        }
+        let otherCount = CommandError.text("ERR The `numfields` parameter must match the number of arguments")
+        return try FieldList(call, wordAt: 2, orThrow: otherCount)
+    }
+
+    private static let tooFew = CommandError.text("ERR wrong number of arguments")
+}
+
+extension Call {
+    /// Throws an error if the first key has another type. Redis checks this before the other arguments.
+    func requireHashOrNothing() throws(CommandError) {
+        guard type(of: key(1)) ?? .hash == .hash else { throw .wrongType }
     }
 }

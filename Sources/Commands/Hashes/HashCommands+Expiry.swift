@@ -20,10 +20,7 @@ extension HashCommands {
             FIELDS fields{<numfields:integer#0> data{<field> <value>}...}
             """
     ) { call throws(CommandError) in
-        let wordIndex = try FieldList.wordIndex(in: call, from: 2)
-        var options = try FieldOptions(call.arguments, in: 2..<wordIndex, of: .writing)
-        let fields = try FieldList(call, wordAt: wordIndex, step: 2, takesOptions: true)
-        try options.read(call.arguments, in: fields.laterOptions, of: .writing)
+        let (options, fields) = try FieldOptions.parse(call, of: .writing)
         let key = call.key(1)
         let present = try call.find(key, as: HashValue.self)
         guard options.keyCondition.isMet(present != nil) else { return call.reply.integer(0) }
@@ -40,8 +37,8 @@ extension HashCommands {
             for index in fields.positions {
                 hash.set(call.arguments[index], to: call.arguments[index + 1], expiry: rule)
             }
-            call.didChange(hash, key, "hset")
-            if case .at = rule { call.notify(.hash("hexpire"), key) }
+            call.didChange(hash, key, "hset", fields: Array(fields.positions))
+            if case .at = rule { call.notify("hexpire", of: fields, key) }
             if call.isRecorded { propagate(fields, of: hash, key, rule, call) }
         }
         call.reply.integer(1)
@@ -57,26 +54,26 @@ extension HashCommands {
         }
         call.propagating("HSETEX", key) { effect in
             for word in ["PXAT", String(time)] { effect.add(word) }
-            for index in fields.wordIndex..<call.arguments.count { effect.add(call.arguments[index]) }
+            for index in fields.wordIndex..<fields.laterOptions.lowerBound { effect.add(call.arguments[index]) }
         }
     }
 
     /// Removes `fields` because HSETEX gave them an expiry in the past. This includes those of `fields` that had
     /// already expired.
     private static func remove(_ fields: FieldList, from hash: HashValue, _ key: Key, _ call: Call) {
-        var hasChanged = false
+        var removed = ChangedFields(call)
         call.propagating("HDEL", key) { effect in
             for index in fields.positions {
                 guard let found = hash.findIncludingExpired(call.arguments[index]) else { continue }
                 hash.remove(found)
                 effect.add(call.arguments[index])
-                hasChanged = true
+                removed.add(index)
             }
         }
-        guard hasChanged else { return }
-        call.notify(.hash("hset"), key)
-        call.notify(.hash("hexpire"), key)
-        call.didRemove(from: hash, key, "hexpired")
+        guard removed.count > 0 else { return }
+        call.notify("hset", of: fields, key)
+        if !call.followsRedis88 { call.notify("hexpire", of: fields, key) }
+        call.didChange(removed, of: hash, key, call.eventOfPastExpiry)
     }
 
     static let hgetex = Command(
@@ -94,15 +91,13 @@ extension HashCommands {
             FIELDS fields{<numfields:integer#0> <field>...}
             """
     ) { call throws(CommandError) in
-        let wordIndex = try FieldList.wordIndex(in: call, from: 2)
-        let options = try FieldOptions(call.arguments, in: 2..<wordIndex, of: .reading)
-        let fields = try FieldList(call, wordAt: wordIndex)
+        let (options, fields) = try FieldOptions.parse(call, of: .reading)
         let key = call.key(1)
         let hash = try call.read(key, as: HashValue.self)
         let rule = try options.lifetime.expiryRule(call, least: 0)
 
         call.reply.array(fields.count)
-        var hasChanged = false
+        var changed = ChangedFields(call)
         for index in fields.positions {
             let field = call.arguments[index]
             let found = hash?.find(field)
@@ -111,16 +106,16 @@ extension HashCommands {
             switch (options.lifetime, rule) {
             case (_, .at(let time)):
                 _ = call.expire(field, found, of: hash, at: time)
-                hasChanged = true
+                changed.add(index)
                 call.propagateExpiry(time, of: field, key)
             case (.persistent, _) where found.expiry != nil:
                 hash.setExpiry(nil, of: field, found)
-                hasChanged = true
+                changed.add(index)
                 call.propagateExpiry(nil, of: field, key)
             default: break
             }
         }
-        if let hash, hasChanged { call.didRemove(from: hash, key, rule.fieldEvent(call)) }
+        if let hash { call.didChange(changed, of: hash, key, rule.fieldEvent(call)) }
     }
 
     static let hgetdel = Command(
@@ -134,11 +129,11 @@ extension HashCommands {
         complexity: "O(N) where N is the number of fields given",
         syntax: "<key:key> FIELDS fields{<numfields:integer#0> <field>...}"
     ) { call throws(CommandError) in
-        let fields = try FieldList(call, wordAt: 2)
+        let fields = try FieldList.afterKey(in: call)
         let key = call.key(1)
         let hash = try call.find(key, as: HashValue.self)
         call.reply.array(fields.count)
-        var hasChanged = false
+        var removed = ChangedFields(call)
         call.propagating("HDEL", key) { effect in
             for index in fields.positions {
                 let found = hash?.find(call.arguments[index])
@@ -146,66 +141,9 @@ extension HashCommands {
                 guard let hash, let found else { continue }
                 hash.remove(found)
                 effect.add(call.arguments[index])
-                hasChanged = true
+                removed.add(index)
             }
         }
-        if let hash, hasChanged { call.didRemove(from: hash, key, "hdel") }
-    }
-}
-
-/// The options of HSETEX and HGETEX.
-private struct FieldOptions {
-    enum Purpose { case reading, writing }
-
-    /// A condition on the existence of the key or of the fields.
-    enum Condition: Equatable {
-        case none, isMissing, isPresent
-
-        func isMet(_ isPresent: Bool) -> Bool {
-            switch self {
-            case .none: true
-            case .isMissing: !isPresent
-            case .isPresent: isPresent
-            }
-        }
-
-        mutating func choose(_ new: Condition) throws(CommandError) {
-            guard self == .none || self == new else { throw .syntax }
-            self = new
-        }
-    }
-
-    private(set) var keyCondition = Condition.none
-    private(set) var fieldCondition = Condition.none
-    private(set) var lifetime = Lifetime.unspecified
-
-    init(_ arguments: Arguments, in positions: Range<Int>, of purpose: Purpose) throws(CommandError) {
-        try read(arguments, in: positions, of: purpose)
-    }
-
-    mutating func read(_ arguments: Arguments, in positions: Range<Int>, of purpose: Purpose) throws(CommandError) {
-        var index = positions.lowerBound
-        while index < positions.upperBound {
-            let word = arguments[index]
-            if index + 1 < positions.upperBound, let clause = ExpiryClause(arguments, wordAt: index) {
-                try lifetime.choose(.until(clause))
-                index += 1
-            } else if purpose == .reading, word.isWord("PERSIST") {
-                try lifetime.choose(.persistent)
-            } else if purpose == .writing, word.isWord("KEEPTTL") {
-                try lifetime.choose(.kept)
-            } else if purpose == .writing, word.isWord("NX") {
-                try keyCondition.choose(.isMissing)
-            } else if purpose == .writing, word.isWord("XX") {
-                try keyCondition.choose(.isPresent)
-            } else if purpose == .writing, word.isWord("FNX") {
-                try fieldCondition.choose(.isMissing)
-            } else if purpose == .writing, word.isWord("FXX") {
-                try fieldCondition.choose(.isPresent)
-            } else {
-                throw .syntax
-            }
-            index += 1
-        }
+        if let hash { call.didChange(removed, of: hash, key, "hdel") }
     }
 }

@@ -27,7 +27,7 @@ extension HashCommands {
 
         let hash = try call.findOrMake(key, as: HashValue.self)
         withIntegerText(sum) { _ = hash.set(field, to: $0, expiry: .keep) }
-        call.didChange(hash, key, "hincrby")
+        call.didChange(hash, key, "hincrby", fields: [2])
         call.propagateField(field, of: hash, key)
         call.reply.integer(sum)
     }
@@ -61,7 +61,7 @@ extension HashCommands {
             hash.set(field, to: text, expiry: .keep)
             call.reply.bulk(text)
         }
-        call.didChange(hash, key, "hincrbyfloat")
+        call.didChange(hash, key, "hincrbyfloat", fields: [2])
         call.propagateField(field, of: hash, key)
     }
 }

@@ -56,7 +56,7 @@ public enum HashCommands {
         var added = 0
         for index in stride(from: 2, to: count, by: 2)
         where hash.set(call.arguments[index], to: call.arguments[index + 1]) { added += 1 }
-        call.didChange(hash, key, "hset")
+        call.didChange(hash, key, "hset", fields: Array(stride(from: 2, to: count, by: 2)))
         return added
     }
 
@@ -75,7 +75,7 @@ public enum HashCommands {
         let hash = try call.findOrMake(key, as: HashValue.self)
         guard hash.find(call.arguments[2]) == nil else { return call.reply.integer(0) }
         hash.set(call.arguments[2], to: call.arguments[3])
-        call.didChange(hash, key, "hset")
+        call.didChange(hash, key, "hset", fields: [2])
         call.propagateField(call.arguments[2], of: hash, key)
         call.reply.integer(1)
     }
@@ -95,17 +95,17 @@ public enum HashCommands {
     ) { call throws(CommandError) in
         let key = call.key(1)
         guard let hash = try call.find(key, as: HashValue.self) else { return call.reply.integer(0) }
-        var removed = 0
+        var removed = ChangedFields(call)
         call.propagating("HDEL", key) { effect in
             for index in 2..<call.arguments.count {
                 guard let found = hash.find(call.arguments[index]) else { continue }
                 hash.remove(found)
                 effect.add(call.arguments[index])
-                removed += 1
+                removed.add(index)
             }
         }
-        if removed > 0 { call.didRemove(from: hash, key, "hdel") }
-        call.reply.integer(removed)
+        call.didChange(removed, of: hash, key, "hdel")
+        call.reply.integer(removed.count)
     }
 
     // MARK: Reading single fields
@@ -256,20 +256,6 @@ public enum HashCommands {
 }
 
 extension Call {
-    /// Reports that fields of `hash`, the value of `key`, were added or changed. `event` names the keyspace
-    /// notification.
-    @inline(__always)
-    func didChange(_ hash: HashValue, _ key: Key, _ event: StaticString) {
-        withKeyspace(of: key) { $0.noteFields(of: hash, under: key, in: database) }
-        didChange(key, .hash(event))
-    }
-
-    /// Reports that fields of `hash` were changed or removed. Removes the key if the hash is empty.
-    func didRemove(from hash: HashValue, _ key: Key, _ event: StaticString) {
-        withKeyspace(of: key) { $0.noteFields(of: hash, under: key, in: database) }
-        didChange(key, .hash(event), isGone: removeIfEmpty(hash, key))
-    }
-
     /// Replies with the value of a field, or null if the field does not exist.
     func replyValue(of found: HashValue.Found?) {
         if let found { reply.bulk(found.value) } else { reply.null() }

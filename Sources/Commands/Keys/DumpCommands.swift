@@ -90,8 +90,11 @@ extension KeyCommands {
             }
             return call.reply.ok()
         }
+        let former = call.isObserved ? call.type(of: key) : nil
+        let type = entry.withEntry { $0.type }
         keyspace.attach(entry, as: key, in: call.database)
         call.didChange(key, .generic("restore"), isNew: true)
+        call.notifyReplacement(of: former, by: type, key)
         // This must follow `attach`, because `attach` counts as an access under some eviction policies.
         options.noteAccess(of: key, in: keyspace, database: call.database)
         call.propagate("RESTORE", key, lifetime == 0 ? 0 : expiry, call.arguments[3], "REPLACE", "ABSTTL")

@@ -143,14 +143,16 @@ public enum KeyCommands {
     /// - Returns: whether the key was renamed.
     private static func rename(_ call: Call, replacing: Bool) throws(CommandError) -> Bool {
         let (source, target) = (call.key(1), call.key(2))
-        guard call.lookUp(source) != nil else { throw .noSuchKey }
+        guard let type = call.lookUp(source)?.type else { throw .noSuchKey }
         guard !source.bytes.isEqual(to: target.bytes) else { return false }
         guard replacing || call.lookUp(target) == nil else { return false }
+        let former = call.isObserved ? call.type(of: target) : nil
         guard let entry = call.keyspace(of: source).take(source, in: call.database) else { throw .noSuchKey }
         call.keyspace(of: target).attach(entry, as: target, in: call.database)
         call.notify(.new, target)
         call.didChange(source, .generic("rename_from"))
         call.didChange(target, .generic("rename_to"))
+        call.notifyReplacement(of: former, by: type, target)
         return true
     }
 
@@ -191,7 +193,9 @@ public enum KeyCommands {
         // A large copy moves to a thread of its own, but that is only possible for keys of a single database.
         if database == call.database { try call.prepareToCopy(original, of: source) }
         let keyspace = call.keyspace(of: target)
-        guard replaces || !keyspace.contains(target, in: database) else { return call.reply.integer(0) }
+        let type = original.type
+        let former = call.type(of: target, database: database)
+        guard replaces || former == nil else { return call.reply.integer(0) }
         guard let entry = call.keyspace(of: source).duplicate(source, in: call.database) else {
             return call.reply.integer(0)
         }
@@ -199,6 +203,7 @@ public enum KeyCommands {
         call.didChange(target, database: database)
         call.notify(.new, target, database: database)
         call.notify(.generic("copy_to"), target, database: database)
+        call.notifyReplacement(of: former, by: type, target, database: database)
         call.reply.integer(1)
     }
 

@@ -37,7 +37,19 @@ extension StreamCommands {
         }
 
         let value = present ?? call.make(key, as: StreamValue.self)
-        value.addGroup(call.arguments[3], lastID: start, entriesRead: options.entriesRead)
+        let group = value.addGroup(call.arguments[3], lastID: start, entriesRead: options.entriesRead)
+        if call.reduceEntriesRead(of: group, in: value) {
+            call.propagate(
+                "XGROUP",
+                "CREATE",
+                key,
+                group.name,
+                start,
+                "MKSTREAM",
+                "ENTRIESREAD",
+                value.state.entriesAdded
+            )
+        }
         if present == nil { call.didChange(key) } else { call.noteChange(ofKeyAt: 2) }
         call.notify(.stream("xgroup-create"), key)
         call.reply.ok()
@@ -61,6 +73,9 @@ extension StreamCommands {
         guard call.arguments.count <= 7 else { throw .subcommandSyntax }
         let start = call.arguments[4].isOnly("$") ? value.state.lastID : try call.streamIDOrEnd(4)
         (group.lastID, group.entriesRead) = (start, options.entriesRead)
+        if call.reduceEntriesRead(of: group, in: value) {
+            call.propagate("XGROUP", "SETID", call.key(2), group.name, start, "ENTRIESREAD", value.state.entriesAdded)
+        }
         call.noteChange(ofKeyAt: 2)
         call.notify(.stream("xgroup-setid"), call.key(2))
         call.reply.ok()
@@ -134,6 +149,18 @@ extension StreamCommands {
         guard let value = try call.find(call.key(2), as: StreamValue.self) else { throw keyIsRequired }
         guard let group = value.group(named: call.arguments[3]) else { throw .noSuchGroup(at: 3, ofKeyAt: 2) }
         return (value, group)
+    }
+}
+
+extension Call {
+    /// With `compatible-version 8.8`, reduces the entries that `group` has read to those that were ever added. Valkey
+    /// keeps a greater number.
+    ///
+    /// - Returns: whether the number was reduced. The caller must then record it, because a replica does not reduce it.
+    func reduceEntriesRead(of group: StreamGroup, in value: StreamValue) -> Bool {
+        guard followsRedis88, let count = group.entriesRead, count > value.state.entriesAdded else { return false }
+        group.entriesRead = value.state.entriesAdded
+        return true
     }
 }
 

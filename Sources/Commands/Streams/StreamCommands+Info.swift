@@ -31,9 +31,8 @@ extension StreamCommands {
     ) { call throws(CommandError) in
         guard let value = try call.read(call.key(2), as: StreamValue.self) else { throw .noSuchKey }
         let most = try fullCount(call)
-        let now = call.now
-        guard let most else { return replySummary(call.reply, value, now: now) }
-        replyFull(call.reply, value, atMost: most, now: now)
+        guard let most else { return replySummary(call, value) }
+        replyFull(call, value, atMost: most)
     }
 
     private static let groups = Command(
@@ -106,9 +105,10 @@ extension StreamCommands {
     // MARK: Parts of the replies
 
     /// Begins the map of XINFO STREAM with the fields that appear with and without FULL. The caller adds `more` pairs.
-    private static func openMap(_ reply: ReplyBuffer, _ value: StreamValue, more: Int, now: Int64) {
-        let state = value.state
-        reply.map(7 + (value.messageLimits == nil ? 0 : 6) + more)
+    private static func openMap(_ call: Call, _ value: StreamValue, more: Int) {
+        let (reply, state) = (call.reply, value.state)
+        let limits = value.messageLimits ?? (call.followsRedis88 ? call.keyspace.limits.streamMessages : nil)
+        reply.map(7 + (limits == nil ? 0 : 6) + more)
         reply.bulk("length")
         reply.integer(state.count)
         reply.bulk("radix-tree-keys")
@@ -123,7 +123,7 @@ extension StreamCommands {
         reply.integer(state.entriesAdded)
         reply.bulk("recorded-first-entry-id")
         reply.bulk(state.firstID)
-        if let limits = value.messageLimits { replyMessages(reply, value, limits, now: now) }
+        if let limits { replyMessages(reply, value, limits, now: call.now) }
     }
 
     /// Writes the limits and counters of idempotent XADD (IDMP) as six pairs.
@@ -143,8 +143,9 @@ extension StreamCommands {
         reply.integer(counts.repeated)
     }
 
-    private static func replySummary(_ reply: ReplyBuffer, _ value: StreamValue, now: Int64) {
-        openMap(reply, value, more: 3, now: now)
+    private static func replySummary(_ call: Call, _ value: StreamValue) {
+        let reply = call.reply
+        openMap(call, value, more: 3)
         reply.bulk("groups")
         reply.integer(value.groupCount)
         reply.bulk("first-entry")
@@ -153,29 +154,35 @@ extension StreamCommands {
         if !reply.entry(value.lastValidID, of: value) { reply.null() }
     }
 
-    private static func replyFull(_ reply: ReplyBuffer, _ value: StreamValue, atMost most: Int, now: Int64) {
-        openMap(reply, value, more: 2, now: now)
+    private static func replyFull(_ call: Call, _ value: StreamValue, atMost most: Int) {
+        let (reply, followsRedis88) = (call.reply, call.followsRedis88)
+        openMap(call, value, more: 2)
         reply.bulk("entries")
         reply.entries(of: value, atMost: most)
         reply.bulk("groups")
         reply.array(value.groupCount)
         value.forEachGroup { group in
             let releasedCount = group.releasedCount
-            reply.map(releasedCount == 0 ? 7 : 8)
+            reply.map(followsRedis88 || releasedCount > 0 ? 8 : 7)
             reply.bulk("name")
             reply.bulk(group.name)
             replyProgress(reply, of: group, in: value)
             reply.bulk("pel-count")
             reply.integer(group.pendingCount)
+            if followsRedis88 { replyReleasedCount(reply, releasedCount) }
             reply.bulk("pending")
             replyPending(reply, of: group, atMost: most)
             reply.bulk("consumers")
             reply.array(group.consumerCount)
             group.forEachConsumer { replyFull(reply, $0, of: group, atMost: most) }
-            guard releasedCount > 0 else { return }
-            reply.bulk("nacked-count")
-            reply.integer(releasedCount)
+            // At the end, the field does not disturb clients that read the others by their positions.
+            if !followsRedis88, releasedCount > 0 { replyReleasedCount(reply, releasedCount) }
         }
+    }
+
+    private static func replyReleasedCount(_ reply: ReplyBuffer, _ count: Int) {
+        reply.bulk("nacked-count")
+        reply.integer(count)
     }
 
     private static func replyFull(

@@ -165,7 +165,7 @@ private struct ReadRequest {
             return index + 2
         }
         if word.isWord("STREAMS"), wordCount > 0 {
-            guard wordCount % 2 == 0 else { throw isOfGroup ? ReadRequest.unbalancedOfGroup : ReadRequest.unbalanced }
+            guard wordCount % 2 == 0 else { throw isOfGroup ? Self.unbalancedOfGroup : Self.unbalanced(call) }
             keys = index + 1..<index + 1 + wordCount / 2
             return call.arguments.count
         }
@@ -197,9 +197,12 @@ private struct ReadRequest {
         return leastIdle
     }
 
-    private static let unbalanced = CommandError.text(
-        "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified."
-    )
+    private static func unbalanced(_ call: Call) -> CommandError {
+        call.followsRedis88
+            ? .text("ERR Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.")
+            : .text("ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified.")
+    }
+
     private static let unbalancedOfGroup = CommandError.text(
         "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."
     )

@@ -7,14 +7,20 @@ internal import ApusProtocol
 struct TrimOptions {
     private(set) var goal: StreamValue.TrimGoal?
     private var isApproximate = false
+    /// Whether an approximate trim may stop at the start of a node.
+    private var keepsWholeNodes = true
     private var limit: Int?
-    private var rule = ReferenceRule.keep
+    private var rule: ReferenceRule?
 
     /// Parses the option at `index`. Returns the position after it; nil if this is not a trimming option, or its value
     /// is missing.
     mutating func read(_ call: Call, at index: Int) throws(CommandError) -> Int? {
         let word = call.arguments[index]
         if let rule = ReferenceRule(word) {
+            // Redis takes a second rule for the next argument.
+            guard self.rule == nil || !call.followsRedis88 else { return nil }
+            // With DELREF, Redis examines each entry anyway, and so trims exactly.
+            keepsWholeNodes = rule != .remove || !call.followsRedis88
             self.rule = rule
             return index + 1
         }
@@ -75,9 +81,9 @@ struct TrimOptions {
         let usual = limits.streamNodeCount == 0 ? 10_000 : 100 * min(limits.streamNodeCount, 10_000)
         return value.trim(
             to: goal,
-            isApproximate: isApproximate,
+            isApproximate: isApproximate && keepsWholeNodes,
             limit: limit ?? (isApproximate ? usual : 0),
-            rule
+            rule ?? .keep
         )
     }
 }
@@ -89,7 +95,7 @@ extension TrimOptions {
     ///
     /// - Parameter count: the number of remaining entries.
     func add(to effect: EffectWriter, leaving count: Int) {
-        switch rule {
+        switch rule ?? .keep {
         case .keep: break
         case .remove: effect.add("DELREF")
         case .ifAcknowledged: effect.add("ACKED")

@@ -80,10 +80,12 @@ extension StringCommands {
             """
     ) { call throws(CommandError) in
         guard let count = parseInteger(call.arguments[1]), (1...Int64(Int32.max)).contains(count) else {
-            throw .text("ERR invalid numkeys value or out of range")
+            throw .text(call.followsRedis88 ? "ERR invalid numkeys value" : "ERR invalid numkeys value or out of range")
         }
         let end = 2 + 2 * Int(count)
-        guard end <= call.arguments.count else { throw .syntax }
+        guard end <= call.arguments.count else {
+            throw call.followsRedis88 ? .text("ERR wrong number of key-value pairs") : .syntax
+        }
         let options = try StringOptions(call.arguments, from: end, accepting: .msetex)
         let expiry = try options.lifetime.expiryRule(call)
         for index in stride(from: 2, to: end, by: 2) where options.looksAtPrevious {

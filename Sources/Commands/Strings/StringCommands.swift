@@ -68,11 +68,10 @@ public enum StringCommands {
 
     @inline(never)
     private static func setWithOptions(_ call: Call) throws(CommandError) {
-        let options = try StringOptions(
-            call.arguments,
-            from: 3,
-            accepting: call.host.isReplaying ? [.set, .replayed] : .set
-        )
+        let followsRedis88 = call.followsRedis88
+        let forms: StringOptions.AcceptedOptions =
+            followsRedis88 ? .ordersOfRedis : call.host.isReplaying ? .replayed : []
+        let options = try StringOptions(call.arguments, from: 3, accepting: forms.union(.set))
         let expiry = try options.lifetime.expiryRule(call)
         let key = call.key(1)
 
@@ -88,8 +87,12 @@ public enum StringCommands {
                 return
             }
         }
-        call.set(key, to: call.arguments[2], expiry: expiry)
-        call.propagateString(key, call.arguments[2], expiry)
+        if followsRedis88, case .at(let time) = expiry, call.isPast(time) {
+            if call.lookUp(key) != nil { call.expire(key, at: time) }
+        } else {
+            call.set(key, to: call.arguments[2], expiry: expiry)
+            call.propagateString(key, call.arguments[2], expiry)
+        }
         if !options.returnsPrevious { call.reply.ok() }
     }
 
@@ -199,10 +202,12 @@ public enum StringCommands {
             """
     ) { call throws(CommandError) in
         let options = try StringOptions(call.arguments, from: 2, accepting: .getex)
-        let rule = try options.lifetime.expiryRule(call)
+        // Valkey checks the time before the key, and Redis after it.
+        if !call.followsRedis88 { _ = try options.lifetime.expiryRule(call) }
         let key = call.key(1)
         guard let entry = call.read(key) else { return call.reply.null() }
         guard entry.isString else { throw .wrongType }
+        let rule = try options.lifetime.expiryRule(call)
         call.reply.bulk(entry.string)
         if case .at(let expiry) = rule {
             call.expire(key, at: expiry)

@@ -18,6 +18,8 @@ struct StringOptions {
         /// The command comes from a primary or a file, so IFEQ may be combined as Redis allows it. A write is only
         /// replicated if its condition was met, so the other comparisons are skipped.
         static let replayed = AcceptedOptions(rawValue: 32)
+        /// IFEQ may be repeated and may stand before NX or XX, as in Redis.
+        static let ordersOfRedis = AcceptedOptions(rawValue: 64)
 
         static let set: Self = [.presence, .comparison, .get, .keepTTL]
         static let msetex: Self = [.presence, .keepTTL]
@@ -75,7 +77,7 @@ struct StringOptions {
     }
 
     private func hasExclusiveComparison(_ accepted: AcceptedOptions) -> Bool {
-        comparison?.condition == .isEqual && !accepted.contains(.replayed)
+        comparison?.condition == .isEqual && accepted.isDisjoint(with: [.replayed, .ordersOfRedis])
     }
 
     /// Whether the command must look up the old value.

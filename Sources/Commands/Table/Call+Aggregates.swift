@@ -51,9 +51,10 @@ extension Call {
         let result = keyspace.makeDetached(type, key: key.bytes, fill)
         let count = result.withEntry { Value(entry: $0, keyspace: keyspace).count }
         if count > 0 {
-            let isNew = isObserved && !keyspace.contains(key, in: database)
+            let former = isObserved ? self.type(of: key) : nil
             keyspace.attach(result, as: key, in: database)
-            didChange(key, event, isNew: isNew)
+            notifyReplacement(of: former, by: Value.type, key)
+            didChange(key, event, isNew: former == nil)
         } else if keyspace.remove(key, in: database) {
             didChange(key, .deleted)
         }

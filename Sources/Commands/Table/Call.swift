@@ -10,6 +10,8 @@ public protocol CallHost: AnyObject {
     func keyDidChange(_ key: Key, database: Int)
     /// Publishes a keyspace notification. `Call` requests this only while `isObserved` is true.
     func keyEvent(_ event: KeyEvent, of key: Key, database: Int)
+    /// Publishes which fields of a hash an event has affected. `Call` requests this only while `reportsDetails` is true.
+    func fieldEvent(_ name: StaticString, of key: Key, fields: [Bytes], database: Int)
     /// A key has changed, so the commands that are blocked on it must be retried.
     func keyMayServe(_ key: Key, database: Int)
     /// All keys of a database are being removed or exchanged; those of all databases if `database` is nil.
@@ -26,6 +28,9 @@ public protocol CallHost: AnyObject {
     var mayReadAllKeys: Bool { get }
     /// Whether `compatible-version` is 7.0.
     var followsRedis70: Bool { get }
+    /// Whether `compatible-version` is 8.8, and the command comes from a client. A primary or a file may use forms that
+    /// Redis refuses.
+    var followsRedis88: Bool { get }
     /// The maximum length of a string in bytes (`proto-max-bulk-len`).
     var longestString: Int { get }
     /// Whether the command may wait for keys.
@@ -54,6 +59,8 @@ extension CallHost {
     public var mayUseAnySlot: Bool { !isClusterEnabled }
     public var mayReadAllKeys: Bool { true }
     public var followsRedis70: Bool { false }
+    public var followsRedis88: Bool { false }
+    public func fieldEvent(_ name: StaticString, of key: Key, fields: [Bytes], database: Int) {}
 }
 
 /// A running command. A worker reuses one object for its commands. A long command that moves to a thread of its own
@@ -81,6 +88,9 @@ public final class Call {
     /// Whether changes must be reported, for example because clients watch, track or wait for keys, changes are
     /// recorded, or key events are published.
     public var isObserved = false
+    /// Whether events may be published that cost extra work: those about replaced values and about hash fields. It
+    /// may be outdated unless `isObserved` is true.
+    public var reportsDetails = false
     /// The changes since the executor last recorded them; nil while changes are not recorded.
     public var effects: Effects?
     /// The keys that the last command wants to wait for. The executor resets it to nil.
@@ -165,6 +175,9 @@ public final class Call {
     public var longestString: Int { host.longestString }
     /// Whether `compatible-version` is 7.0, which selects some replies of Redis 7.0 that later versions have changed.
     public var followsRedis70: Bool { host.followsRedis70 }
+    /// Whether `compatible-version` is 8.8, which selects the behaviour of Redis where it differs from Valkey. It is
+    /// false on the thread of a long command.
+    public var followsRedis88: Bool { host.followsRedis88 }
 
     // MARK: Keys
 
@@ -267,10 +280,26 @@ public final class Call {
         withKeyspace(of: key) { $0.lookUp(key, in: database, touching: notesAccess) }
     }
 
+    /// Returns the type of the value of `key`; nil if the key does not exist. The lookup does not count as an access.
+    ///
+    /// - Parameter database: the database of the key; nil for the selected one.
+    func type(of key: Key, database: Int? = nil) -> ValueType? {
+        withKeyspace(of: key) { $0.lookUp(key, in: database ?? self.database, touching: false)?.type }
+    }
+
     /// Sets `key` to the string `value`, replaces a value of any type, and reports the change.
     @inline(__always)
     public func set(_ key: Key, to value: Bytes, expiry: ExpiryRule = .discard) {
+        if isObserved { return setAndReport(key, to: value, expiry: expiry) }
+        withKeyspace(of: key) { _ = $0.set(key, in: database, to: value, expiry: expiry) }
+        changeCount &+= 1
+    }
+
+    @inline(never)
+    private func setAndReport(_ key: Key, to value: Bytes, expiry: ExpiryRule) {
+        let former = reportsDetails ? type(of: key) : nil
         let isNew = withKeyspace(of: key) { $0.set(key, in: database, to: value, expiry: expiry) }
+        notifyReplacement(of: former, by: .string, key)
         didChange(key, .string("set"), isNew: isNew)
         if case .at = expiry { notify(.expirySet, key) }
     }

@@ -35,6 +35,8 @@ public enum CommandError: Error {
     case noSuchMember(at: Int)
     /// The word at this position is not an option of the command.
     case unsupportedOption(at: Int)
+    /// The word at this position is not an option of a command about hash fields, in the words of Redis 8.
+    case unknownArgument(at: Int)
     /// The word at this position is not an option of the command. The text of this error names the command.
     case unrecognizedOption(at: Int)
     case invalidStreamID
@@ -74,7 +76,7 @@ public enum CommandError: Error {
         case .databaseOutOfRange: "ERR DB index is out of range"
         case .notA32BitInteger: "ERR value is out of range, value must between -2147483648 and 2147483647"
         case .invalidExpireTime, .wrongArity, .noInputKey, .invalidPosition, .noSuchMember, .unsupportedOption,
-            .unrecognizedOption, .noSuchGroup, .noSuchKeyOrGroup, .subcommandSyntax, .takesLong:
+            .unknownArgument, .unrecognizedOption, .noSuchGroup, .noSuchKeyOrGroup, .subcommandSyntax, .takesLong:
             nil
         case .invalidStreamID: "ERR Invalid stream ID specified as stream command argument"
         case .outOfMemory: "OOM command not allowed when used memory > 'maxmemory'."
@@ -96,6 +98,10 @@ extension ReplyBuffer {
             self.error("ERR invalid longitude,latitude pair \(numbers[0]),\(numbers[1])")
         case .noSuchMember(let index): self.error("ERR member ", quoting: arguments[index], " does not exist")
         case .unsupportedOption(let index): self.error("ERR Unsupported option ", quoting: arguments[index])
+        case .unknownArgument(let index):
+            // Redis formats the word as a C string.
+            let word = Array(arguments[index].array.prefix { $0 != 0 })
+            word.withBytes { self.error("ERR unknown argument: ", quoting: $0) }
         case .unrecognizedOption(let index):
             self.error("ERR Unrecognized \(command.name.uppercased()) option '", quoting: arguments[index], "'")
         case .noSuchGroup(let group, let key):

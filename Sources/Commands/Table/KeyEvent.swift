@@ -10,6 +10,7 @@ public struct KeyEvent: Sendable {
     /// The class, which `notify-keyspace-events` names with one letter.
     public enum Kind: Sendable {
         case generic, string, list, set, hash, sortedSet, stream, expired, evicted, new, miss
+        case overwritten, typeChanged
     }
 
     public let kind: Kind
@@ -36,6 +37,10 @@ public struct KeyEvent: Sendable {
     public static var new: Self { Self(.new, "new") }
     /// A reading command has not found its key.
     public static var miss: Self { Self(.miss, "keymiss") }
+    /// The whole value of a key was replaced.
+    static var overwritten: Self { Self(.overwritten, "overwritten") }
+    /// The new value of a key has another type than the one that it has replaced.
+    static var typeChanged: Self { Self(.typeChanged, "type_changed") }
 }
 
 extension Call {
@@ -65,5 +70,12 @@ extension Call {
     @inline(__always)
     public func notify(_ event: KeyEvent, _ key: Key, database: Int? = nil) {
         if isObserved { host.keyEvent(event, of: key, database: database ?? self.database) }
+    }
+
+    /// Publishes that a value of the type `new` has replaced that of `key`. Does nothing if `former` is nil.
+    func notifyReplacement(of former: ValueType?, by new: ValueType, _ key: Key, database: Int? = nil) {
+        guard let former else { return }
+        notify(.overwritten, key, database: database)
+        if former != new { notify(.typeChanged, key, database: database) }
     }
 }

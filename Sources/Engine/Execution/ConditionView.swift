@@ -16,6 +16,8 @@ struct ConditionView {
     private(set) var monitors: [SessionAddress] = []
     /// Whether clients want to be told about changes of keys with certain prefixes.
     private(set) var isBroadcasting = false
+    /// Whether the costs of the running commands are added to their keys.
+    private(set) var isProfilingKeys = false
     private(set) var recorder: (any ChangeRecorder)?
     private(set) var snapshot: Snapshot?
     private(set) var slowScripts: [SlowScript] = []
@@ -41,6 +43,7 @@ struct ConditionView {
         self.version = version
         (slotMap, publishedSlotMap) = (origin.importMap ?? conditions.slotMap, current.slotMap)
         (monitors, isBroadcasting) = (conditions.monitors, conditions.isBroadcasting)
+        isProfilingKeys = conditions.isProfilingKeys && origin.isClient
         (recorder, snapshot, slowScripts) = (conditions.recorder, conditions.snapshot, conditions.slowScripts)
         isWritableReplica = conditions.isReplica && !conditions.isReadOnly && origin.isClient
         // A paused replica also delays the commands of its primary.
@@ -73,6 +76,7 @@ struct ConditionView {
 
     /// Applies a change of this worker's own to the commands that run under the present locks.
     mutating func beginBroadcasting() { isBroadcasting = true }
+    mutating func setProfilingKeys(_ isOn: Bool) { isProfilingKeys = isOn }
 
     // MARK: Pauses
 

@@ -46,6 +46,9 @@ public struct ExecutionSettings {
     let payloadVersion: RDBVersion
     let denialLogLength: Int
     let followsRedis70: Bool
+    let followsRedis88: Bool
+    /// Whether a request with other bytes in place of CR and LF is refused, as in Valkey. Redis skips them.
+    let checksLineEnds: Bool
     /// Requests and replies above these sizes are logged; `Int.max` for none.
     let largeRequestByteCount: Int
     let largeReplyByteCount: Int
@@ -84,6 +87,8 @@ public struct ExecutionSettings {
         payloadVersion = fileVersion.isOnlyOfRedis ? fileVersion : .redis7
         denialLogLength = configuration.denialLogLength
         followsRedis70 = configuration.compatibleVersion == .redis70
+        followsRedis88 = configuration.compatibleVersion == .redis88
+        checksLineEnds = !followsRedis70 && !followsRedis88
         redisVersion = configuration.compatibleVersion.text
         largeRequestByteCount = configuration.largeRequestByteCount < 0 ? .max : configuration.largeRequestByteCount
         largeReplyByteCount = configuration.largeReplyByteCount < 0 ? .max : configuration.largeReplyByteCount

@@ -94,7 +94,7 @@ extension Executor {
             if !obstacles.isEmpty { readCounter() }
             let showsExpiredKeys = obstacles.contains(.importSource) && showExpiredKeys()
             defer { if showsExpiredKeys { restoreExpiryMode() } }
-            return perform(command, arguments, firstKey, session)
+            return profilingKeys(of: command, arguments) { perform(command, arguments, firstKey, session) }
         }
         if case .postponed = interruption { return interruption }
         if self.obstacles.contains(.measured) {
@@ -124,7 +124,8 @@ extension Executor {
             return "ERR Replica can't interact with the keyspace"
         }
         if obstacles.contains(.transaction), command.flags.contains(.noMulti) {
-            return "ERR Command \(followsRedis70 ? "" : "'\(command.name)' ")not allowed inside a transaction"
+            return
+                "ERR Command \(followsRedis70 || followsRedis88 ? "" : "'\(command.name)' ")not allowed inside a transaction"
         }
         return nil
     }
@@ -242,7 +243,8 @@ extension Executor {
         for index in 1..<max(1, arguments.count) where shown.count < 128 {
             shown += quoted(arguments[index], limit: 128 - shown.count) + [UInt8(ascii: " ")]
         }
-        let text = quoted(arguments[0], limit: 128) + ", with args beginning with: ".utf8 + shown
+        let introduction = shown.isEmpty && followsRedis88 ? "" : ", with args beginning with: "
+        let text = quoted(arguments[0], limit: 128) + introduction.utf8 + shown
         return refuse(session) { reply in text.withBytes { reply.error("ERR unknown command ", quoting: $0) } }
     }
 }

@@ -2,6 +2,7 @@
 // clients get invalidations. Also removes the keys of a slot.
 
 public import ApusCommands
+internal import ApusConfiguration
 public import ApusKeyspace
 public import ApusPersistence
 internal import ApusProtocol
@@ -10,6 +11,7 @@ extension Executor: CallHost {
     public var isClusterEnabled: Bool { core.isClusterEnabled }
     public var longestString: Int { isReplaying ? max(settings.bulkByteCount, 512 << 20) : settings.bulkByteCount }
     public var followsRedis70: Bool { settings.followsRedis70 }
+    public var followsRedis88: Bool { settings.followsRedis88 && !isReplaying }
     public var payloadVersion: RDBVersion { settings.payloadVersion }
     public func report(_ text: String) { host.log(text, isWarning: true) }
 
@@ -23,6 +25,7 @@ extension Executor: CallHost {
             call.hold.set.forEach { partition in
                 core.observers[partition].executor = self
                 if core.observers[partition].areNeeded { isObserved = true }
+                call.reportsDetails = !core.observers[partition].events.isDisjoint(with: .details)
             }
         }
         call.isObserved = isObserved || reportsAllChanges
@@ -33,6 +36,7 @@ extension Executor: CallHost {
         call.hold.setObserved(core.observers[partition].areNeeded, partition: partition)
         core.observers[partition].executor = self
         if core.observers[partition].areNeeded { call.isObserved = true }
+        call.reportsDetails = !core.observers[partition].events.isDisjoint(with: .details)
     }
 
     func observers(of key: Key) -> KeyObservers {

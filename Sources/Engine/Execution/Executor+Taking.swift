@@ -263,6 +263,7 @@ extension Executor {
         }
         call.effects = recorder == nil ? nil : call.effects ?? Effects()
         workerObstacles.replace(formerObstacles, with: adopted.obstacles, isStalled: isStalled)
+        updateMeasuring()
         if core.isClusterEnabled { confirmLease() }
     }
 

@@ -54,7 +54,7 @@ extension Executor {
     /// Runs a command of a transaction or script.
     func performInside(_ command: Command, _ arguments: Arguments, _ session: Session) {
         readCounter()
-        _ = perform(command, arguments, .none, session)
+        _ = profilingKeys(of: command, arguments) { perform(command, arguments, .none, session) }
         if session.obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
         if obstacles.contains(.measured) { sampleKeys(of: command, arguments, session) }
         if obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }

@@ -203,7 +203,12 @@ public final class Executor {
     @inline(never)
     private func setBatchLarge(_ isLarge: Bool) {
         incidents.noteBatch(isLarge: isLarge)
-        workerObstacles.setMeasured(isLarge || settings.hotKeyPercent > 0)
+        updateMeasuring()
+    }
+
+    /// Sends commands on the slow path while their requests, keys or costs must be examined.
+    func updateMeasuring() {
+        workerObstacles.setMeasured(incidents.isBatchLarge || settings.hotKeyPercent > 0 || adopted.isProfilingKeys)
     }
 
     @inline(__always)
@@ -212,7 +217,7 @@ public final class Executor {
             // A primary, or the server that wrote a file, may have had a higher limit.
             bulkByteCount: isReplaying ? max(settings.bulkByteCount, 512 << 20) : settings.bulkByteCount,
             isAuthenticated: !session.obstacles.contains(.unauthenticated),
-            checksLineEnds: !settings.followsRedis70
+            checksLineEnds: settings.checksLineEnds
         )
     }
 
@@ -416,7 +421,7 @@ public final class Executor {
         guard !line.isEmpty else { return }
         var end = 1
         while end < line.count, line[end] != UInt8(ascii: " "), line[end] != UInt8(ascii: "\r") { end += 1 }
-        meter.countError(line[1..<end].text)
+        meter.countError(line[1..<end].array)
     }
 }
 

@@ -3,7 +3,7 @@
 public import ApusCommands
 public import ApusConfiguration
 public import ApusKeyspace
-internal import ApusProtocol
+public import ApusProtocol
 
 extension Executor {
     public func keyEvent(_ event: KeyEvent, of key: Key, database: Int) {
@@ -25,10 +25,35 @@ extension Executor {
         }
     }
 
+    public func fieldEvent(_ name: StaticString, of key: Key, fields: [Bytes], database: Int) {
+        publish(name, of: key.bytes, fields: fields.map { $0.array }, database: database, observers(of: key).events)
+    }
+
+    /// Publishes an event of hash fields on the channels that `events` enables. A name that is followed by more bytes
+    /// of a message begins with its length, as in `5:field`.
+    func publish(_ event: StaticString, of key: Bytes, fields: [[UInt8]], database: Int, _ events: KeyspaceEvents) {
+        guard events.contains(.hash), !fields.isEmpty, !core.channels.isEmpty, origin.importMap == nil else { return }
+        func counted(_ name: [UInt8]) -> [UInt8] { Array("\(name.count):".utf8) + name }
+        func send(_ message: [UInt8], on kind: String, _ subject: [UInt8]) {
+            let channel = Array("__\(kind)@\(database)__:".utf8) + subject
+            message.withBytes { message in channel.withBytes { _ = deliver(message, to: $0) } }
+        }
+        let (name, key) = (Array(event.description.utf8), key.array)
+        let (bar, newline) = ([UInt8(ascii: "|")], UInt8(ascii: "\n"))
+        let list = Array(fields.map(counted).joined(separator: [UInt8(ascii: ",")]))
+        if events.contains(.subkeyspaceChannel) { send(name + bar + list, on: "subkeyspace", key) }
+        if events.contains(.subkeyeventChannel) { send(counted(key) + bar + list, on: "subkeyevent", name) }
+        // A line feed in the key would make the name of the channel ambiguous.
+        if events.contains(.subkeyspaceItemChannel), !key.contains(newline) {
+            for field in fields { send(name, on: "subkeyspaceitem", key + [newline] + field) }
+        }
+        if events.contains(.subkeyspaceEventChannel) { send(list, on: "subkeyspaceevent", name + bar + key) }
+    }
+
     /// Sets which events of keys are published. All partitions must be locked.
     public func setKeyEvents(_ events: KeyspaceEvents) {
-        // Without one of the two channels, there is nothing to publish.
-        let isOn = !events.isDisjoint(with: [.keyspaceChannel, .keyeventChannel])
+        // Without a channel, there is nothing to publish.
+        let isOn = !events.isDisjoint(with: .channels)
         for observers in core.observers {
             observers.events = isOn ? events : []
             observersDidChange(of: observers.partition)
@@ -52,6 +77,8 @@ extension KeyEvent.Kind {
         case .evicted: .evicted
         case .new: .newKey
         case .miss: .miss
+        case .overwritten: .overwritten
+        case .typeChanged: .typeChanged
         }
     }
 }

@@ -64,7 +64,9 @@ final class ScriptRunner {
     // MARK: Compiling
 
     private func programs(_ kind: ScriptEnvironment.Kind) -> CompiledPrograms {
-        if let present = kind == .scripts ? scripts : functions, !present.environment.isExhausted {
+        if let present = kind == .scripts ? scripts : functions, !present.environment.isExhausted,
+            present.environment.version == executor.settings.redisVersion
+        {
             present.environment.byteLimit = executor.settings.scriptByteLimit
             return present
         }

@@ -79,7 +79,7 @@ struct CommandMeter: ~Copyable {
     mutating func countRefusal(of index: Int) { statistics.countRefusal(index) }
     /// Counts the failure of a call that was counted already.
     mutating func countFailure(of index: Int) { statistics.countFailure(index) }
-    mutating func countError(_ code: String) { statistics.countError(code) }
+    mutating func countError(_ code: [UInt8]) { statistics.countError(code) }
 
     /// Starts counting by slot from zero, or stops and deletes the counts.
     mutating func setCountsBySlot(_ isOn: Bool) {
@@ -88,6 +88,7 @@ struct CommandMeter: ~Copyable {
 
     /// Decides at random whether HOTKEYS counts an access.
     mutating func drawSample(percent: Int) -> Bool { Int.random(in: 0..<100, using: &sampler) < percent }
+    mutating func drawSample(oneOf count: Int) -> Bool { Int.random(in: 0..<count, using: &sampler) == 0 }
 }
 
 /// The calls of one command since the processor's counter was last read. Reading it takes about as long as a GET needs

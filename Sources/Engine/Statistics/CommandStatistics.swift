@@ -19,7 +19,7 @@ public struct CommandStatistics: ~Copyable {
         /// Indexed by the commands' numbers.
         public fileprivate(set) var counts: [Counts]
         /// Error replies by their code.
-        public fileprivate(set) var errors: [String: Int64]
+        public fileprivate(set) var errors: [[UInt8]: Int64]
         public fileprivate(set) var errorTotal: Int64
 
         /// The sums of all `snapshots`.
@@ -37,7 +37,7 @@ public struct CommandStatistics: ~Copyable {
             }
         }
 
-        fileprivate init(counts: [Counts], errors: [String: Int64], errorTotal: Int64) {
+        fileprivate init(counts: [Counts], errors: [[UInt8]: Int64], errorTotal: Int64) {
             (self.counts, self.errors, self.errorTotal) = (counts, errors, errorTotal)
         }
 
@@ -50,7 +50,7 @@ public struct CommandStatistics: ~Copyable {
     /// A histogram for each command, or nil. The array owns a reference to each.
     private let histograms: UnsafeMutablePointer<Unmanaged<LatencyHistogram>?>
     /// Error replies by their code.
-    private(set) var errors: [String: Int64] = [:]
+    private(set) var errors: [[UInt8]: Int64] = [:]
     private(set) var errorTotal: Int64 = 0
 
     init(commandCount: Int) {
@@ -107,7 +107,7 @@ public struct CommandStatistics: ~Copyable {
     /// Counts the failure of a call that was counted already.
     mutating func countFailure(_ index: Int) { unsafe counts[index].failed += 1 }
 
-    mutating func countError(_ code: String) {
+    mutating func countError(_ code: [UInt8]) {
         errorTotal += 1
         // The number of distinct codes is limited, because a script could produce any number of them. Redis has the
         // same limit.

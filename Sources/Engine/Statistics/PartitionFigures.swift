@@ -126,25 +126,28 @@ extension Executor {
     private static let patienceMicroseconds: Int64 = 1000
 
     /// Publishes the present figures of the partitions in `set`. Returns those that were busy.
+    ///
+    /// - Parameter withSizes: whether to publish the sizes of their values, too.
     @discardableResult
-    public func publishFigures(of set: PartitionSet) -> PartitionSet {
+    public func publishFigures(of set: PartitionSet, withSizes: Bool = false) -> PartitionSet {
         let patience = adopted.slowScripts.isEmpty ? Self.patienceMicroseconds : 0
         let end = core.ticks.now() &+ core.ticks.ticks(microseconds: patience)
         var busy = PartitionSet.none
         set.forEach { partition in
-            if call.hold.set.contains(partition) { return publishFigures(of: partition, in: call.hold) }
+            if call.hold.set.contains(partition) { return publishFigures(of: partition, in: call.hold, withSizes) }
             // A single worker has no locks that would show that its script uses the keys.
             guard core.partitions.isShared,
                 let hold = core.partitions.take(.only(partition), at: unixNow, while: { core.ticks.now() < end })
             else { return busy.insert(partition) }
-            publishFigures(of: partition, in: hold)
+            publishFigures(of: partition, in: hold, withSizes)
         }
         return busy
     }
 
-    private func publishFigures(of partition: Int, in hold: borrowing Hold) {
+    private func publishFigures(of partition: Int, in hold: borrowing Hold, _ withSizes: Bool) {
         let (keyspace, observers) = (hold.keyspace(ofSlot: partition), core.observers[partition])
         let figures = PartitionFigures(keyspace, observers, partitionCount: core.partitions.count)
         core.figures.publish(figures, of: partition)
+        if withSizes { core.keySizes.measure(keyspace, partition: partition, of: core.partitions.count) }
     }
 }

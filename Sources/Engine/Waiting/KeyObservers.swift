@@ -21,6 +21,8 @@ final class KeyObservers: @unchecked Sendable {
     var tracked = TrackedKeys()
     /// The events of keys that are published (`notify-keyspace-events`).
     var events: KeyspaceEvents = []
+    /// The fields that have just expired in one hash, until their event is published.
+    private var expiredFields: [[UInt8]] = []
     /// The memory of the partition's keys as last reported to the `MemoryBudget`.
     var publishedBytes = 0
     /// Whether removed values of the partition held memory at the last report to the `MemoryBudget`.
@@ -42,11 +44,14 @@ final class KeyObservers: @unchecked Sendable {
         }
         keyspace.onFieldExpired = { [unowned self] database, key, field in
             if isRecorded { executor?.call.propagateRemoval(of: field, from: key, in: database) }
+            if !events.isDisjoint(with: .fieldChannels) { expiredFields.append(field.array) }
         }
         keyspace.onFieldsExpired = { [unowned self, unowned core] database, key, isEmpty in
             core.trackRemoval(key, self)
             guard !events.isEmpty else { return }
             executor?.publish(.hash("hexpired"), of: key, database: database, events)
+            let fields = exchange(&expiredFields, with: [])
+            executor?.publish("hexpired", of: key, fields: fields, database: database, events)
             if isEmpty { executor?.publish(.deleted, of: key, database: database, events) }
         }
         keyspace.onEvicted = { [unowned self, unowned keyspace, unowned core] database, key in

@@ -26,6 +26,8 @@ public final class ScriptEnvironment {
         let argumentsName: LuaReference
     }
 
+    /// The value of `redis.REDIS_VERSION`.
+    public let version: String
     private let kind: Kind
     private let machine = LuaMachine()
     private let stack: LuaStack
@@ -45,6 +47,7 @@ public final class ScriptEnvironment {
     public init(_ kind: Kind, host: any ScriptHost, version: String) {
         self.kind = kind
         stack = machine.stack
+        self.version = version
         server = ServerLibrary(host: host, version: version)
         json = JSONLibrary(machine)
         globals = Self.openSandbox(in: machine, server, loader, json)

@@ -195,7 +195,7 @@ enum ConnectionCommands {
         reply.bulk("role")
         reply.bulk(call.node.replication.primary == nil ? "master" : "replica")
         reply.bulk("modules")
-        reply.array(0)
+        ModuleCommands.replyModules(call)
         if !zone.isEmpty {
             reply.bulk("availability_zone")
             reply.bulk(zone)

@@ -1,6 +1,10 @@
-// HOTKEYS, which shows the keys that clients use most often. Its syntax and replies follow Valkey 9.2.
+// HOTKEYS, which shows the keys that clients use most often.
+//
+// Valkey 9.2 samples all the time, and Redis 8.8 measures a profile from START to STOP. Both have GET and RESET. GET
+// replies as Redis while a profile exists.
 
 internal import ApusCommands
+internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
 
@@ -11,13 +15,13 @@ enum HotKeysCommands {
             "A container for commands about the most used keys.",
             group: .server,
             since: "9.2.0",
-            subcommands: [get, reset]
+            subcommands: [get, reset, start, stop]
         )
     ]
 
     static let get = Command(
         "hotkeys|get",
-        "Returns the most used keys of the last complete window of time.",
+        "Returns the profile of HOTKEYS START, or else the most used keys of the last complete window of time.",
         arity: .exactly(2),
         flags: [.admin, .loading, .stale],
         group: .server,
@@ -25,6 +29,8 @@ enum HotKeysCommands {
         complexity: "O(N) where N is the number of keys returned",
         scope: .nothing
     ) { call throws(CommandError) in
+        if let profile = call.node.core.keyProfiler.profile { return reply(profile, call) }
+        if call.followsRedis88, call.configuration.hotKeyCount == 0 { return call.reply.null() }
         let keys = call.node.core.hotKeys.report(at: Clock.steadyMilliseconds()).keys
         call.reply.array(keys.count)
         for key in keys {
@@ -40,7 +46,7 @@ enum HotKeysCommands {
 
     static let reset = Command(
         "hotkeys|reset",
-        "Deletes the counts of all keys.",
+        "Deletes the counts of all keys, and a profile that has ended.",
         arity: .exactly(2),
         flags: [.admin, .loading, .stale],
         group: .server,
@@ -48,6 +54,9 @@ enum HotKeysCommands {
         complexity: "O(N) where N is the number of counted keys",
         scope: .nothing
     ) { call throws(CommandError) in
+        guard call.node.core.keyProfiler.reset(at: Clock.steadyMilliseconds()) else {
+            throw .text("ERR hotkey tracking session in progress, stop tracking first")
+        }
         call.node.core.hotKeys.reset(at: call.executor.now)
         call.reply.ok()
     }

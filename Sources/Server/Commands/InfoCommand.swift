@@ -42,7 +42,7 @@ enum InfoCommand {
         tips: ["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"],
         scope: .nothing
     ) { call throws(CommandError) in
-        call.readNode(for: MetricSection.all) { PrometheusText(MetricSection.all, of: $0).write(to: $1) }
+        call.readNode(for: MetricSection.cheap) { PrometheusText(MetricSection.cheap, of: $0).write(to: $1) }
     }
 }
 
@@ -51,7 +51,9 @@ extension Call {
     fileprivate func readNode(for sections: [MetricSection], _ write: @escaping (NodeReading, ReplyBuffer) -> Void) {
         let needs = sections.reduce(into: MetricSection.Needs()) { $0.formUnion($1.needs) }
         let (node, configuration) = (node, configuration)
-        let busy = executor.publishFigures(of: needs.contains(.partitions) ? node.core.partitions.all : .none)
+        let partitions = needs.contains(.partitions) ? node.core.partitions.all : .none
+        let withSizes = needs.contains(.keySizes)
+        let busy = executor.publishFigures(of: partitions, withSizes: withSizes)
         // Figures that are complete now must not include the later commands of a transaction.
         let complete = busy.isEmpty ? node.core.figures.total : nil
         func finish(_ workers: [WorkerReport], _ reply: ReplyBuffer) {
@@ -60,7 +62,7 @@ extension Call {
         }
         guard needs.contains(.workers) || !busy.isEmpty else { return finish([], reply) }
         askWorkers(isUrgent: true) { worker in
-            worker.executor.publishFigures(of: busy)  // This worker may have had their locks.
+            worker.executor.publishFigures(of: busy, withSizes: withSizes)  // This worker may have had their locks.
             return WorkerReport(worker, withHistograms: needs.contains(.histograms))
         } _: {
             finish($0, $1)

@@ -17,7 +17,7 @@ enum ModuleCommands {
 
     static let list = Command(
         "module|list",
-        "Returns an empty list, because Apus has no modules.",
+        "Returns an empty list, or with `compatible-version 8.8` the name of the built-in vector sets.",
         arity: .exactly(2),
         flags: [.admin, .noscript],
         group: .server,
@@ -26,6 +26,22 @@ enum ModuleCommands {
         tips: ["nondeterministic_output_order"],
         scope: .nothing
     ) { call throws(CommandError) in
-        call.reply.array(0)
+        replyModules(call)
+    }
+
+    /// Replies with the modules. Redis 8 counts its vector sets as one, and clients look for it before they use them.
+    static func replyModules(_ call: Call) {
+        let reply = call.reply
+        guard call.followsRedis88 else { return reply.array(0) }
+        reply.array(1)
+        reply.map(4)
+        reply.bulk("name")
+        reply.bulk("vectorset")
+        reply.bulk("ver")
+        reply.integer(1)
+        reply.bulk("path")
+        reply.bulk("")
+        reply.bulk("args")
+        reply.array(0)
     }
 }

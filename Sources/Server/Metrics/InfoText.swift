@@ -27,14 +27,18 @@ struct InfoText {
         switch metric.source {
         case .single(let read): write(field, read(reading))
         case .samples(let read):
-            for sample in read(reading) { write(field, suffix: metric.isPrefix ? sample.labels[0] : nil, sample.value) }
+            for sample in read(reading) { write(field, suffixOf: metric.isPrefix ? sample : nil, sample.value) }
         }
     }
 
-    private func write(_ field: StaticString, suffix: String? = nil, _ value: MetricValue?) {
+    private func write(_ field: StaticString, suffixOf sample: MetricSample? = nil, _ value: MetricValue?) {
         guard let value else { return }
         text.append(field)
-        if let suffix { text.append(suffix) }
+        if let bytes = sample?.bytesInInfo {
+            bytes.withBytes { text.append($0) }
+        } else if let sample {
+            text.append(sample.labels[0])
+        }
         text.append(byte: UInt8(ascii: ":"))
         switch value {
         case .integer(let number): withIntegerText(number) { text.append($0) }

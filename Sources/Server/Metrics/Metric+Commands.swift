@@ -3,6 +3,7 @@
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusKeyspace
 internal import ApusProtocol
 
 extension Metric {
@@ -25,11 +26,15 @@ extension Metric {
 
     static let errors = MetricSection("Errorstats", needs: .workers) {
         lines("errorstat_", by: "code", "The error replies with a code.") {
-            $0.errorCounts.map { MetricSample($0.key, value: "count=\($0.value)") }
+            $0.errorCounts(keepingBytes: $0.followsRedis88).map { code, count in
+                var sample = MetricSample(code.text, value: "count=\(count)")
+                sample.bytesInInfo = code
+                return sample
+            }
         }
 
         family("redis_errors_total", .counter, by: ["err"], help: "The error replies with a code.") {
-            $0.errorCounts.map { MetricSample($0.key, value: $0.value) }
+            $0.errorCounts(keepingBytes: false).map { MetricSample($0.key.text, value: $0.value) }
         }
     }
 
@@ -57,15 +62,39 @@ extension Metric {
             $0.hotKeys.sampleCount
         }
         gauge("hotkeys_last_window_duration_ms", in: .milliseconds, "Its length.") { $0.hotKeys.milliseconds }
+        text("hotkeys-tracking-active", "Whether the profile of HOTKEYS START is running; absent without a profile.") {
+            $0.core.keyProfiler.isActive(at: $0.now)
+        }
+    }
+
+    static let keySizes = MetricSection("Keysizes", isDefault: false, needs: [.partitions, .keySizes]) {
+        lines("db", by: "histogram", "A database's values of one type by size, in powers of two; estimated if many.") {
+            $0.core.keySizes.total.histograms.compactMap { database, type, bins in
+                let counts = bins.map { "\(sizeText($0.leastSize))=\($0.count)" }.joined(separator: ",")
+                return sizeNames[type].map { MetricSample("\(database)_distrib_\($0)", value: counts) }
+            }
+        }
+    }
+
+    private static let sizeNames: [ValueType: String] = [
+        .string: "strings_sizes", .list: "lists_items", .set: "sets_items", .sortedSet: "zsets_items",
+        .hash: "hashes_items",
+    ]
+
+    /// Returns 0 or a power of two as a text such as `512` or `4K`.
+    private static func sizeText(_ size: Int) -> String {
+        let scale = size == 0 ? 0 : size.trailingZeroBitCount / 10
+        return "\(size >> (10 * scale))" + ["", "K", "M", "G", "T", "P", "E"][scale]
     }
 
     static let keyspace = MetricSection("Keyspace", needs: .partitions) {
         lines("db", by: "number", "A database's keys, those with an expiry, their mean TTL, and hashes with expiries.")
         {
-            $0.databases.map { index, database in
+            let volatileHashes = $0.followsRedis88 ? "subexpiry" : "keys_with_volatile_items"
+            return $0.databases.map { index, database in
                 let text =
                     "keys=\(database.keyCount),expires=\(database.volatileCount),"
-                    + "avg_ttl=\(database.averageTTLMilliseconds),keys_with_volatile_items=\(database.volatileHashCount)"
+                    + "avg_ttl=\(database.averageTTLMilliseconds),\(volatileHashes)=\(database.volatileHashCount)"
                 return MetricSample("\(index)", value: text)
             }
         }
@@ -167,12 +196,14 @@ extension NodeReading {
         partitions.databases.sorted { $0.key < $1.key }
     }
 
-    fileprivate var errorCounts: [(key: String, value: Int64)] {
+    /// - Parameter keepingBytes: whether a code may be invalid UTF-8.
+    fileprivate func errorCounts(keepingBytes: Bool) -> [(key: [UInt8], value: Int64)] {
         // A script chooses the name of its error.
-        func harmless(_ name: String) -> String {
-            name.utf8.map { $0 < 32 || "#:".utf8.contains($0) ? UInt8(ascii: "_") : $0 }.text
+        func harmless(_ name: [UInt8]) -> [UInt8] {
+            let bytes = name.map { $0 < 32 || "#:".utf8.contains($0) ? UInt8(ascii: "_") : $0 }
+            return keepingBytes ? bytes : Array(bytes.text.utf8)
         }
         return Dictionary(statistics.errors.map { (harmless($0.key), $0.value) }, uniquingKeysWith: +)
-            .sorted { $0.key < $1.key }
+            .sorted { $0.key.lexicographicallyPrecedes($1.key) }
     }
 }

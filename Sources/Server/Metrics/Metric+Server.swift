@@ -130,7 +130,11 @@ extension Metric {
         }
     }
 
-    static let modules = MetricSection("Modules") {}
+    static let modules = MetricSection("Modules") {
+        text("module", "With `compatible-version 8.8`, the built-in vector sets.") {
+            $0.followsRedis88 ? "name=vectorset,ver=1,api=1,filters=0,usedby=[],using=[],options=[]" : nil
+        }
+    }
 
     private static let instanceLabels = [
         "maxmemory_policy", "os", "process_id", "redis_build_id", "redis_mode", "redis_version", "role", "run_id",

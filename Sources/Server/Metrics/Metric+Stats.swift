@@ -53,6 +53,9 @@ extension Metric {
             .exported(as: "redis_expired_keys_total")
         counter("expired_fields", "Hash fields that have expired.") { $0.partitions.expiredFieldCount }
             .exported(as: "redis_expired_subkeys_total")
+        counter("expired_subkeys", "The same under the name that Redis uses; only with `compatible-version 8.8`.") {
+            $0.followsRedis88 ? $0.partitions.expiredFieldCount : nil
+        }
         counter("evicted_keys", "Keys that were evicted for `maxmemory`.") { $0.partitions.evictedCount }
             .exported(as: "redis_evicted_keys_total")
         counter("evicted_clients", "Clients that were closed for their memory.") { $0.sum(\.counters.evicted) }

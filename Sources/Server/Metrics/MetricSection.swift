@@ -8,6 +8,7 @@ package struct MetricSection: Sendable {
         static let partitions = Needs(rawValue: 1 << 0)
         static let workers = Needs(rawValue: 1 << 1)
         static let histograms: Needs = [Needs(rawValue: 1 << 2), .workers]
+        static let keySizes = Needs(rawValue: 1 << 3)
     }
 
     @resultBuilder
@@ -19,6 +20,8 @@ package struct MetricSection: Sendable {
     /// Whether INFO without arguments shows the section.
     package let isDefault: Bool
     package let metrics: [Metric]
+    /// Whether the section is so costly that `all` and METRICS leave it out.
+    package var needsName: Bool { needs.contains(.keySizes) }
     let needs: Needs
     private let name: String
 
@@ -26,8 +29,10 @@ package struct MetricSection: Sendable {
     package static let all: [MetricSection] = [
         Metric.server, Metric.tls, Metric.clients, Metric.memory, Metric.persistence, Metric.stats, Metric.replication,
         Metric.cpu, Metric.modules, Metric.commands, Metric.errors, Metric.latencies, Metric.cluster, Metric.hotKeys,
-        Metric.keyspace,
+        Metric.keyspace, Metric.keySizes,
     ]
+    /// The sections of METRICS and of `INFO all`.
+    static let cheap = all.filter { !$0.needsName }
     private static let defaults = all.filter(\.isDefault)
 
     init(_ title: String, isDefault: Bool = true, needs: Needs = [], @Builder metrics: () -> [Metric]) {
@@ -39,8 +44,8 @@ package struct MetricSection: Sendable {
     /// name means `default`.
     static func selected(by names: [String]) -> [MetricSection] {
         if names.isEmpty { return defaults }
-        if names.contains("all") || names.contains("everything") { return all }
+        let wantsAll = names.contains("all") || names.contains("everything")
         let wantsDefault = names.contains("default")
-        return all.filter { wantsDefault && $0.isDefault || names.contains($0.name) }
+        return all.filter { wantsAll && !$0.needsName || wantsDefault && $0.isDefault || names.contains($0.name) }
     }
 }

@@ -59,6 +59,8 @@ struct MetricSample: Sendable {
     /// The values of `Metric.labels`, in the same order.
     let labels: [String]
     let value: MetricValue?
+    /// Replaces the first label in INFO. Unlike a label, it need not be valid UTF-8.
+    var bytesInInfo: [UInt8]?
 
     init(_ labels: String..., value: some Figure) { (self.labels, self.value) = (labels, value.metricValue) }
 }

@@ -45,6 +45,7 @@ final class NodeReading {
     }
 
     var core: Core { node.core }
+    var followsRedis88: Bool { configuration.compatibleVersion == .redis88 }
 
     /// The whole seconds since a time in steady milliseconds; -1 for nil.
     func seconds(since time: Int64?) -> Int64 { time.map { (now - $0) / 1000 } ?? -1 }

@@ -46,8 +46,12 @@ export const reports = {
   "Hot keys": {
     command: ["HOTKEYS", "GET"],
     headings: ["Key", "#Database", "#Accesses/s"],
-    rows: (/** @type {any[][]} */ keys) =>
-      keys.map(fields).map(({ key, db, qps }) => [code(shortened(text(key), 300)), String(db), count(qps)]),
+    // The reply can also be null or the profile of HOTKEYS START, which has other fields.
+    rows: (/** @type {any[][] | null} */ keys) =>
+      (keys ?? [])
+        .map(fields)
+        .filter(({ qps }) => qps !== undefined)
+        .map(({ key, db, qps }) => [code(shortened(text(key), 300)), String(db), count(qps)]),
     absence: "No key is hot. The node counts accesses only if `hotkeys-top-k` is above 0.",
   },
   Settings: {
