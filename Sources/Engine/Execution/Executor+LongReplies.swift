@@ -9,7 +9,7 @@ public import ApusProtocol
 extension Executor {
     public func reply(long string: Bytes, to reply: ReplyBuffer) {
         guard let session, reply.mark == 0, !isInTransaction, !isInScript, !isReplaying, !isStalled,
-            session.obstacles.isSubset(of: .restricted), !obstacles.contains(.countedBySlot),
+            session.obstacles.isSubset(of: .restricted), obstacles.isDisjoint(with: [.countedBySlot, .measured]),
             string.count + 32 < min(reply.limit, settings.largeReplyByteCount)
         else { return reply.bulk(string) }
         Array("$\(string.count)\r\n".utf8).withBytes { head in
