@@ -290,10 +290,10 @@ def test_expired_fields_are_published_in_the_default_mode(start, workers):
     assert node.call("CONFIG", "GET", "notify-keyspace-events")[1] == b"g$nocKEmSTIV"
 
 
-def test_only_commands_for_modules_and_other_subjects_are_missing(pair):
+def test_only_commands_for_modules_are_missing(pair):
     ours, theirs = ({name.decode().lower() for name in node.call("COMMAND", "LIST")} for node in pair)
 
-    assert not {name for name in theirs - ours if not name.startswith(("ar", "v", "module|", "cluster|migration"))}
+    assert not {name for name in theirs - ours if not name.startswith("module|")}
 
 
 def test_key_sizes_of_a_small_keyspace_are_those_of_redis(pair):

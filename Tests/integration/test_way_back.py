@@ -3,13 +3,15 @@
 import random
 import re
 import shutil
+import threading
 
 import pytest
 
+from boxed import KINDS
 from differential import SEED
 from nodes import REDIS_8
 from replicas import wait_for_replica
-from wire import wait_for
+from wire import Error, wait_for
 
 pytestmark = pytest.mark.apus_only
 OPTIONS = ("--enable-debug-command", "yes", "--repl-diskless-sync-delay", 0)
@@ -199,6 +201,60 @@ def test_all_types_move_from_redis_to_apus_and_back(start, workers):
     assert produce(node) == produce(new) == ids
     for key in "stream3", f"stream{LARGE}":
         assert new.call("XPENDING", key, "g") == old.call("XPENDING", key, "g")
+
+
+def test_a_client_writes_every_type_while_the_primary_moves_to_apus_and_back(start, workers):
+    """A twin of Redis gets each acknowledged write, too."""
+    old, twin = start("redis8", *OPTIONS), start("redis8", *OPTIONS)
+    for server in old, twin:
+        fill(server)
+        for kind in KINDS:
+            kind.fill(server, kind.name, 1000)
+    node = start("apus", *OPTIONS, "--compatible-version", "8.8", "--replicaof", *old.address, workers=workers)
+    wait_for_replica(node, old)
+    written, is_done = [], threading.Event()
+
+    def writes(number):
+        yield from (("INCR", "count"), ("RPUSH", "list3", number), ("SADD", "set3", number))
+        yield from (("ZADD", "zset3", number, number), ("XADD", "stream3", f"{number}-1", "f", number))
+        yield ("HSETEX", "hash3", "PXAT", FAR, "FIELDS", 1, number, "v")
+        for kind in KINDS:
+            yield from (kind.add(kind.name, number, 0), kind.remove(kind.name, number - 900))
+
+    def is_accepted(wires, words):
+        if not isinstance(wires[0].call(*words), Error):
+            return True
+        wires.reverse()
+        return False
+
+    def write():
+        with old.wire() as first, node.wire() as second, twin.wire() as copy:
+            wires = [first, second]
+            while not is_done.is_set():
+                for words in writes(1000 + len(written)):
+                    wait_for(lambda words=words: is_accepted(wires, words), every=0.001)
+                    copy.call(*words)
+                written.append(wires[0])
+
+    def wait_for_writes():
+        goal = len(written) + 20
+        wait_for(lambda: len(written) > goal)
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        for source, target in (old, node), (node, old):
+            wait_for_writes()
+            target.wait_for_link()
+            wait_for(lambda source=source: source.call("FAILOVER") == "OK")
+            wait_for(lambda target=target: target.call("ROLE")[0] == b"master")
+        wait_for_writes()
+    finally:
+        is_done.set()
+        writer.join()
+
+    wait_for_replica(node, old)
+    assert digest(old) == digest(node) == digest(twin) and len(set(written)) == 2
 
 
 def test_the_stock_configuration_of_redis_starts(start):
