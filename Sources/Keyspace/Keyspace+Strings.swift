@@ -48,12 +48,29 @@ extension Keyspace {
     /// is stored as an integer.
     ///
     /// - Parameter value: its bytes must not belong to the entry of this key.
+    /// - Parameter input: the buffer that may contain `value`. A huge string takes its block, and is not copied.
     /// - Returns: whether the key is new.
     @discardableResult @inlinable @inline(__always)
-    public func set(_ key: Key, in database: Int, to value: Bytes, expiry: ExpiryRule = .discard) -> Bool {
+    public func set(
+        _ key: Key,
+        in database: Int,
+        to value: Bytes,
+        expiry: ExpiryRule = .discard,
+        from input: @autoclosure () -> InputBuffer? = nil
+    ) -> Bool {
         if let number = parseInteger(value) { return set(key, in: database, to: number, expiry: expiry) }
         if case .discard = expiry, overwrite(key, in: database, with: value) { return false }
+        if value.count >= 1 << 16 { return setLong(key, in: database, to: value, expiry: expiry, from: input()) }
         return setText(key, in: database, to: value, expiry: expiry)
+    }
+
+    @usableFromInline @inline(never)
+    func setLong(_ key: Key, in database: Int, to text: Bytes, expiry: ExpiryRule, from input: InputBuffer?) -> Bool {
+        let place = find(key, in: database, writing: true)
+        guard let input, let block = StringBlock(taking: text, from: input, memory: memory) else {
+            return putLarge(text, rule: expiry, under: key, at: place, in: database)
+        }
+        return put(.outside(block), rule: expiry, under: key, at: place, in: database)
     }
 
     /// Overwrites a string in place with `text` of the same length. Returns false, and changes nothing, if this fast
@@ -231,16 +248,18 @@ extension Keyspace {
         return put(.outside(block), expiry: previous.expiry, under: key, at: place, in: database)
     }
 
+    /// Gives the string a block that may be changed, with at least `byteCount` bytes.
     private func grow(_ entry: Entry, to byteCount: Int) {
         let block = entry.block
-        guard byteCount > block.count else { return }
-        if byteCount <= block.capacity {
-            block.count = byteCount
+        let count = max(byteCount, block.count)
+        if count <= block.capacity, !block.isReadAsArgument {
+            block.count = count
             return
         }
-        let larger = StringBlock(count: byteCount, capacity: Keyspace.capacity(for: byteCount), memory: memory)
-        larger.mutableBytes.write(block.bytes, at: 0)
-        entry.block = larger
+        let capacity = count > block.count ? Keyspace.capacity(for: count) : count
+        let copy = StringBlock(count: count, capacity: capacity, memory: memory)
+        copy.mutableBytes.write(block.bytes, at: 0)
+        entry.block = copy
         block.free(to: memory)
     }
 

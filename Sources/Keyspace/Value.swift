@@ -126,8 +126,11 @@ enum Payload {
 /// A string that is too long for its entry: its length, its capacity, then its bytes. While a snapshot copies the
 /// string, a reference to the `StringCopy` replaces the capacity, and the `StringCopy` stores the capacity.
 ///
-/// Memory: has one owner, usually the entry that points to it. Invariant: `0 ≤ count ≤ capacity`, and 16 + `capacity`
-/// bytes are allocated.
+/// A block that was a client's input has the start of the request before its bytes. The top 16 bits of the length's word
+/// have the size of this gap.
+///
+/// Memory: has one owner, usually the entry that points to it. Invariant: `0 ≤ count ≤ capacity`, and 16 + `gap` +
+/// `capacity` bytes are allocated.
 @safe @usableFromInline
 struct StringBlock {
     @usableFromInline let base: UnsafeMutableRawPointer
@@ -148,22 +151,38 @@ struct StringBlock {
         unsafe content.copyMemory(from: bytes.base, byteCount: bytes.count)
     }
 
+    /// Takes the block of `input`, which contains `bytes`. Fails if a copy would be quick, or would need less memory.
+    init?(taking bytes: Bytes, from input: InputBuffer, memory: Memory) {
+        guard let offset = input.offset(of: bytes), case let gap = offset - InputBuffer.margin, gap < 1 << 15,
+            SizeClass.byteCount(offset + bytes.count) == SizeClass.byteCount(16 + bytes.count),
+            let pin = PinnedBytes.pinIfHuge(bytes),
+            let block = unsafe input.giveBlockAway(ofByteCount: offset + bytes.count, keptBy: pin)
+        else { return nil }
+        unsafe base = block
+        unsafe base.storeBytes(of: gap << 48 | bytes.count, as: Int.self)
+        unsafe base.storeBytes(of: bytes.count, toByteOffset: 8, as: Int.self)
+        memory.countAllocatorBytes(usedBytes)
+    }
+
     @usableFromInline var count: Int {
-        @inlinable get { unsafe base.load(as: Int.self) }
+        @inlinable get { unsafe base.load(as: Int.self) & (1 << 48 - 1) }
         nonmutating set {
             precondition(newValue >= 0 && newValue <= capacity, "a string is larger than its block")
-            unsafe base.storeBytes(of: newValue, as: Int.self)
+            unsafe base.storeBytes(of: gap << 48 | newValue, as: Int.self)
         }
     }
+    @usableFromInline var gap: Int { @inlinable get { unsafe base.load(as: Int.self) >> 48 } }
+    /// Whether the worker that received the string may still read it as an argument, for example for MONITOR.
+    var isReadAsArgument: Bool { gap > 0 && PinnedBytes.isPinned(bytes) }
     var capacity: Int {
         let capacity = unsafe base.load(fromByteOffset: 8, as: Int.self)
         return capacity >= 0 ? capacity : stringCopy?.capacity ?? 0
     }
-    @usableFromInline var content: UnsafeMutableRawPointer { @inlinable get { unsafe base + 16 } }
+    @usableFromInline var content: UnsafeMutableRawPointer { @inlinable get { unsafe base + 16 + gap } }
     @usableFromInline var bytes: Bytes { @inlinable get { unsafe Bytes(base: content, count: count) } }
 
     /// The requested size of the block.
-    var byteCount: Int { 16 + capacity }
+    var byteCount: Int { 16 + gap + capacity }
     /// The bytes of partition memory that the block uses.
     var usedBytes: Int { SizeClass.byteCount(byteCount) }
 

@@ -5,13 +5,19 @@ internal import CApusSystem
 /// Received bytes that were not consumed yet, in one block that grows with the data.
 ///
 /// Memory: owns its block, and frees it when the last byte is consumed. Borrowed bytes are valid until the next change.
-/// Invariant: `0 ≤ start ≤ end ≤ capacity`; bytes `start ..< end` are initialized. Thread: one at a time.
+/// Invariant: if there is a block, `margin ≤ start ≤ end ≤ capacity`, and bytes `start ..< end` are initialized.
+/// Thread: one at a time.
 @safe
 public final class InputBuffer {
+    /// The number of unused bytes at the start of the block, where a new owner can write its header.
+    public static var margin: Int { 16 }
+
     private var base: UnsafeMutableRawPointer?
     private var capacity = 0
     private var start = 0
     private var end = 0
+    /// Keeps the block readable after it was given away.
+    private var keeper: AnyObject?
 
     public init() {}
 
@@ -32,7 +38,8 @@ public final class InputBuffer {
     public func consume(_ count: Int) {
         precondition(count >= 0 && count <= end - start, "more bytes are consumed than the buffer contains")
         start += count
-        if start == end { release() }
+        if start == end { return release() }
+        if keeper != nil { move(toBlockOf: Self.margin + self.count) }
     }
 
     public func append(_ bytes: Bytes) {
@@ -57,25 +64,51 @@ public final class InputBuffer {
     /// necessary.
     public func reserve(_ count: Int) {
         if end + count <= capacity { return }
-        let kept = end - start
-        // A new block has at least twice the capacity, so that small appends do not cause a copy each.
-        let wanted = kept + count <= capacity ? capacity : max(capacity * 2, kept + count, 1024)
-        if wanted > capacity {
-            let larger = unsafe apus_allocate(wanted).unsafelyUnwrapped
-            if let base = unsafe base { unsafe larger.copyMemory(from: base + start, byteCount: kept) }
-            release()
-            unsafe base = larger
-            capacity = wanted
-        } else {
-            unsafe base.unsafelyUnwrapped.copyMemory(from: base.unsafelyUnwrapped + start, byteCount: kept)
+        let needed = Self.margin + self.count + count
+        if keeper == nil, needed <= capacity, let base = unsafe base {
+            unsafe (base + Self.margin).copyMemory(from: base + start, byteCount: self.count)
+            (start, end) = (Self.margin, Self.margin + self.count)
+        } else if start != Self.margin || !resizeInPlace(to: needed) {
+            // A new block has at least twice the capacity, so that small appends do not cause a copy each.
+            move(toBlockOf: max(capacity * 2, needed, 1024))
         }
-        (start, end) = (0, kept)
     }
 
     /// Removes all bytes and frees the block.
     public func release() {
-        if let base = unsafe base { unsafe apus_free(base, capacity) }
+        if keeper == nil, let base = unsafe base { unsafe apus_free(base, capacity) }
         unsafe base = nil
-        (capacity, start, end) = (0, 0, 0)
+        (capacity, start, end, keeper) = (0, 0, 0, nil)
+    }
+
+    /// Returns the position of `part` in the block, or nil if it is not among the unconsumed bytes.
+    public func offset(of part: Bytes) -> Int? {
+        let offset = unsafe Int(bitPattern: part.base) &- Int(bitPattern: base)
+        return offset >= start && offset <= end - part.count ? offset : nil
+    }
+
+    /// Shrinks the block to the size class of `byteCount`, and makes the caller its owner. Returns nil if the bytes do
+    /// not fit into that, or if the block was already given away.
+    ///
+    /// - Parameter keeper: must keep the bytes valid and unchanged for as long as it exists. The buffer drops it at its
+    ///   next change.
+    public func giveBlockAway(ofByteCount byteCount: Int, keptBy keeper: AnyObject) -> UnsafeMutableRawPointer? {
+        guard end <= apus_size_class(byteCount), resizeInPlace(to: max(end, byteCount)) else { return nil }
+        (self.keeper, capacity) = (keeper, end)
+        return unsafe base
+    }
+
+    private func resizeInPlace(to byteCount: Int) -> Bool {
+        guard keeper == nil, let base = unsafe base, unsafe apus_resize_in_place(base, byteCount) else { return false }
+        capacity = byteCount
+        return true
+    }
+
+    private func move(toBlockOf byteCount: Int) {
+        let (block, kept) = unsafe (apus_allocate(byteCount).unsafelyUnwrapped, count)
+        unsafe bytes.copy(to: block + Self.margin)
+        release()
+        unsafe base = block
+        (capacity, start, end) = (byteCount, Self.margin, Self.margin + kept)
     }
 }

@@ -83,6 +83,12 @@ public struct PartialRequest: ~Copyable {
         neededByteCount > max(have, usual) ? min(neededByteCount - have, 1 << 20) : usual
     }
 
+    /// Returns for how many more bytes to make room. This is all that a large argument lacks, so that it is not moved
+    /// again. But a sixteenth must have arrived: a mere announcement gets no memory.
+    public func room(having have: Int) -> Int {
+        have >= neededByteCount / 16 ? max(0, neededByteCount - have) : 0
+    }
+
     mutating func reset() {
         missing = nil
         position = 0

@@ -12,4 +12,23 @@ import Testing
 
         #expect(buffer.bytes.array == Array("stsecond".utf8))
     }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    func `keeps its bytes while it grows and moves them`(seed: UInt64) {
+        var random = SeededRandom(state: seed)
+        let buffer = InputBuffer()
+        var model: [UInt8] = []
+        for step in 0..<300 {
+            let count = Int.random(in: 0..<1 << Int.random(in: 0...17, using: &random), using: &random)
+            if Bool.random(using: &random) {
+                let part = [UInt8](repeating: UInt8(truncatingIfNeeded: step), count: count)
+                part.withBytes { buffer.append($0) }
+                model += part
+            } else {
+                buffer.consume(min(count, model.count))
+                model.removeFirst(min(count, model.count))
+            }
+            #expect(model.withBytes { buffer.bytes.isEqual(to: $0) })
+        }
+    }
 }

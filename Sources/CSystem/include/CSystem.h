@@ -43,6 +43,11 @@ static inline void *apus_allocate(size_t byteCount) { return mallocx(byteCount, 
 /// Resizes a block to `byteCount` > 0 bytes and returns its address, which may be new, or NULL.
 static inline void *apus_reallocate(void *block, size_t byteCount) { return rallocx(block, byteCount, 0); }
 
+/// Resizes a block to `byteCount` > 0 bytes, unless it would have to move. Returns whether it did.
+static inline bool apus_resize_in_place(void *block, size_t byteCount) {
+    return xallocx(block, byteCount, 0, 0) == nallocx(byteCount, 0);
+}
+
 /// Frees a block. `byteCount` is its requested size.
 static inline void apus_free(void *block, size_t byteCount) { sdallocx(block, byteCount, 0); }
 

@@ -46,6 +46,8 @@ public protocol CallHost: AnyObject {
     var payloadRules: RDBReadingRules { get }
     /// The RDB version in which DUMP and MIGRATE write payloads.
     var payloadVersion: RDBVersion { get }
+    /// The buffer that may contain the arguments. A huge string can take its block.
+    var input: InputBuffer? { get }
     /// Writes a line to the log.
     func report(_ text: String)
     /// Replies with a long string, and may send it at once instead of copying it. The command must do nothing afterwards.
@@ -57,6 +59,7 @@ extension CallHost {
     public var isReplaying: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public var payloadVersion: RDBVersion { .redis7 }
+    public var input: InputBuffer? { nil }
     public func report(_ text: String) {}
     public func reply(long string: Bytes, to reply: ReplyBuffer) { reply.bulk(string) }
     public var mayUseAnySlot: Bool { !isClusterEnabled }
@@ -294,14 +297,14 @@ public final class Call {
     @inline(__always)
     public func set(_ key: Key, to value: Bytes, expiry: ExpiryRule = .discard) {
         if isObserved { return setAndReport(key, to: value, expiry: expiry) }
-        withKeyspace(of: key) { _ = $0.set(key, in: database, to: value, expiry: expiry) }
+        withKeyspace(of: key) { _ = $0.set(key, in: database, to: value, expiry: expiry, from: host.input) }
         changeCount &+= 1
     }
 
     @inline(never)
     private func setAndReport(_ key: Key, to value: Bytes, expiry: ExpiryRule) {
         let former = reportsDetails ? type(of: key) : nil
-        let isNew = withKeyspace(of: key) { $0.set(key, in: database, to: value, expiry: expiry) }
+        let isNew = withKeyspace(of: key) { $0.set(key, in: database, to: value, expiry: expiry, from: host.input) }
         notifyReplacement(of: former, by: .string, key)
         didChange(key, .string("set"), isNew: isNew)
         if case .at = expiry { notify(.expirySet, key) }

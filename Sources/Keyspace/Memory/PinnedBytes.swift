@@ -1,4 +1,4 @@
-// Lets the snapshot's thread read a huge element where it is stored, so that no worker has to copy it.
+// Lets a thread read a huge value without its partition's lock: a snapshot, or the worker that received the value.
 
 internal import ApusProtocol
 internal import CApusSystem

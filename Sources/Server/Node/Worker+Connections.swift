@@ -182,6 +182,7 @@ extension Worker {
             if count > 0 { received(client, count, wanted: wanted) }
             if count > 0 { runFresh(client, unsafe Bytes(base: readBuffer, count: count)) }
         } else {
+            client.input.reserve(client.partial.room(having: client.input.count))
             count = unsafe client.input.fill(atMost: wanted) { unsafe client.receive(into: $0, capacity: $1) }
             if count > 0 { received(client, count, wanted: wanted) }
             // The memory is counted now, because the bytes are removed after they have run.

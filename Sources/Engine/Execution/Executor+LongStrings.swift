@@ -1,12 +1,14 @@
-// Sends a long string from the keyspace to the socket without copying it into the reply.
+// Moves long strings between sockets and the keyspace without copies.
 //
-// The command still has the lock of its key, so no writer can change the string meanwhile. The socket takes what it has
+// A command that replies with one still has the lock of its key, so no writer can change the string meanwhile. The socket takes what it has
 // room for, and only the rest is copied.
 
 internal import ApusCommands
 public import ApusProtocol
 
 extension Executor {
+    public var input: InputBuffer? { session?.input }
+
     public func reply(long string: Bytes, to reply: ReplyBuffer) {
         guard let session, reply.mark == 0, !isInTransaction, !isInScript, !isReplaying, !isStalled,
             session.obstacles.isSubset(of: .restricted), obstacles.isDisjoint(with: [.countedBySlot, .measured]),
