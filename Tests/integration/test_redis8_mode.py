@@ -79,8 +79,9 @@ def is_only_in_valkey(words):
     return name == "DELIFEQ" or bool(set(words) & ({"NX", "XX"} if name == "HSETEX" else {"BYPOLYGON", "NOSCORES"}))
 
 
-def has_hexadecimal_score(words):
-    return words[0].upper().startswith(("Z", "GEO")) and any("0x" in word for word in words)
+def has_score_that_only_redis_reads(words):
+    """Whether a number is hexadecimal, or begins with a space."""
+    return words[0].upper().startswith(("Z", "GEO")) and any("0x" in word or " 1" in word for word in words)
 
 
 def avoid(words):
@@ -88,7 +89,7 @@ def avoid(words):
         test_all_types.avoid,
         test_redis8_commands.has_two_replies_in_redis,
         is_only_in_valkey,
-        has_hexadecimal_score,
+        has_score_that_only_redis_reads,
     )
     return any(avoids(words) for avoids in others)
 
@@ -127,6 +128,7 @@ LINES = """
     GEOSEARCH g FROMLONLAT 0 0 ASC COUNT 1 | GEOSEARCH g FROMMEMBER b BYRADIUS 1 m | XADD s 1 a b | XADD s 2 a b
     XGROUP CREATE s g 0 ENTRIESREAD 5 | XINFO GROUPS s | XGROUP SETID s g 1 ENTRIESREAD 9 | XINFO GROUPS s
     XTRIM s MAXLEN 1 | XSETID s 9 ENTRIESADDED 1 | XINFO GROUPS s | XINFO STREAM s | XINFO STREAM s FULL
+    HGETEX h EX 1 FIELDS | HGETEX h EX 1 FIELDS x | HSETEX h FXX EX 1 FIELDS | HSETEX h FXX EX 1 FIELDS 1
     XADD s KEEPREF DELREF * a b | XTRIM s MAXLEN 1 ACKED DELREF | XADD s 10 a b | XTRIM s MAXLEN ~ 1 KEEPREF
     XTRIM s MAXLEN ~ 1 DELREF | GEOSEARCH g FROMLONLAT 9 9 fromlonlat 0 13 BYBOX 0 0 m BYBOX 1 1 km
     GEOSEARCH g FROMMEMBER a FROMLONLAT 0 13 BYRADIUS 1 m | GEOSEARCH g FROMMEMBER a BYRADIUS 1 m BYBOX 1 1 m

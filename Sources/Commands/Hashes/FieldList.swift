@@ -55,7 +55,7 @@ struct FieldList {
     /// - Parameter invalidCount: the error for a `numfields` that is not a positive 32-bit integer.
     init(_ call: Call, amongOptionsAt wordIndex: Int, step: Int = 1, invalidCount: CommandError) throws(CommandError) {
         let first = wordIndex + 2
-        guard first < call.arguments.count else { throw Self.tooFew }
+        guard first <= call.arguments.count else { throw .wrongArity }
         count = try call.integer(
             wordIndex + 1,
             in: 1...Int64(Int32.max),
@@ -63,7 +63,7 @@ struct FieldList {
             otherwise: invalidCount
         )
         let end = first + count * step
-        guard end <= call.arguments.count else { throw Self.tooFew }
+        guard end <= call.arguments.count else { throw .text("ERR wrong number of arguments") }
         self.wordIndex = wordIndex
         (positions, laterOptions) = (stride(from: first, to: end, by: step), end..<call.arguments.count)
     }
@@ -83,8 +83,6 @@ struct FieldList {
         let otherCount = CommandError.text("ERR The `numfields` parameter must match the number of arguments")
         return try FieldList(call, wordAt: 2, orThrow: otherCount)
     }
-
-    private static let tooFew = CommandError.text("ERR wrong number of arguments")
 }
 
 extension Call {
