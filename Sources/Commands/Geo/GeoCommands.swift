@@ -253,7 +253,11 @@ public enum GeoCommands {
     private static func search(_ call: Call, _ form: GeoSearch.Form) throws(CommandError) {
         let search = try GeoSearch(call, form)
         let hits = search.hits()
-        if let index = search.targetIndex { return store(hits, search, under: call.key(index), call) }
+        if let index = search.targetIndex {
+            store(hits, search, under: call.key(index), call)
+            if search.isPolygon { try SortedSetCommands.propagateResult(call) }  // Redis lacks BYPOLYGON.
+            return
+        }
         let columns = [search.withDistance, search.withHash, search.withPosition].count { $0 }
         call.reply.array(hits.count)
         for hit in hits {

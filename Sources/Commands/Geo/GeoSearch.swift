@@ -65,6 +65,8 @@ struct GeoSearch {
     private var outlineIndex: Int?
     private var shape: GeoShape?
 
+    var isPolygon: Bool { if case .polygon = outline { true } else { false } }
+
     init(_ call: Call, _ form: Form) throws(CommandError) {
         switch form {
         case .radius:
@@ -197,7 +199,6 @@ struct GeoSearch {
         }
         let word = call.arguments[index]
         let left = call.arguments.count - index - 1
-        let isPolygon = if case .polygon = outline { true } else { false }
         // Redis lets an option replace an earlier one with the same name.
         func isRepeated(_ earlier: Int?) -> Bool {
             call.followsRedis88 && earlier.map { call.arguments[$0].text.uppercased() } == word.text.uppercased()
@@ -229,7 +230,6 @@ struct GeoSearch {
     }
 
     private func check(_ form: Form, followsRedis: Bool) throws(CommandError) {
-        let isPolygon = if case .polygon = outline { true } else { false }
         let wantsMore = withDistance || withHash || withPosition
         switch form {
         case .radius, .radiusByMember:

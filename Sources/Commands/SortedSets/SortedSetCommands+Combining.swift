@@ -143,11 +143,13 @@ extension SortedSetCommands {
             combination.fill(value)
             value.compact()
         }
-        if combination.namesCount, call.effects?.isChanged == true { try propagateResult(call) }
+        // Valkey and Redis before 8.8 lack AGGREGATE COUNT.
+        if combination.namesCount { try propagateResult(call) }
     }
 
-    /// Records the stored result itself, because Valkey and Redis before 8.8 lack AGGREGATE COUNT.
-    private static func propagateResult(_ call: Call) throws(CommandError) {
+    /// Records the sorted set that was stored under the first argument, instead of a command that a replica may lack.
+    static func propagateResult(_ call: Call) throws(CommandError) {
+        guard call.effects?.isChanged == true else { return }
         let key = call.key(1)
         let result = try call.find(key, as: SortedSetValue.self)
         call.propagate("DEL", key)
