@@ -221,3 +221,19 @@ def test_links_have_their_reverses_and_scores(server):
     assert all(b"5" in server.call("VLINKS", "k", other)[-1] for other in lowest[::2])
     assert len(lowest) >= 16 and all(0 < float(score) < 1 for score in lowest[1::2])
     assert len(set(server.call("VRANDMEMBER", "k", 60))) == 60
+
+
+@pytest.mark.parametrize("quantization", QUANTIZATIONS)
+def test_every_element_is_found_among_many_equal_vectors_with_few_links(server, quantization):
+    chance = random.Random(1)
+    with server.wire(timeout=60) as wire:
+        for number in range(2000):
+            vector = packed([chance.choice([-1, 1, 2]) for _ in range(2)])
+            wire.call(
+                "VADD", "k", "FP32", vector, number, quantization, "M", 4, "EF", 40, "SETATTR", f'{{"n":{number}}}'
+            )
+        wire.pipeline([("VREM", "k", number) for number in range(900)])
+
+        for number in range(1000, 1040):
+            assert wire.call("VSIM", "k", "ELE", 1999, "FILTER", f".n == {number}") == [b"%d" % number]
+            assert len(wire.call("VSIM", "k", "ELE", number, "COUNT", 50)) == 50

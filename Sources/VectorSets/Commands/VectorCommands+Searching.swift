@@ -114,13 +114,18 @@ private struct SearchRequest {
     func run(_ query: Bytes, _ filter: Filter?, in set: VectorSet, _ call: Call) throws(CommandError) -> [Neighbor] {
         let wanted = min(count, set.count)
         let breadth = max(breadth, wanted)
-        // In a small set, the graph would lead to most nodes anyway.
+        // In a small set, the graph would lead to most nodes anyway. A scan also follows if the graph gives too few:
+        // it can fall apart if it has few links and many equal vectors.
         let scans = isExact || set.count <= 8 * breadth
         guard var filter else {
-            try call.prepareToVisit(scans ? set.count * set.space.work / 2 : set.searchWork(breadth: breadth))
-            if scans { return set.index.scan(for: query, count: wanted) }
-            let start = set.index.descend(towards: query, to: 0)
-            return Array(set.index.search(for: query, from: start, in: 0, breadth: breadth).prefix(wanted))
+            if !scans {
+                try call.prepareToVisit(set.searchWork(breadth: breadth))
+                let start = set.index.descend(towards: query, to: 0)
+                let found = set.index.search(for: query, from: start, in: 0, breadth: breadth)
+                if found.count >= wanted { return Array(found.prefix(wanted)) }
+            }
+            try call.prepareToVisit(set.count * set.space.work / 2)
+            return set.index.scan(for: query, count: wanted)
         }
         let filterWork = filter.work
         func accepts(_ node: Int) -> Bool { set.labels.withAttributes(of: node) { filter.matches($0) } ?? false }
@@ -138,7 +143,7 @@ private struct SearchRequest {
                 where: accepts
             )
             if !isComplete, quickLimit < stepLimit { throw .takesLong }
-            if isComplete || effort != nil { return found }
+            if isComplete && found.count == wanted || effort != nil { return found }
         }
         try call.prepareToVisit(set.count * (set.space.work + filterWork))
         return set.index.scan(for: query, count: wanted, where: accepts)
