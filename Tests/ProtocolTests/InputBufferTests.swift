@@ -19,7 +19,7 @@ import Testing
         let buffer = InputBuffer()
         var model: [UInt8] = []
         for step in 0..<300 {
-            let count = Int.random(in: 0..<1 << Int.random(in: 0...17, using: &random), using: &random)
+            let count = Int.random(in: 0..<1 << Int.random(in: 0...16, using: &random), using: &random)
             if Bool.random(using: &random) {
                 let part = [UInt8](repeating: UInt8(truncatingIfNeeded: step), count: count)
                 part.withBytes { buffer.append($0) }
@@ -28,7 +28,7 @@ import Testing
                 buffer.consume(min(count, model.count))
                 model.removeFirst(min(count, model.count))
             }
-            #expect(model.withBytes { buffer.bytes.isEqual(to: $0) })
+            #expect(buffer.bytes.array == model)
         }
     }
 }

@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from wire import command
+from wire import command, wait_for
 
 pytestmark = pytest.mark.apus_only
 SIZES = [(32 << 10) - 1, 32 << 10, 300_000, (1 << 20) - 40, 1 << 20]
@@ -114,3 +114,15 @@ def test_the_slow_log_has_the_request_while_other_clients_change_its_value(start
 
     values = [entry[3][2] for entry in node.call("SLOWLOG", "GET", -1) if entry[3][0] == b"SET"]
     assert values and all(value.startswith(b"a" * 128) for value in values)
+
+
+@pytest.mark.parametrize("announced, sent", [(135_000_000, 9_500_000), (30_000_000, 2_548_576)])
+def test_the_room_for_a_slow_upload_evicts_no_keys(start, announced, sent):
+    node = start("apus", "--maxmemory", "30mb", "--maxmemory-policy", "allkeys-lru")
+    with node.wire() as wire:
+        wire.pipeline([("SET", number, b"x" * 10_000) for number in range(2000)])
+        wire.send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n" % announced + b"x" * sent)
+        wait_for(lambda: node.client().info()["mem_clients_normal"] > announced)
+        assert wire.is_quiet(0.5)
+
+        assert node.call("SET", "another", 1) == "OK" and node.call("DBSIZE") == 2001

@@ -2,6 +2,7 @@
 
 internal import ApusEngine
 internal import ApusProtocol
+internal import CApusSystem
 internal import Synchronization
 
 extension Client {
@@ -10,7 +11,8 @@ extension Client {
 
     /// The estimated memory of the client with its buffers and its state, such as subscriptions and queued commands.
     var memoryByteCount: Int {
-        var sum = Self.ownByteCount + input.allocatedByteCount + outputMemoryByteCount + fieldsets.byteCount
+        let inputByteCount = input.allocatedByteCount == 0 ? 0 : apus_size_class(input.allocatedByteCount)
+        var sum = Self.ownByteCount + inputByteCount + outputMemoryByteCount + fieldsets.byteCount
         if isEncrypted, !isReplica { sum += TLSConnection.ownByteCount }
         if isSubscriber { sum += subscriptionByteCount }
         if let tracking { sum += tracking.byteCount }

@@ -182,12 +182,13 @@ extension Worker {
             if count > 0 { received(client, count, wanted: wanted) }
             if count > 0 { runFresh(client, unsafe Bytes(base: readBuffer, count: count)) }
         } else {
-            client.input.reserve(client.partial.room(having: client.input.count))
+            client.input.reserve(max(wanted, client.partial.room(having: client.input.count)))
+            // The memory is counted now, because the read may find nothing, and bytes are removed after they have run.
+            noteMemory(of: client)
+            if client.isClosed { return }
             count = unsafe client.input.fill(atMost: wanted) { unsafe client.receive(into: $0, capacity: $1) }
             if count > 0 { received(client, count, wanted: wanted) }
-            // The memory is counted now, because the bytes are removed after they have run.
-            if count > 0 { noteMemory(of: client) }
-            if count > 0, !client.isClosed { runKept(client) }
+            if count > 0 { runKept(client) }
         }
         guard !client.isClosed else { return }
         if count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR) { return close(client) }
