@@ -5,6 +5,7 @@ import random
 import pytest
 
 from differential import SEED, assert_same_replies, compare
+from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
 LAST = 2**64 - 2
@@ -157,3 +158,18 @@ def test_files_get_the_version_of_redis_only_while_there_is_an_array(start):
         node.call(*words)
         node.call("SAVE")
         assert (node.folder / "dump.rdb").read_bytes().startswith(magic)
+
+
+def test_a_value_that_is_larger_than_any_request_is_loaded_from_commands(start):
+    node = start("apus", "--appendonly", "no", "--aof-use-rdb-preamble", "no", "--rdbcompression", "no")
+    part = random.Random(1).randbytes(1 << 20)
+    with node.wire(timeout=60) as wire:
+        for index in range(515):
+            wire.call("ARSET", "k", index, part)
+    node.call("CONFIG", "SET", "appendonly", "yes")
+    wait_for(lambda: node.client().info()["aof_current_size"] > 512 << 20, seconds=90)
+    node.stop(seconds=60)
+
+    loaded = start("apus", "--appendonly", "yes", "--dir", node.folder)
+
+    assert loaded.call("ARCOUNT", "k") == 515 and loaded.call("ARGET", "k", 514) == part

@@ -418,6 +418,35 @@ class TestFailures:
             wait_for_task(source, identifier, lambda task: "outside database 0" in task["last_error"])
             assert wire.call("GET", tagged("key")) == b"1"
 
+    @pytest.mark.parametrize(
+        "line", ["HPEXPIREAT {} FIELDS 1 f", "HGETEX PXAT {} FIELDS 1 f", "HSETEX PXAT {} FIELDS 1 f w"]
+    )
+    @pytest.mark.parametrize("is_during", [False, True])
+    def test_a_field_that_expires_too_late_for_redis_stays(self, start, line, is_during):
+        source, target = form(start, ("apus", "redis8"))
+        name, *words = line.format(1 << 46).split()
+        source.call("HSET", tagged("hash"), "f", "v")
+        identifier = begin_slowly(source, target, count=30) if is_during else None
+
+        source.call(name, tagged("hash"), *words)
+        identifier = identifier or begin(target, SLOT, SLOT)
+
+        wait_for_task(source, identifier, lambda task: "year 4199" in task["last_error"])
+        assert source.call("HPEXPIRETIME", tagged("hash"), "FIELDS", 1, "f") == [1 << 46]
+
+    def test_redis_gets_a_polygon_search_and_the_libraries_that_it_can_load(self, start):
+        source, target = form(start, ("apus", "redis8"))
+        for name in "server", "redis":
+            code = f"#!lua name=of_{name}\n{name}.register_function('by_{name}', function() return 1 end)"
+            assert source.call("FUNCTION", "LOAD", code) == f"of_{name}".encode()
+        source.call("GEOADD", tagged("places"), 1, 1, "inside", 9, 9, "outside")
+        identifier = begin_slowly(source, target, count=30)
+
+        assert source.call("GEOSEARCHSTORE", tagged("found"), tagged("places"), "BYPOLYGON", 3, 0, 0, 0, 5, 5, 0) == 1
+        finish(source, target, identifier)
+
+        assert target.call("ZRANGE", tagged("found"), 0, -1) == [b"inside"] and target.call("FCALL", "by_redis", 0) == 1
+
 
 class TestReplicas:
     @pytest.mark.parametrize("kinds", MIXED, ids="-".join)

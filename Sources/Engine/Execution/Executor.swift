@@ -220,8 +220,8 @@ public final class Executor {
     @inline(__always)
     func requestLimits(of session: Session) -> RequestLimits {
         RequestLimits(
-            // A primary, or the server that wrote a file, may have had a higher limit.
-            bulkByteCount: isReplaying ? max(settings.bulkByteCount, 512 << 20) : settings.bulkByteCount,
+            // A primary may have a higher limit. Files and moving slots have a whole boxed value in one argument.
+            bulkByteCount: isReplaying ? .max : settings.bulkByteCount,
             isAuthenticated: !session.obstacles.contains(.unauthenticated),
             checksLineEnds: settings.checksLineEnds
         )

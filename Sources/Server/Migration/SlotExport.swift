@@ -80,7 +80,11 @@ final class SlotExport: Sendable {
         guard let connection = accepted.withLock({ $0.take() }) else { return nil }
         if !request.runsRedis8 { connection.queue(Array("+OK\r\n".utf8)) }  // Redis gets its reply from the relay.
         let libraries = migrations.core.scripts.librarySources
-        if !libraries.isEmpty {
+        if request.runsRedis8 {
+            // Redis refuses a library that uses the names of Valkey. The others must arrive all the same.
+            let words = ["FUNCTION", "LOAD", "REPLACE"].map { Array($0.utf8) }
+            for source in libraries { connection.queue(ChangeGroup.command(words + [source])) }
+        } else if !libraries.isEmpty {
             let payload = DumpPayload.encode(libraries: libraries)
             connection.queue(
                 ChangeGroup.command([Array("FUNCTION".utf8), Array("RESTORE".utf8), payload, Array("REPLACE".utf8)])

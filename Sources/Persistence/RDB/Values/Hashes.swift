@@ -34,7 +34,7 @@ extension RDBEncoder {
 
     mutating func write(field: StringValue, _ value: StringValue, expiry: Int64?, isVolatile: Bool) {
         if isVolatile, version.isOnlyOfRedis {
-            write(length: expiry.map { UInt64(min(max($0, 1), FieldExpiry.latestInRedis)) } ?? 0)
+            write(length: expiry.map { UInt64(min(max($0, 1), RDBVersion.latestFieldExpiry)) } ?? 0)
         }
         write(string: field)
         write(string: value)
@@ -45,8 +45,11 @@ extension RDBEncoder {
 /// The expiry of a field in a volatile hash: Unix milliseconds, or `none`.
 private enum FieldExpiry {
     static let none: Int64 = -1
-    /// A time in the year 4199. Redis refuses later ones.
-    static let latestInRedis: Int64 = 1 << 46 - 1
+}
+
+extension RDBVersion {
+    /// A time in the year 4199. Redis refuses fields that expire later.
+    public static let latestFieldExpiry: Int64 = 1 << 46 - 1
 }
 
 extension RDBDecoder {

@@ -109,11 +109,20 @@ final class RedisTargetRelay {
             }
         case nil where words[0].isWord("RESTORE") && words.count > 3 && !Self.isForRedis(payload: words[3]):
             throw SlotMigrationFailure("A client has restored a value in a format that Redis cannot read")
+        case nil where Self.fieldExpiry(in: words) ?? 0 > RDBVersion.latestFieldExpiry:
+            throw SlotMigrationFailure("A hash field expires after the year 4199, which Redis refuses")
         case nil where phase == .sendsSnapshot: snapshot.queue(command)
         case nil:
             changes.queue(command)
             offset += command.count
         }
+    }
+
+    /// Snapshots and changes set the expiries of fields only by `HPEXPIREAT key time` and `HSETEX key PXAT time`.
+    private static func fieldExpiry(in words: Arguments) -> Int64? {
+        guard words.count > 3 else { return nil }
+        return words[0].isWord("HPEXPIREAT")
+            ? parseInteger(words[2]) : words[0].isWord("HSETEX") ? parseInteger(words[3]) : nil
     }
 
     /// A payload ends with its version in two bytes, and a checksum in eight.
