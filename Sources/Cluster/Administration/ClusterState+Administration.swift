@@ -69,8 +69,8 @@ extension ClusterState {
         } else {
             becomeEmptyPrimary()
         }
-        // Nodes that have left must not form a second cluster with the seeds of the first.
-        let hasLeft = configuration.autopilot.isOn && hasOtherMembers && !isUnformed
+        // Nodes that have left must not form a second cluster with the seeds of the first, also after a second reset.
+        let hasLeft = configuration.autopilot.isOn && (autopilot.record.hasLeft || hasOtherMembers && !isUnformed)
         leaveCluster()
         slots.closeAll()
         for slot in 0..<slotCount where slots.owner(of: slot) != nil { setOwner(of: slot, to: nil) }
