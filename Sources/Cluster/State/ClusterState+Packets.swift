@@ -31,7 +31,8 @@ extension ClusterState {
     /// Anyone can open a link, and a packet is buffered until it is complete. So packets are limited to the length of a
     /// heartbeat until a member of the cluster has identified itself on the link.
     private func longestPacket(on id: LinkID) -> Int {
-        if let node = links[id].node, !nodes[node].isInHandshake { return .max }
+        let node = links[id].node ?? links[id].stranger.flatMap { nodes.index(of: $0) }
+        if let node, node != .myself, !nodes[node].isInHandshake { return .max }
         // Classic gossip mentions a tenth of the nodes and all suspected ones. The limit is generous, because the
         // cluster may be larger than this node knows.
         return BusMessage.longestHeartbeat(max(1000, 2 * nodes.count))
@@ -84,6 +85,8 @@ extension ClusterState {
             if body.heartbeat == nil, nodes[sender].hasMajorityRules, adoptRole(of: sender, from: header) {
                 adoptSlots(of: sender, from: header)
             }
+        } else if nodes.index(of: header.sender).map({ nodes[$0].isInHandshake }) ?? true {
+            links[id].stranger = header.sender
         }
         switch body {
         case .ping(let heartbeat): receive(heartbeat, as: .ping, from: header, member: sender, on: id)

@@ -320,6 +320,21 @@ import Testing
         #expect(subject.effects.contains(.log(.warning, line)))
     }
 
+    @Test func `can send a long packet first when it has become a member on another link`() throws {
+        var subject = Subject()
+        let (peer, early) = (Peer("b"), subject.accept())
+        subject.receive(.ping(Heartbeat()), from: peer, on: early)
+        try subject.state.meet(ip: peer.ip, port: "\(peer.header.port)", busPort: nil, isForced: true, at: subject.now)
+        subject.wait(.milliseconds(100))
+        let outbound = try #require(subject.opened.last).link
+        subject.handle(.linkConnected(outbound, localIP: "10.0.0.1"))
+        subject.receive(.pong(Heartbeat()), from: peer, on: outbound)
+
+        subject.handle(.received(Array("RCmb".utf8) + [0x10, 0, 0, 0, 0, 1, 0, 0, 0, 4], on: early))
+
+        #expect(subject.state.links.contains(early) && subject.state.links[early].node == nil)
+    }
+
     @Test func `cannot send longer packets during a handshake either`() throws {
         var subject = Subject()
         try subject.state.meet(ip: "10.0.0.2", port: "7000", busPort: nil, at: subject.now)
