@@ -214,7 +214,11 @@ enum UserCommands {
     ) { call throws(CommandError) in
         guard call.arguments.count <= 3 else { throw .subcommandSyntax }
         let categories = call.node.core.table.categories
-        guard call.arguments.count == 3 else { return call.reply.texts(categories.map { Array($0.utf8) }) }
+        guard call.arguments.count == 3 else {
+            // Before Redis 8, the list is fixed. The categories of further types can be named all the same.
+            let listed = call.followsRedis88 ? categories : Command.categories(of: [])
+            return call.reply.texts(listed.map { Array($0.utf8) })
+        }
         let name = call.arguments[2]
         guard let category = categories.first(where: { name.isWord($0) }) else {
             return call.reply.error("ERR Unknown category '", quoting: name[0..<min(128, name.count)], "'")
