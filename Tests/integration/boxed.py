@@ -3,14 +3,15 @@
 import dataclasses
 import random
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from typing import Any
 
 
-def packed(vector):
+def packed(vector: Sequence[float]) -> bytes:
     return struct.pack(f"<{len(vector)}f", *vector)
 
 
-def random_vector(seed, dimension):
+def random_vector(seed: int | str, dimension: int) -> list[float]:
     chance = random.Random(seed)
     return [chance.gauss(0, 1) for _ in range(dimension)]
 
@@ -21,14 +22,14 @@ class Kind:
     group: str
     count_command: str
     #: Each returns a command for a key, the number of an element and, to add it, a number that decides its content.
-    add: Callable
-    remove: Callable
+    add: Callable[[str, int, int], Sequence[object]]
+    remove: Callable[[str, int], Sequence[object]]
     #: Returns a command that reads all elements, and takes long for `LARGE` of them.
-    read: Callable
+    read: Callable[[str], Sequence[object]]
     #: The reply to COPY.
     copy: object = 1
 
-    def fill(self, node, key, count, version=0):
+    def fill(self, node: Any, key: str, count: int, version: int = 0) -> None:
         with node.wire(timeout=60) as wire:
             for first in range(0, count, 500):
                 wire.pipeline([self.add(key, number, version) for number in range(first, min(count, first + 500))])

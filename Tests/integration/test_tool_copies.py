@@ -1,5 +1,6 @@
 """`apus cluster` backs up, restores and imports keys of all types."""
 
+import base64
 import hashlib
 import json
 import random
@@ -190,6 +191,18 @@ def test_a_damaged_backup_changes_nothing(start, tmp_path):
     assert tool.strings(nodes) == values
 
 
+def give_vector_sets_an_unknown_type(folder):
+    """Changes the module type in a backup of one shard. A checksum of zero means that the file has none."""
+    manifest, shard = folder / "manifest.json", folder / "shard-1.rdb"
+    original = shard.read_bytes()
+    changed = original[:-8].replace(base64.urlsafe_b64decode("vectorse"), base64.urlsafe_b64decode("unknown_")) + bytes(
+        8
+    )
+    shard.write_bytes(changed)
+    old, new = (hashlib.sha256(data).hexdigest() for data in (original, changed))
+    manifest.write_text(manifest.read_text().replace(old, new))
+
+
 def test_no_key_is_flushed_for_data_that_cannot_be_copied(start, tmp_path):
     nodes, wide, modular = form(start, 1), form(start, 1, *DATABASES), form(start, 1, *QUICK_SYNC, kind="redis8")
     values = tool.fill(nodes[0], 10)
@@ -198,11 +211,12 @@ def test_no_key_is_flushed_for_data_that_cannot_be_copied(start, tmp_path):
     modular[0].call("VADD", "vectors", "VALUES", 2, 1, 1, "element")
     run("backup", tmp_path / "wide", "--node", wide[0])
     run("backup", tmp_path / "modular", "--node", modular[0])
+    give_vector_sets_an_unknown_type(tmp_path / "modular")
     modular[0].call("ACL", "SETUSER", "default", "-psync")
 
     for words, message in [
         (("restore", tmp_path / "wide"), "database 3"),
-        (("restore", tmp_path / "modular"), "module type"),
+        (("restore", tmp_path / "modular"), "module type 'unknown_t'"),
         (("import", wide[0]), "database 3"),
         (("import", modular[0]), "refuses to send a snapshot"),
     ]:
