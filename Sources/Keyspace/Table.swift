@@ -111,9 +111,7 @@ struct Table {
 
     /// Inserts `entry` and becomes its owner. The key must not be in the table yet.
     mutating func insert(_ entry: Entry, hash: UInt64, in environment: TableEnvironment) {
-        if count >= buckets.capacity, !isResizing {
-            resize(to: max(1, buckets.count * 2), in: environment)
-        }
+        if count >= buckets.capacity { makeRoom(in: environment) }
         place(entry, hash: hash, in: environment)
         count += 1
         if entry.hasExpiry { volatileCount += 1 }
@@ -222,6 +220,21 @@ extension Table {
     private static let passedPerStep = 16
     /// The number of buckets that `grow` may always allocate: 32 KiB.
     private static let smallestGrown = 512
+
+    /// Grows a full table. Insertions without lookups must first end the last resize, or the chains would get ever
+    /// longer.
+    private mutating func makeRoom(in environment: TableEnvironment) {
+        if isResizing { return moveBuckets(entries: .max, in: environment) }
+        resize(to: max(1, buckets.count * 2), in: environment)
+    }
+
+    /// Gives an empty table the buckets for `expectedCount` entries.
+    mutating func reserve(_ expectedCount: Int, in environment: TableEnvironment) {
+        precondition(buckets.isEmpty, "the table has buckets already")
+        var bucketCount = 1
+        while bucketCount * Bucket.width < expectedCount { bucketCount *= 2 }
+        resize(to: bucketCount, in: environment)
+    }
 
     private mutating func resize(to bucketCount: Int, in environment: TableEnvironment) {
         old = buckets

@@ -44,6 +44,27 @@ import Testing
         keyspace.checkInvariants()
     }
 
+    @Test(arguments: [false, true])
+    func `keeps its chains short if entries are inserted without lookups`(isReserved: Bool) {
+        let keyspace = Keyspace.standalone()
+        defer { extendLifetime(keyspace) }
+        let environment = keyspace.environment
+        var table = Table()
+        if isReserved { table.reserve(50_000, in: environment) }
+        for number in 0..<50_000 {
+            Array("key:\(number)".utf8).withBytes { key in
+                let entry = Entry.make(key, expiry: nil, payload: .integer(0), memory: environment.memory)
+                table.insert(entry, hash: environment.hasher.hash(of: key), in: environment)
+            }
+        }
+
+        #expect(table.buckets.count == 8192)
+        #expect(table.chainedCount < 4096)
+        table.checkInvariants(in: environment)
+        var budget = Int.max
+        _ = table.freeSlice(budget: &budget, memory: environment.memory) { $0.free(to: environment.memory) }
+    }
+
     /// An RDB file announces its number of keys. A wrong number must not cause a huge allocation.
     @Test(arguments: [
         (100_000, 16_384, 3),  // The smallest power of two with room for all keys.

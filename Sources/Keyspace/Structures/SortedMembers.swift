@@ -275,6 +275,7 @@ struct SortedMembers {
 
     func copy(in environment: TableEnvironment) -> SortedMembers {
         let copy = SortedMembers(memory: environment.memory)
+        copy.parts.index.reserve(count, in: environment)
         tree.forEach(in: 0..<count) { copy.append($0.member, score: $0.score, in: environment) }
         return copy
     }
