@@ -247,15 +247,15 @@ class TestTransactionsThatWait:
 
 @pytest.mark.apus_only
 def test_swapdb_after_migrate_in_a_transaction_waits_for_a_long_command(start, workers):
-    node = start("apus", workers=workers)
-    node.call("MSET", "key", 1, "a", "x" * 5000, "b", "y" * 5000)
+    node = start("apus", "--proto-max-bulk-len", "64gb", workers=workers)
+    node.call("MSET", "key", 1, "a", "x" * 80_000, "b", "y" * 80_000)
     with socket.create_server(("127.0.0.1", 0)) as silent, node.wire() as mover, node.wire(timeout=60) as reader:
         mover.pipeline([("MULTI",), ("MIGRATE", *silent.getsockname(), "key", 0, 5000), ("SWAPDB", 0, 1)])
         mover.send(command("EXEC"))
         with silent.accept()[0]:
-            reader.send(command("LCS", "a", "b", "IDX"))
+            reader.send(command("LCS", "a", "b", "LEN"))
             reader.is_quiet(0.03)
         reader.read()
 
         assert mover.read()[1] == "OK"
-        assert mover.pipeline([("SELECT", 1), ("STRLEN", "a")])[1] == 5000
+        assert mover.pipeline([("SELECT", 1), ("STRLEN", "a")])[1] == 80_000

@@ -1,5 +1,7 @@
 """The commands for strings return the same replies as Valkey 9.1."""
 
+import random
+
 import pytest
 
 from differential import compare, same_encoding
@@ -103,3 +105,15 @@ def test_a_value_can_be_replaced_by_one_that_is_exactly_65536_bytes_longer(compa
     for value in ("a" * length, "b" * (length + 65536), "c" * length):
         compare("SET", "key", value)
         compare("GET", "key")
+
+
+@pytest.mark.parametrize("letters", [b"a", b"ab", b"acgt", bytes(range(256))], ids=len)
+def test_lcs_of_strings_of_several_words_is_that_of_valkey(limited, valkey, letters):
+    chance = random.Random(len(letters))
+    lengths = [0, 1, 63, 64, 65, 127, 128, 129, 192, 450]
+    for sizes in ((one, other) for one in lengths for other in lengths):
+        first, second = (bytes(chance.choices(letters, k=size)) for size in sizes)
+        calls = [("MSET", "a", first, "b", second)]
+        calls += [("LCS", "a", "b", *options) for options in ([], ["LEN"], ["IDX", "WITHMATCHLEN"])]
+        with limited.wire() as ours, valkey.wire() as theirs:
+            assert ours.pipeline(calls) == theirs.pipeline(calls)

@@ -22,7 +22,7 @@ extension StringCommands {
         guard !isTooLarge, cells <= call.longestString else {
             throw .text("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
         }
-        try call.prepareToVisit(cells / 64)
+        try call.prepareToVisit(cells / 4096 + (first.count + second.count) / 16)
         if options.wantsLengthOnly {
             return call.reply.integer(LongestCommonSubsequence.length(of: first, second))
         }
