@@ -58,6 +58,7 @@ def test_bytes_and_estimates_are_the_same_as_in_valkey(pair, count):
         if start % 500 == 0:
             calls += [["PFCOUNT", "h"], ["GET", "h"]]
     calls += [["PFCOUNT", "h"], ["PFDEBUG", "ENCODING", "h"], ["PFADD", "other", "x", "y"], ["PFMERGE", "other", "h"], ["GET", "other"]]
+    calls += [["PFADD", "third", *range(count // 2)], ["PFMERGE", "third", "h"], ["GET", "third"]]
 
     assert [words for words, our, their in replies(pair, calls) if our != their] == []
 

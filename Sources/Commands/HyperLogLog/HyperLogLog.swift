@@ -19,6 +19,8 @@ internal import Glibc
 /// A copy of a HyperLogLog string that can be changed.
 struct HyperLogLog {
     private(set) var bytes: [UInt8]
+    /// The run before the one that was last looked up. A search for a later register begins there.
+    private var recent = RunPlace.first
 
     static let registerCount = 1 << indexBits
     private static let indexBits = 14
@@ -90,7 +92,8 @@ struct HyperLogLog {
     /// - Parameter limit: the maximum size of a sparse HyperLogLog in bytes. A larger one becomes dense.
     mutating func raise(_ index: Int, to value: UInt8, sparseLimit limit: Int) throws(Corrupted) -> Bool {
         guard !isDense else { return raiseDense(index, to: value) }
-        let (run, offset, first, before) = try run(of: index)
+        let (run, place) = try run(of: index)
+        let (offset, first) = (place.offset, place.register)
         guard run.value < value else { return false }
         guard value <= Self.greatestSparseValue else { return try raiseAsDense(index, to: value) }
 
@@ -102,7 +105,7 @@ struct HyperLogLog {
         let growth = replacement.count - run.byteCount
         if growth > 0, bytes.count + growth > limit { return try raiseAsDense(index, to: value) }
         bytes.replaceSubrange(offset..<offset + run.byteCount, with: replacement)
-        joinRuns(from: before ?? Self.headerByteCount)
+        joinRuns(from: recent.offset)
         markOutOfDate()
         return true
     }
@@ -188,17 +191,30 @@ struct HyperLogLog {
         }
     }
 
-    /// Returns the run that contains the register `index`, its offset, its first register, and the offset of the run
-    /// before it.
-    private func run(of index: Int) throws(Corrupted) -> (run: Run, offset: Int, first: Int, before: Int?) {
-        var (offset, first, before): (Int, Int, Int?) = (Self.headerByteCount, 0, nil)
-        while offset < bytes.count {
-            let here = offset
-            let run = try bytes.withBytes { (bytes) throws(Corrupted) in try Run(bytes, at: here) }
-            if index < first + run.count { return (run, offset, first, before) }
-            before = offset
-            offset += run.byteCount
-            first += run.count
+    /// Where a run begins.
+    private struct RunPlace {
+        let offset: Int
+        let register: Int
+
+        static let first = RunPlace(offset: headerByteCount, register: 0)
+    }
+
+    /// Returns the run that contains the register `index`, and moves `recent` to the run before it, if there is one.
+    private mutating func run(of index: Int) throws(Corrupted) -> (run: Run, place: RunPlace) {
+        var (place, before) = (recent, RunPlace.first)
+        while place.offset < bytes.count {
+            let offset = place.offset
+            let run = try bytes.withBytes { (bytes) throws(Corrupted) in try Run(bytes, at: offset) }
+            if index >= place.register + run.count {
+                (before, place) = (
+                    place, RunPlace(offset: offset + run.byteCount, register: place.register + run.count)
+                )
+            } else if offset == recent.offset, recent.register > 0 {
+                (place, recent) = (.first, .first)
+            } else {
+                recent = before
+                return (run, place)
+            }
         }
         throw Corrupted()
     }
