@@ -2,6 +2,8 @@
 //
 // Source: FIPS 180-4, section 6.1.
 
+internal import CApusKernels
+
 public enum SHA1 {
     private static let blockByteCount = 64
 
@@ -11,35 +13,20 @@ public enum SHA1 {
         let restStart = message.count - message.count % blockByteCount
         add(message[0..<restStart], to: &state)
 
-        var padded = message[restStart..<message.count].array + [0x80]
+        var padded = message[restStart..<message.count].array
+        padded.reserveCapacity(2 * blockByteCount)
+        padded.append(0x80)
         while (padded.count + 8) % blockByteCount != 0 { padded.append(0) }
-        padded += (0..<8).reversed().map { UInt8(truncatingIfNeeded: (message.count * 8) >> ($0 * 8)) }
+        for place in (0..<8).reversed() { padded.append(UInt8(truncatingIfNeeded: (message.count * 8) >> (place * 8))) }
         padded.withBytes { add($0, to: &state) }
-        return state.map { String(1 << 32 | UInt64($0), radix: 16).dropFirst() }.joined()
+        let digits = (0..<40).map { place in
+            let digit = UInt8(state[place / 8] >> (28 - place % 8 * 4) & 15)
+            return digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)
+        }
+        return String(decoding: digits, as: UTF8.self)
     }
 
     private static func add(_ blocks: Bytes, to state: inout [UInt32]) {
-        var words = InlineArray<80, UInt32>(repeating: 0)
-        for start in stride(from: 0, to: blocks.count, by: blockByteCount) {
-            var (a, b, c, d, e) = (state[0], state[1], state[2], state[3], state[4])
-            // Each quarter has its own loop, so that its function is not chosen again in each round.
-            @inline(__always) func quarter(from first: Int, _ mix: (UInt32, UInt32, UInt32) -> UInt32) {
-                for round in first..<first + 20 {
-                    words[round] =
-                        round < 16
-                        ? blocks.word32(at: start + 4 * round).byteSwapped
-                        : rotated(words[round - 3] ^ words[round - 8] ^ words[round - 14] ^ words[round - 16], by: 1)
-                    let sum = e &+ words[round] &+ mix(b, c, d) &+ rotated(a, by: 5)
-                    (a, b, c, d, e) = (sum, a, rotated(b, by: 30), c, d)
-                }
-            }
-            quarter(from: 0) { b, c, d in (d ^ b & (c ^ d)) &+ 0x5A82_7999 }
-            quarter(from: 20) { b, c, d in (b ^ c ^ d) &+ 0x6ED9_EBA1 }
-            quarter(from: 40) { b, c, d in (b & c | (b | c) & d) &+ 0x8F1B_BCDC }
-            quarter(from: 60) { b, c, d in (b ^ c ^ d) &+ 0xCA62_C1D6 }
-            for (index, word) in [a, b, c, d, e].enumerated() { state[index] &+= word }
-        }
+        unsafe apus_add_sha1_blocks(&state, blocks.base, blocks.count / blockByteCount)
     }
-
-    private static func rotated(_ word: UInt32, by count: UInt32) -> UInt32 { word << count | word >> (32 - count) }
 }

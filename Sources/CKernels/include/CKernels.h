@@ -51,4 +51,7 @@ typedef struct {
 /// The count of the result is 0 if the input is short, or if the processor lacks the instruction.
 apus_folded apus_fold_crc64(uint64_t crc, const void *bytes, size_t count);
 
+/// Adds `count` blocks of 64 bytes to the five words of `state`.
+void apus_add_sha1_blocks(uint32_t *state, const void *blocks, size_t count);
+
 #pragma clang assume_nonnull end
