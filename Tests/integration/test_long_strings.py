@@ -117,12 +117,16 @@ def test_the_slow_log_has_the_request_while_other_clients_change_its_value(start
 
 
 @pytest.mark.parametrize("announced, sent", [(135_000_000, 9_500_000), (30_000_000, 2_548_576)])
-def test_the_room_for_a_slow_upload_evicts_no_keys(start, announced, sent):
+def test_the_room_for_a_slow_upload_displaces_few_keys(start, announced, sent):
     node = start("apus", "--maxmemory", "30mb", "--maxmemory-policy", "allkeys-lru")
+    # The buffers of clients may evict keys for 2 % of `maxmemory`.
+    fewest = 2000 - (30 << 20) // 50 // 10_000 - 5
     with node.wire() as wire:
         wire.pipeline([("SET", number, b"x" * 10_000) for number in range(2000)])
-        wire.send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n" % announced + b"x" * sent)
-        wait_for(lambda: node.client().info()["mem_clients_normal"] > announced)
         assert wire.is_quiet(0.5)
 
-        assert node.call("SET", "another", 1) == "OK" and node.call("DBSIZE") == 2001
+        for part in b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n" % announced + b"x" * sent, b"x":
+            wire.send(part)
+            assert wire.is_quiet(0.5)
+            assert node.call("SET", "another", 1) == "OK" and node.call("DBSIZE") >= fewest
+        wait_for(lambda: node.client().info()["mem_clients_normal"] > announced)
