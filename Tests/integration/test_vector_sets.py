@@ -237,3 +237,15 @@ def test_every_element_is_found_among_many_equal_vectors_with_few_links(server, 
         for number in range(1000, 1040):
             assert wire.call("VSIM", "k", "ELE", 1999, "FILTER", f".n == {number}") == [b"%d" % number]
             assert len(wire.call("VSIM", "k", "ELE", number, "COUNT", 50)) == 50
+
+
+def test_filter_ef_also_limits_a_search_in_a_small_set(server):
+    with server.wire() as wire:
+        wire.call("DEL", "k")
+        for number in range(200):
+            wire.call("VADD", "k", "VALUES", 2, 100, number, number, "NOQUANT", "SETATTR", f'{{"n": {number}}}', "M", 4)
+        search = ("VSIM", "k", "ELE", 0, "FILTER", ".n == 150")
+
+        assert wire.call(*search, "FILTER-EF", 1) == []
+        assert wire.call(*search, "FILTER-EF", 200) == wire.call(*search) == [b"150"]
+        assert wire.call(*search, "FILTER-EF", 1, "TRUTH") == [b"150"]
