@@ -9,6 +9,7 @@ from pathlib import Path
 
 from hosts import Host, first_process
 from products import product, run
+from wire import wait_for
 
 #: Runs in new namespaces. Its arguments are the root, the volume, the file for /etc/hosts, the host name and a command.
 SETUP = """
@@ -68,6 +69,7 @@ class Container:
         command += [*self._identity(), *image.entry_point, *(arguments or image.default_arguments)]
         with self._log.open("w") as log:
             self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        wait_for(lambda: self._process.poll() is not None or self._is_set_up(), seconds=60, what="the container's root")
 
     @property
     def pid(self) -> int:
@@ -99,6 +101,13 @@ class Container:
         if self._process.poll() is None:
             os.kill(first_process(self._process.pid) or self._process.pid, signal.SIGKILL)
             self.wait()
+
+    def _is_set_up(self) -> bool:
+        """Whether process 1 exists and has entered the image. Before that, `execute` would run on this machine."""
+        try:
+            return Path(f"/proc/{first_process(self._process.pid)}/root").samefile(self._image.root)
+        except OSError:
+            return False
 
     def _identity(self) -> list[str]:
         return [f"--setuid={self._image.user}", f"--setgid={self._image.group}"]
