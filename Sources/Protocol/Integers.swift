@@ -17,8 +17,36 @@ public func parseInteger(_ text: Bytes) -> Int64? {
     return parseShortInteger(text)
 }
 
+/// Parses one to eight digits at once. Zeros may lead. Nil for any other text.
+@inlinable @inline(__always)
+public func parseDigits(_ text: Bytes) -> Int64? {
+    let count = text.count
+    guard count > 0, count <= 8 else { return nil }
+    // The two loads may overlap.
+    let word =
+        if count >= 4 {
+            UInt64(text.word32(at: 0)) | UInt64(text.word32(at: count &- 4)) &<< (8 &* count &- 32)
+        } else {
+            UInt64(count > 1 ? text.word16(at: 0) : 0) | UInt64(text[count &- 1]) &<< (8 &* count &- 8)
+        }
+    return parseDigits(count, in: word)
+}
+
+/// Like `parseDigits(_:)`, for the lowest `count` bytes of `word`.
+@inlinable @inline(__always)
+public func parseDigits(_ count: Int, in word: UInt64) -> Int64? {
+    guard count > 0, count <= 8 else { return nil }
+    // The last digit goes into the highest byte. Each product then joins neighbouring numbers.
+    let digits = (word ^ 0x3030_3030_3030_3030) &<< (64 &- 8 &* count)
+    guard ((digits &+ 0x7676_7676_7676_7676) | digits) & 0x8080_8080_8080_8080 == 0 else { return nil }
+    let pairs = (digits &* (10 << 8 + 1)) >> 8 & 0x00FF_00FF_00FF_00FF
+    let fours = (pairs &* (100 << 16 + 1)) >> 16 & 0x0000_FFFF_0000_FFFF
+    return Int64((fours &* (10_000 << 32 + 1)) >> 32)
+}
+
 @usableFromInline
 func parseShortInteger(_ text: Bytes) -> Int64? {
+    if text[0] != UInt8(ascii: "0"), let number = parseDigits(text) { return number }
     let isNegative = text[0] == UInt8(ascii: "-")
     let digits = text[(isNegative ? 1 : 0)..<text.count]
     guard let magnitude = parseUnsigned(digits), !(isNegative && magnitude == 0) else { return nil }

@@ -75,49 +75,62 @@ public func withDecompressedLZF<Result: ~Copyable>(
     }
 }
 
-private func compress(_ bytes: Bytes, into result: inout BoundedOutput) -> Bool {
-    // `seen` maps each hash of three bytes to its last position plus one, or to 0 if the hash has not occurred. A short
-    // input gets a small table, because clearing a large one would take longer than the compression.
-    let hashBits = bytes.count < 512 ? 8 : bytes.count < 4096 ? 10 : 14
-    return unsafe withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 1 << hashBits) { seen in
-        unsafe seen.initialize(repeating: 0)
-        // A local copy can stay in registers.
-        var output = result
-        defer { result = output }
-        var offset = 0
-        var literalStart = 0
-        while offset &+ 3 < bytes.count {
-            let three = bytes.word32(at: offset) &<< 8
-            let slot = Int((three &* 0x9E37_79B1) &>> UInt32(truncatingIfNeeded: 32 &- hashBits))
-            let candidate = unsafe Int(seen[slot]) - 1
-            unsafe seen[slot] = UInt32(truncatingIfNeeded: offset + 1)
-            let length = candidate < 0 ? 0 : matchLength(in: bytes, candidate, offset)
-            guard length >= 3 else {
-                // The steps grow in bytes that do not compress.
-                offset += 1 + min((offset - literalStart) >> 8, 30)
-                continue
-            }
-            guard output.putLiterals(of: bytes, in: literalStart..<offset),
-                output.putReference(length: length, distance: offset - candidate)
-            else { return false }
-            offset += length
-            literalStart = offset
-        }
-        return output.putLiterals(of: bytes, in: literalStart..<bytes.count)
+private func compress(_ bytes: Bytes, into output: inout BoundedOutput) -> Bool {
+    // A short input gets a small table, because clearing a large one would take longer than the compression.
+    switch bytes.count {
+    case ..<512: Compressor<256>.run(bytes, into: &output)
+    case ...8192: Compressor<2048>.run(bytes, into: &output)
+    default: Compressor<8192>.run(bytes, into: &output)
     }
 }
 
-/// Returns how many bytes at `offset` equal those at `candidate`; 0 if a reference cannot reach that far.
-private func matchLength(in bytes: Bytes, _ candidate: Int, _ offset: Int) -> Int {
-    guard candidate < offset, offset - candidate <= farthest else { return 0 }
-    let most = min(longestReference, bytes.count - offset)
-    var length = 0
-    while length + 8 <= most {
-        let difference = bytes.word64(at: candidate + length) ^ bytes.word64(at: offset + length)
-        if difference != 0 { return length + difference.trailingZeroBitCount / 8 }
-        length += 8
+/// Finds repetitions of at least four bytes in a table of `size` places. Shorter ones would hardly save anything.
+private enum Compressor<let size: Int> {
+    @inline(never)
+    static func run(_ bytes: Bytes, into result: inout BoundedOutput) -> Bool {
+        // The low bits of the last offset for each hash. They suffice, because a reference reaches only 8 KiB back.
+        var seen = InlineArray<size, UInt16>(repeating: 0)
+        // A local copy can stay in registers.
+        var output = result
+        defer { result = output }
+        var (offset, literalStart, missCount) = (1, 0, 0)
+        while offset <= bytes.count &- 4 {
+            let four = unsafe bytes.uncheckedLoad(at: offset, as: UInt32.self)
+            let place = Int((four &* 0x9E37_79B1) &>> (32 &- size.trailingZeroBitCount))
+            // The table has 0 or an earlier offset, so the distance is at most `offset`.
+            let distance = Int(UInt16(truncatingIfNeeded: offset) &- seen[place])
+            seen[place] = UInt16(truncatingIfNeeded: offset)
+            guard unsafe bytes.uncheckedLoad(at: offset &- distance, as: UInt32.self) == four,
+                distance > 0, distance <= farthest
+            else {
+                // The steps grow in bytes that do not compress, and begin again after 64.
+                (offset, missCount) = (offset &+ 1 &+ (missCount >> 6) & 63, missCount &+ 1)
+                continue
+            }
+            let length = unsafe matchLength(in: bytes, offset &- distance, offset)
+            guard output.putLiterals(of: bytes, from: literalStart, to: offset),
+                output.putReference(length: length, distance: distance)
+            else { return false }
+            offset &+= length
+            (literalStart, missCount) = (offset, 0)
+        }
+        return output.putLiterals(of: bytes, from: literalStart, to: bytes.count)
     }
-    while length < most, bytes[candidate + length] == bytes[offset + length] { length += 1 }
+}
+
+/// Returns how many bytes at `offset` equal those at the smaller offset `earlier`. The first four must be equal.
+@unsafe @inline(__always)
+private func matchLength(in bytes: Bytes, _ earlier: Int, _ offset: Int) -> Int {
+    let most = min(longestReference, bytes.count &- offset)
+    var length = 4
+    while length &+ 8 <= most {
+        let difference =
+            unsafe bytes.uncheckedLoad(at: earlier &+ length, as: UInt64.self)
+            ^ bytes.uncheckedLoad(at: offset &+ length, as: UInt64.self)
+        if difference != 0 { return length &+ difference.littleEndian.trailingZeroBitCount >> 3 }
+        length &+= 8
+    }
+    while length < most, bytes[earlier &+ length] == bytes[offset &+ length] { length &+= 1 }
     return length
 }
 
@@ -128,24 +141,24 @@ private func decompress(_ block: Bytes, into result: inout BoundedOutput) throws
     while offset < block.count {
         let start = offset
         let control = Int(block[offset])
-        offset += 1
+        offset &+= 1
         if control < longestLiteral {
-            guard block.count - offset > control else { throw .truncated(offset: start) }
+            guard block.count &- offset > control else { throw .truncated(offset: start) }
             guard output.put(control &+ 1, of: block, from: offset) else {
                 throw .wrongByteCount(expected: output.capacity)
             }
-            offset += control + 1
+            offset &+= control &+ 1
             continue
         }
         var length = control >> 5 + 2
         if control >> 5 == 7 {
             guard offset < block.count else { throw .truncated(offset: start) }
             length += Int(block[offset])
-            offset += 1
+            offset &+= 1
         }
         guard offset < block.count else { throw .truncated(offset: start) }
         let distance = (control & 0x1F) << 8 + Int(block[offset]) + 1
-        offset += 1
+        offset &+= 1
         guard distance <= output.count else { throw .referenceBeforeStart(offset: start) }
         guard output.putCopy(distance: distance, length: length) else {
             throw .wrongByteCount(expected: output.capacity)
@@ -179,11 +192,12 @@ private struct BoundedOutput {
     /// Appends at most 32 bytes. A copy of a fixed size is faster, and later runs overwrite its surplus.
     @inline(__always)
     mutating func put(_ length: Int, of bytes: Bytes, from start: Int) -> Bool {
+        assert(start >= 0)
         let target = unsafe UnsafeMutableRawPointer(base + count)
         if capacity &- count >= longestLiteral, bytes.count &- start >= longestLiteral {
-            unsafe target.copyMemory(from: bytes[start..<start &+ longestLiteral].base, byteCount: longestLiteral)
+            unsafe target.copyMemory(from: bytes.base + start, byteCount: longestLiteral)
         } else {
-            guard length <= capacity - count else { return false }
+            guard length <= capacity &- count else { return false }
             unsafe bytes[start..<start + length].copy(to: target)
         }
         count &+= length
@@ -194,7 +208,7 @@ private struct BoundedOutput {
     @inline(__always)
     mutating func putCopy(distance: Int, length: Int) -> Bool {
         precondition(distance > 0 && distance <= count, "the copy begins before the output")
-        guard length <= capacity - count else { return false }
+        guard length <= capacity &- count else { return false }
         let source = unsafe UnsafeRawPointer(base + count - distance)
         if distance >= 8, length &+ 16 <= capacity &- count {
             // Most references are short. Later runs overwrite the bytes that the last step writes beyond the end.
@@ -205,7 +219,7 @@ private struct BoundedOutput {
                 unsafe (target + offset + 8).copyMemory(from: source + offset + 8, byteCount: 8)
                 offset &+= 16
             } while offset < length
-            count += length
+            count &+= length
             return true
         }
         var copied = 0
@@ -220,10 +234,10 @@ private struct BoundedOutput {
     }
 
     @inline(__always)
-    mutating func putLiterals(of bytes: Bytes, in range: Range<Int>) -> Bool {
-        var start = range.lowerBound
-        while start < range.upperBound {
-            let length = min(longestLiteral, range.upperBound &- start)
+    mutating func putLiterals(of bytes: Bytes, from first: Int, to end: Int) -> Bool {
+        var start = first
+        while start < end {
+            let length = min(longestLiteral, end &- start)
             guard put(UInt8(truncatingIfNeeded: length &- 1)), put(length, of: bytes, from: start) else { return false }
             start &+= length
         }
@@ -232,9 +246,9 @@ private struct BoundedOutput {
 
     @inline(__always)
     mutating func putReference(length: Int, distance: Int) -> Bool {
-        let (short, back) = (length - 2, distance - 1)
-        guard put(UInt8(min(short, 7) << 5 | back >> 8)) else { return false }
-        if short >= 7, !put(UInt8(short - 7)) { return false }
-        return put(UInt8(back & 0xFF))
+        let (short, back) = (length &- 2, distance &- 1)
+        guard put(UInt8(truncatingIfNeeded: min(short, 7) << 5 | back >> 8)) else { return false }
+        if short >= 7, !put(UInt8(truncatingIfNeeded: short &- 7)) { return false }
+        return put(UInt8(truncatingIfNeeded: back))
     }
 }

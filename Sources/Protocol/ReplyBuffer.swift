@@ -151,6 +151,11 @@ public final class ReplyBuffer {
         filled &+= text.utf8CodeUnitCount
     }
 
+    public func append(digitsOf number: Int64) {
+        reserve(longestIntegerText)
+        filled &+= unsafe writeInteger(number, to: base + filled)
+    }
+
     @_disfavoredOverload
     public func append(_ text: String) {
         var text = text

@@ -146,40 +146,35 @@ private struct Digits {
     /// Generates digits of `upper` until the rest is within the interval. Then it moves the last digit towards
     /// `number`.
     private mutating func generate(_ number: Scaled, between lower: Scaled, and upper: Scaled) {
+        // The shift is from 32 to 60. So the whole part has 32 bits and is not 0, and ten times a fraction fits.
         let shift = UInt64(-upper.exponent)
-        let mask: UInt64 = 1 << shift - 1
+        let mask: UInt64 = 1 &<< shift &- 1
         let distance = upper.significand - number.significand
         var width = upper.significand - lower.significand
-        var whole = upper.significand >> shift
+        var whole = UInt32(upper.significand &>> shift)
         var fraction = upper.significand & mask
 
-        var divisor: UInt64 = 1_000_000_000
-        for position in stride(from: 9, through: 0, by: -1) {
-            append(UInt8(whole / divisor))
-            whole %= divisor
-            let rest = whole << shift + fraction
+        var (divisor, wholeCount) = (UInt32(1), 1)
+        while divisor <= whole / 10 { (divisor, wholeCount) = (divisor &* 10, wholeCount &+ 1) }
+        var index = 0
+        while index < wholeCount {
+            digits[index] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: whole / divisor)
+            (whole, index) = (whole % divisor, index &+ 1)
+            let rest = UInt64(whole) &<< shift &+ fraction
             if rest <= width {
-                exponent += position
-                return round(width, rest, step: divisor << shift, distance)
+                (count, exponent) = (index, exponent + wholeCount - index)
+                return round(width, rest, step: UInt64(divisor) &<< shift, distance)
             }
             divisor /= 10
         }
-        var unit: UInt64 = 1
-        while true {
-            fraction *= 10
-            width *= 10
-            unit *= 10
-            exponent -= 1
-            append(UInt8(fraction >> shift))
-            fraction &= mask
-            if fraction < width { return round(width, fraction, step: 1 << shift, distance &* unit) }
-        }
-    }
-
-    private mutating func append(_ digit: UInt8) {
-        guard digit != 0 || count > 0 else { return }
-        digits[count] = UInt8(ascii: "0") + digit
-        count += 1
+        var scaledDistance = distance
+        repeat {
+            (fraction, width, scaledDistance) = (fraction &* 10, width &* 10, scaledDistance &* 10)
+            digits[index] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: fraction &>> shift)
+            (fraction, index) = (fraction & mask, index &+ 1)
+        } while fraction >= width
+        (count, exponent) = (index, exponent + wholeCount - index)
+        round(width, fraction, step: 1 &<< shift, scaledDistance)
     }
 
     private mutating func round(_ width: UInt64, _ rest: UInt64, step: UInt64, _ distance: UInt64) {
@@ -226,7 +221,9 @@ private struct Digits {
     }
 
     private func put(_ range: Range<Int>, to writer: inout TextWriter) {
-        for index in range { writer.put(digits[index]) }
+        var local = writer  // A local copy can stay in registers.
+        for index in range { local.put(digits[index]) }
+        writer = local
     }
 }
 

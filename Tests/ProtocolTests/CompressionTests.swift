@@ -79,6 +79,15 @@ import Testing
         #expect(back == bytes)
     }
 
+    @Test(arguments: [8191, 8192, 8193, 65_535, 65_536, 65_537])
+    func `restores repetitions at the limits of a reference and of the table's offsets`(period: Int) throws {
+        let part = Array("a text that repeats".utf8)
+        let bytes = (0..<4).flatMap { part + [UInt8](repeating: $0, count: period - part.count) }
+        let block = try #require(bytes.withBytes { compressLZF($0, limit: bytes.count) })
+        let back = try block.withBytes { (block) throws(LZFError) in try decompressLZF(block, byteCount: bytes.count) }
+        #expect(back == bytes)
+    }
+
     @Test func `returns nothing if the result would exceed the limit`() {
         let noise = (0..<200).map { UInt8(truncatingIfNeeded: $0 &* $0 &* 31 &+ $0) }
         #expect(noise.withBytes { compressLZF($0, limit: 100) } == nil)

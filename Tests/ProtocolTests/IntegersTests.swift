@@ -25,6 +25,18 @@ private func parse(_ text: String) -> Int64? { Array(text.utf8).withBytes { pars
         #expect(parse(text) == nil)
     }
 
+    @Test(arguments: 1...9, ["999999999", "102030405"])
+    func `agree with the standard library for any byte in any place`(count: Int, digits: String) {
+        for place in 0..<count {
+            for byte in UInt8.min...UInt8.max {
+                var bytes = Array(digits.utf8.prefix(count))
+                bytes[place] = byte
+                let text = String(decoding: bytes, as: UTF8.self)
+                #expect(bytes.withBytes(parseInteger) == Int64(text).flatMap { String($0) == text ? $0 : nil })
+            }
+        }
+    }
+
     @Test(
         arguments: [
             ("0", 0), ("18446744073709551615", UInt64.max), ("18446744073709551616", nil),
