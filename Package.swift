@@ -82,7 +82,7 @@ let package = Package(
         .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
         cFloor("CHTTP"),
         cFloor("CRE2", linking: ":libre2.a"),
-        cFloor("CKernels"),
+        cFloor("CKernels", linking: ":libxxhash.a"),
         .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web", "tsconfig.json"]),
         floor("Protocol", on: ["CSystem", "CKernels"]),
         floor("Kernels", on: ["Protocol", "CKernels"]),

@@ -2,8 +2,12 @@
 
 #include "CKernels.h"
 
+#include <xxhash.h>
+
 #if defined(__x86_64__)
 #include <immintrin.h>
+
+uint64_t apus_xxh3_avx2(const void *bytes, size_t count);
 #endif
 
 // On a processor with narrower registers, the compiler splits these vectors.

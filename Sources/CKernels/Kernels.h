@@ -82,15 +82,27 @@ static void KERNEL(combine)(apus_bits operation, void *target_start, const void 
     }
 }
 
+/// Spreads 24 dense bytes, so that each pair of bytes has two registers: in its low 12 bits in even pairs, and in its
+/// high ones in odd pairs. The two loads overlap, so that none passes the end.
+#define LOAD_PAIRS(packed)                                                                                             \
+    ((pairs16)__builtin_shufflevector(*(const bytes16 *)(packed), *(const bytes16 *)((packed) + 8), 0, 1, 1, 2, 3, 4,  \
+                                      4, 5, 6, 7, 7, 8, 9, 10, 10, 11, 20, 21, 21, 22, 23, 24, 24, 25, 26, 27, 27, 28, \
+                                      29, 30, 30, 31))
+
+/// Stores the low three bytes of each of eight words.
+#define STORE_TRIPLES(packed, words)                                                                                   \
+    ({                                                                                                                 \
+        bytes32 all = (bytes32)(words);                                                                                \
+        all = __builtin_shufflevector(all, all, 0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, 16, 17, 18, 20, 21, 22, 24,    \
+                                      25, 26, 28, 29, 30, -1, -1, -1, -1, -1, -1, -1, -1);                             \
+        *(bytes16 *)(packed) = (bytes16)__builtin_shufflevector((longs4)all, (longs4)all, 0, 1);                       \
+        *(long1 *)((packed) + 16) = ((longs4)all)[2];                                                                  \
+    })
+
 static void KERNEL(merge_registers)(void *registers, const void *dense) {
     const uint8_t *packed = dense;
     for (bytes32 *next = registers; packed < (const uint8_t *)dense + apus_dense_byte_count; next++, packed += 24) {
-        // Each pair of bytes gets two registers, which the product moves to its top. The two loads overlap, so that none
-        // passes the end.
-        pairs16 pairs = (pairs16)__builtin_shufflevector(
-            *(const bytes16 *)packed, *(const bytes16 *)(packed + 8), 0, 1, 1, 2, 3, 4, 4, 5, 6, 7, 7, 8, 9, 10, 10, 11,
-            20, 21, 21, 22, 23, 24, 24, 25, 26, 27, 27, 28, 29, 30, 30, 31);
-        pairs *= (pairs16){16, 1, 16, 1, 16, 1, 16, 1, 16, 1, 16, 1, 16, 1, 16, 1};
+        pairs16 pairs = LOAD_PAIRS(packed) * (pairs16){16, 1, 16, 1, 16, 1, 16, 1, 16, 1, 16, 1, 16, 1, 16, 1};
         *next = __builtin_elementwise_max(*next, (bytes32)((pairs >> 4 & 0x3F) | (pairs >> 2 & 0x3F00)));
     }
 }
@@ -99,13 +111,22 @@ static void KERNEL(pack_registers)(void *dense, const void *registers) {
     uint8_t *packed = dense;
     for (const bytes32 *next = registers; packed < (uint8_t *)dense + apus_dense_byte_count; next++, packed += 24) {
         words8 words = (words8)*next;
-        bytes32 bytes =
-            (bytes32)((words & 0x3F) | (words >> 2 & 0xFC0) | (words >> 4 & 0x3F000) | (words >> 6 & 0xFC0000));
-        bytes16 low = __builtin_shufflevector(bytes, bytes, 0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, -1, -1, -1, -1);
-        bytes16 high =
-            __builtin_shufflevector(bytes, bytes, 16, 17, 18, 20, 21, 22, 24, 25, 26, 28, 29, 30, -1, -1, -1, -1);
-        __builtin_memcpy(packed, &low, 12);
-        __builtin_memcpy(packed + 12, &high, 12);
+        STORE_TRIPLES(packed, (words & 0x3F) | (words >> 2 & 0xFC0) | (words >> 4 & 0x3F000) | (words >> 6 & 0xFC0000));
+    }
+}
+
+// Masked registers can be compared where they are, so the sources need no shifts.
+static void KERNEL(unite_dense)(void *target, const void *a, const void *b, const void *c, const void *d) {
+    const uint8_t *sources[] = {a, b, c, d};
+    for (size_t offset = 0; offset < apus_dense_byte_count; offset += 24) {
+        pairs16 low = {0}, high = {0};
+        for (int index = 0; index < 4; index++) {
+            words8 words = (words8)LOAD_PAIRS(sources[index] + offset);
+            low = __builtin_elementwise_max(low, (pairs16)(words & 0x03F0003F));
+            high = __builtin_elementwise_max(high, (pairs16)(words & 0xFC000FC0));
+        }
+        words8 words = (words8)(low | high);
+        STORE_TRIPLES((uint8_t *)target + offset, (words & 0xFFF) | (words >> 8 & 0xFFF000));
     }
 }
 
@@ -174,11 +195,27 @@ static size_t KERNEL(count_differing)(const void *first, const void *second, siz
 }
 
 static const apus_kernels KERNEL(kernels) = {
-    KERNELS_NAME,           KERNEL(count_ones),      KERNEL(first_other), KERNEL(combine),   KERNEL(merge_registers),
-    KERNEL(pack_registers), KERNEL(count_registers), KERNEL(dot_int8),    KERNEL(dot_float), KERNEL(count_differing),
+    KERNELS_NAME,
+    KERNEL(count_ones),
+    KERNEL(first_other),
+    KERNEL(combine),
+    KERNEL(merge_registers),
+    KERNEL(pack_registers),
+    KERNEL(unite_dense),
+    KERNEL(count_registers),
+    KERNEL(dot_int8),
+    KERNEL(dot_float),
+    KERNEL(count_differing),
+#ifdef HAS_AVX2
+    apus_xxh3_avx2,
+#else
+    XXH3_64bits,
+#endif
 };
 
 #undef CARRIES
 #undef COMBINE
 #undef LOAD
+#undef LOAD_PAIRS
 #undef SMALL_SUM
+#undef STORE_TRIPLES

@@ -47,6 +47,9 @@ public struct Kernels: @unchecked Sendable {
         unsafe table.pointee.first_other(bytes.base, bytes.count, skipped)
     }
 
+    /// Returns the XXH3 hash of 64 bits.
+    public func xxh3(of bytes: Bytes) -> UInt64 { unsafe table.pointee.xxh3(bytes.base, bytes.count) }
+
     /// Changes the first `source.count` bytes of `target`.
     public func combine(_ target: inout [UInt8], _ operation: Operation, _ source: Bytes) {
         precondition(source.count <= target.count, "the source is longer than the target")
@@ -70,11 +73,27 @@ public struct Kernels: @unchecked Sendable {
     /// Returns `header`, followed by the six-bit form of registers that are below 64.
     public func packed(_ registers: [UInt8], after header: Bytes) -> [UInt8] {
         precondition(registers.count == Self.registerCount)
+        return unsafe Self.dense(after: header) { unsafe table.pointee.pack_registers($0, registers) }
+    }
+
+    /// Returns `header`, followed by the greatest value of each register among `sources`, all in the six-bit form.
+    public func union(of sources: [Bytes], after header: Bytes) -> [UInt8] {
+        precondition(!sources.isEmpty && sources.allSatisfy { $0.count == apus_dense_byte_count })
+        func source(_ index: Int) -> UnsafeRawPointer { unsafe sources[min(index, sources.count - 1)].base }
+        return unsafe Self.dense(after: header) { target in
+            unsafe table.pointee.unite_dense(target, source(0), source(1), source(2), source(3))
+            for next in stride(from: 4, to: sources.count, by: 3) {
+                unsafe table.pointee.unite_dense(target, target, source(next), source(next + 1), source(next + 2))
+            }
+        }
+    }
+
+    private static func dense(after header: Bytes, _ fill: (UnsafeMutableRawPointer) -> Void) -> [UInt8] {
         let byteCount = header.count + Int(apus_dense_byte_count)
         return unsafe [UInt8](unsafeUninitializedCapacity: byteCount) { buffer, count in
             guard let base = buffer.baseAddress else { return }
             unsafe header.copy(to: base)
-            unsafe table.pointee.pack_registers(base + header.count, registers)
+            unsafe fill(base + header.count)
             count = byteCount
         }
     }

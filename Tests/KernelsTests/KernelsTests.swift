@@ -112,4 +112,28 @@ private struct Generator: RandomNumberGenerator {
             kernels.histogram(of: registers) == registers.reduce(into: (0..<64).map { _ in 0 }) { $0[Int($1)] += 1 }
         )
     }
+
+    @Test(arguments: Kernels.available.indices, [1, 3, 4, 5, 8])
+    mutating func `unite dense registers`(set: Int, count: Int) {
+        let kernels = Kernels.available[set]
+        let sources = (0..<count).map { _ in random.bytes(Kernels.registerCount, in: 0...63) }
+        let greatest = sources.reduce(sources[0]) { zip($0, $1).map(max) }
+        func dense(_ registers: [UInt8]) -> [UInt8] { [].withBytes { kernels.packed(registers, after: $0) } }
+
+        let union = random.lend([7] + sources.flatMap(dense)) { all in
+            let size = (all.count - 1) / count
+            let parts = stride(from: 1, to: all.count, by: size).map { all[$0..<$0 + size] }
+            return kernels.union(of: parts, after: all[0..<1])
+        }
+
+        #expect(union == [7] + dense(greatest))
+    }
+
+    /// The portable kernel is the function of libxxhash.
+    @Test(arguments: Kernels.available.indices) mutating func `hash alike`(set: Int) {
+        for bytes in counts.map({ random.bytes($0) }) {
+            let expected = bytes.withBytes { Kernels.available.last?.xxh3(of: $0) }
+            #expect(random.lend(bytes, Kernels.available[set].xxh3) == expected)
+        }
+    }
 }

@@ -30,6 +30,8 @@ typedef struct {
     void (*merge_registers)(void *registers, const void *dense);
     /// Writes registers below 64 in the dense form.
     void (*pack_registers)(void *dense, const void *registers);
+    /// Writes the greatest of four values for each register, all in the dense form. The target may be a source.
+    void (*unite_dense)(void *target, const void *a, const void *b, const void *c, const void *d);
     /// Sets `histogram[v]` to the number of registers with the value v, for each v below 64.
     void (*count_registers)(const void *registers, ptrdiff_t *histogram);
     /// Returns the sum of the products of at most 65,536 pairs of bytes, each from −127 to 127.
@@ -37,6 +39,7 @@ typedef struct {
     float (*dot_float)(const void *first, const void *second, size_t count);
     /// Returns the number of bits in which two sequences of 64-bit words differ.
     size_t (*count_differing)(const void *first, const void *second, size_t word_count);
+    uint64_t (*xxh3)(const void *bytes, size_t count);
 } apus_kernels;
 
 /// Returns the kernels that this processor can run, the fastest first, and NULL after the last.

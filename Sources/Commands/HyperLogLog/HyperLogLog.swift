@@ -49,6 +49,13 @@ struct HyperLogLog {
         bytes[4] = 0
     }
 
+    /// Creates the union of dense strings, with the header of the string `former`.
+    init(unionOf strings: [Bytes], after former: Bytes) {
+        let sources = strings.map { $0[Self.headerByteCount..<$0.count] }
+        bytes = Kernels.chosen.union(of: sources, after: former[0..<Self.headerByteCount])
+        bytes[4] = 0
+    }
+
     /// Whether `bytes` begin with a valid header and, if dense, have the right length.
     static func isValid(_ bytes: Bytes) -> Bool {
         guard bytes.count >= headerByteCount, bytes.word32(at: 0) == 0x4C4C_5948, bytes[4] <= 1 else { return false }

@@ -93,32 +93,48 @@ public enum HyperLogLogCommands {
         complexity: "O(N) where N is the number of keys",
         syntax: "<destkey:key> [<sourcekey:key>...]"
     ) { call throws(CommandError) in
-        var (merged, isDense) = (MergedRegisters(), false)
+        var strings: [Bytes] = []
+        strings.reserveCapacity(call.arguments.count)
+        // Only a sparse string needs registers of one byte each.
+        var sparse: MergedRegisters?
         for index in 1..<call.arguments.count {
             guard let entry = try call.hyperLogLog(call.key(index), isRead: true) else { continue }
-            if entry.string.withBytes({ HyperLogLog.isDense($0) }) { isDense = true }
-            try merged.add(entry)
+            if case .bytes(let string) = entry.string, HyperLogLog.isDense(string) {
+                strings.append(string)
+            } else {
+                if sparse == nil { sparse = MergedRegisters() }
+                try sparse?.add(entry)
+            }
         }
         let key = call.key(1)
+        let limit = call.keyspace(of: key).limits.sparseHyperLogLogByteCount
+        let merge = { try? union(of: strings, sparse, into: $0, sparseLimit: limit) }
         let former = call.lookUp(key)?.string
-        var log: HyperLogLog
-        if isDense {
-            let dense = { HyperLogLog(merged, after: $0) }
-            log = former?.withBytes(dense) ?? HyperLogLog().bytes.withBytes(dense)
-        } else {
-            log = former?.withBytes { HyperLogLog($0) } ?? HyperLogLog()
-            let limit = call.keyspace(of: key).limits.sparseHyperLogLogByteCount
-            do {
-                try merged.forEachRaised { (index, value) throws(HyperLogLog.Corrupted) in
-                    _ = try log.raise(index, to: value, sparseLimit: limit)
-                }
-            } catch {
-                throw .corruptedHyperLogLog
-            }
+        guard var log = former == nil ? HyperLogLog().bytes.withBytes(merge) : former?.withBytes(merge) else {
+            throw .corruptedHyperLogLog
         }
         log.markOutOfDate()
         call.store(log, under: key)
         call.reply.ok()
+    }
+
+    /// Returns the string `former` with the registers of all sources, one of which it is itself.
+    private static func union(
+        of dense: [Bytes],
+        _ sparse: MergedRegisters?,
+        into former: Bytes,
+        sparseLimit: Int
+    ) throws(HyperLogLog.Corrupted) -> HyperLogLog {
+        guard dense.isEmpty else {
+            guard var merged = sparse else { return HyperLogLog(unionOf: dense, after: former) }
+            for string in dense { try merged.add(string) }
+            return HyperLogLog(merged, after: former)
+        }
+        var log = HyperLogLog(former)
+        try sparse?.forEachRaised { (index, value) throws(HyperLogLog.Corrupted) in
+            _ = try log.raise(index, to: value, sparseLimit: sparseLimit)
+        }
+        return log
     }
 
     // MARK: Debugging and tests

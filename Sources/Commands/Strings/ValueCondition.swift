@@ -1,8 +1,8 @@
 // The conditions of SET and DELEX about the present string of a key, and the digest that two of them compare.
 
+internal import ApusKernels
 internal import ApusKeyspace
 internal import ApusProtocol
-internal import CApusSystem
 
 /// A comparison of a string with an argument: IFEQ, IFNE, IFDEQ or IFDNE.
 enum ValueCondition {
@@ -35,7 +35,7 @@ enum ValueCondition {
 extension StringValue {
     /// The XXH3 hash of 64 bits, as 16 hexadecimal digits in lower case.
     var digest: String {
-        let digits = String(withBytes { unsafe XXH3_64bits($0.base, $0.count) }, radix: 16)
+        let digits = String(withBytes { Kernels.chosen.xxh3(of: $0) }, radix: 16)
         return String(repeating: "0", count: 16 - digits.utf8.count) + digits
     }
 }
