@@ -39,6 +39,8 @@ public struct MutableBytes {
 
     func clear(_ range: Range<Int>) {
         precondition(range.lowerBound >= 0 && range.upperBound <= count, "the bytes to write are outside of the string")
+        // One system call costs less than hundreds of page faults.
+        if range.count >= 2 << 20 { unsafe Pages.populate(base + range.lowerBound, count: range.count) }
         unsafe (base + range.lowerBound).initializeMemory(as: UInt8.self, repeating: 0, count: range.count)
     }
 }

@@ -109,6 +109,11 @@ extension Keyspace {
         lazyFreeList.freeLater(value)
     }
 
+    /// Frees some removed values before one of this size is created. A pipeline that replaces large values would
+    /// otherwise need new pages for each, because maintenance only runs between the turns.
+    public func makeRoom(forValueOf byteCount: Int) { _ = collectGarbage(budget: min(1000, byteCount / 512)) }
+    public func makeRoom(forCopyOf entry: Entry) { if hasGarbage { makeRoom(forValueOf: entry.usedBytes) } }
+
     public var hasGarbage: Bool { !lazyFreeList.isEmpty }
 
     /// The number of removed keys and values that wait for `collectGarbage`.

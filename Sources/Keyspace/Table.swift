@@ -231,9 +231,14 @@ extension Table {
     /// Gives an empty table the buckets for `expectedCount` entries.
     mutating func reserve(_ expectedCount: Int, in environment: TableEnvironment) {
         precondition(buckets.isEmpty, "the table has buckets already")
-        var bucketCount = 1
-        while bucketCount * Bucket.width < expectedCount { bucketCount *= 2 }
-        resize(to: bucketCount, in: environment)
+        resize(to: bucketCount(for: expectedCount, atMost: .max), in: environment)
+    }
+
+    /// Doubles the number of buckets until they have room for `entryCount` entries, or are `most`.
+    private func bucketCount(for entryCount: Int, atMost most: Int) -> Int {
+        var bucketCount = max(1, buckets.count)
+        while bucketCount < most, bucketCount * Bucket.width < entryCount { bucketCount *= 2 }
+        return bucketCount
     }
 
     private mutating func resize(to bucketCount: Int, in environment: TableEnvironment) {
@@ -250,9 +255,7 @@ extension Table {
     /// `smallestGrown` buckets. After eightfold growth the table is 10% full, which is the limit of `shrinkIfSparse`.
     mutating func grow(towards expectedCount: Int, in environment: TableEnvironment) {
         guard !isResizing, count >= buckets.capacity / 5 * 4 else { return }
-        let most = max(Table.smallestGrown, 8 * buckets.count)
-        var bucketCount = max(1, buckets.count)
-        while bucketCount < most, bucketCount * Bucket.width < expectedCount { bucketCount *= 2 }
+        let bucketCount = bucketCount(for: expectedCount, atMost: max(Table.smallestGrown, 8 * buckets.count))
         if bucketCount > buckets.count { resize(to: bucketCount, in: environment) }
     }
 
@@ -360,6 +363,7 @@ extension Table {
 
     /// Passes the entries of the next old bucket to `dispose`, and returns their number.
     private mutating func freeOldBucket(memory: Memory, _ dispose: (Entry) -> Void) -> Int {
+        if movedCount + 2 < old.count { old[movedCount + 2].prefetchEntries(old[movedCount + 2].occupied) }
         let head = old[movedCount]
         var freed = 0
         var bucket = head

@@ -235,4 +235,37 @@ private final class OwnedListpack {
             #expect(list.pack.isIntact && list.bytes == bytes.array)
         }
     }
+
+    @Test(arguments: 0..<20)
+    func `is loaded in one pass exactly if it is valid`(seed: UInt64) {
+        var random = SplitMix(state: seed)
+        let texts =
+            ["0", "127", "128", "-70000"] + [0, 1, 30, 31, 32, 63, 64, 200].map { String(repeating: "y", count: $0) }
+        let original = OwnedListpack((0..<seed).compactMap { _ in texts.randomElement(using: &random) })
+        for damageCount in (0..<300).map({ $0 % 3 }) {
+            var bytes = original.bytes
+            for _ in 0..<damageCount {
+                bytes[.random(in: bytes.indices, using: &random)] = .random(in: 0...255, using: &random)
+            }
+
+            let loaded = bytes.withBytes { Listpack(loadingList: $0, memory: original.memory) }
+
+            #expect((loaded != nil) == bytes.withBytes(Listpack.isValid))
+            guard let loaded else { continue }
+            #expect(loaded.isIntact && loaded.withFullBytes { $0.array } == bytes)
+            loaded.free(to: original.memory)
+        }
+    }
+
+    @Test(arguments: [0, 1, 2, 7, 8, 300], [1, 2])
+    func `finds duplicates among the elements of a stride`(count: Int, stride: Int) {
+        let names = (0..<count).map { $0.isMultiple(of: 2) ? "\($0)" : "name \($0)" }
+        func hasDuplicates(_ names: [String]) -> Bool {
+            let owned = OwnedListpack(names.flatMap { [$0, "0"].prefix(stride) }, .bare)
+            defer { extendLifetime(owned) }
+            return owned.pack.hasDuplicates(stride: stride, hasher: KeyHasher(seed: 1))
+        }
+        #expect(!hasDuplicates(names))
+        for repeated in names.prefix(8) { #expect(hasDuplicates(names + [repeated])) }
+    }
 }

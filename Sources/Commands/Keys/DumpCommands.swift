@@ -108,6 +108,7 @@ extension KeyCommands {
         in keyspace: Keyspace,
         _ host: any CallHost
     ) throws(CommandError) -> DetachedEntry {
+        keyspace.makeRoom(forValueOf: payload.count)
         do throws(DumpError) {
             return try DumpPayload.decode(payload, key: key.bytes, expiry: expiry, in: keyspace, host.payloadRules)
         } catch {

@@ -177,7 +177,7 @@ struct SortedSetCombination {
 
     /// Adds the result to `result`, which must be empty.
     func fill(_ result: SortedSetValue) {
-        result.expand()
+        result.expand(for: operation == .union ? sources[sources.count - 1].count : 0)
         switch operation {
         case .union: fillWithUnion(result)
         case .intersection:
@@ -204,7 +204,7 @@ struct SortedSetCombination {
 
     private func fillWithDifference(_ result: SortedSetValue) {
         sources[0].forEach { member, score in
-            for other in sources.dropFirst() where other.score(of: member) != nil { return }
+            for other in 1..<sources.count where sources[other].score(of: member) != nil { return }
             result.insert(member, score: score)
         }
     }
@@ -213,8 +213,8 @@ struct SortedSetCombination {
     private func visitCommon(_ body: (Bytes, Double) -> Bool) {
         sources[0].visit { member, score in
             var score = score
-            for other in sources.dropFirst() {
-                guard let another = other.score(of: member) else { return true }
+            for other in 1..<sources.count {
+                guard let another = sources[other].score(of: member) else { return true }
                 score = aggregate(score, another)
             }
             return body(member, score)

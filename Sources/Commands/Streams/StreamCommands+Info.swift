@@ -151,7 +151,11 @@ extension StreamCommands {
         reply.bulk("first-entry")
         if !reply.entry(value.state.firstID, of: value) { reply.null() }
         reply.bulk("last-entry")
-        if !reply.entry(value.lastValidID, of: value) { reply.null() }
+        guard value.count > 0 else { return reply.null() }
+        value.forEach(backwards: true) {
+            reply.entry($0, more: 0)
+            return false
+        }
     }
 
     private static func replyFull(_ call: Call, _ value: StreamValue, atMost most: Int) {

@@ -56,10 +56,12 @@ enum Pages {
         unsafe madvise(pages, byteCount, MADV_DONTNEED)
     }
 
-    /// Makes a page resident and writable. Kernels before Linux 5.14 refuse this, which only costs a page fault later.
+    /// Makes the pages of `count` bytes resident and writable. Kernels before Linux 5.14 refuse this, which only costs
+    /// page faults later.
     @unsafe
-    static func populate(_ page: UnsafeMutableRawPointer) {
-        unsafe madvise(page, byteCount, MADV_POPULATE_WRITE)
+    static func populate(_ start: UnsafeMutableRawPointer, count: Int = byteCount) {
+        let before = Int(bitPattern: start) & (byteCount - 1)
+        unsafe madvise(start - before, before + count, MADV_POPULATE_WRITE)
     }
 
     /// Asks for huge pages. The kernel uses small pages if it has no huge ones.

@@ -193,6 +193,13 @@ extension Keyspace {
         entry.usedBytes > (entry.isString ? 16 << 20 : 256 << 10)
     }
 
+    /// Whether COPY is quick whatever `takesLongToCopy` says, because it shares memory or copies a few whole blocks.
+    public func isQuickToClone(_ entry: Entry) -> Bool {
+        guard entry.type == .stream else { return entry.type == .boxed }
+        let stream = StreamValue(entry: entry, keyspace: self)
+        return stream.groupCount == 0 && stream.log.producers == nil && entry.usedBytes <= 1 << 20
+    }
+
     /// Whether the running snapshot cannot copy the value of `entry` at once.
     func isLargeForSnapshot(_ entry: Entry) -> Bool {
         snapshotWalk.map { isLarge(entry, $0.greatestWhole) } ?? false

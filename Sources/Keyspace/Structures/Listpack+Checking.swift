@@ -6,10 +6,19 @@ extension Listpack {
     /// Whether `bytes` are a valid listpack in the full form: all elements are in bounds, the lengths after them match,
     /// and the number of elements is right.
     public static func isValid(_ bytes: Bytes) -> Bool {
-        guard bytes.count > headerByteCount, bytes.count <= greatestByteCount,
-            Int(bytes.word32(at: 0)) == bytes.count, bytes[bytes.count - 1] == end
-        else { return false }
-        return hasElements(bytes, headerByteCount..<bytes.count - 1, .full)
+        hasFrame(bytes) && hasElements(bytes, headerByteCount..<bytes.count - 1, .full)
+    }
+
+    /// Whether `bytes` have the size that their header names, and end with the end mark.
+    static func hasFrame(_ bytes: Bytes) -> Bool {
+        bytes.count > headerByteCount && bytes.count <= greatestByteCount && Int(bytes.word32(at: 0)) == bytes.count
+            && bytes[bytes.count - 1] == end
+    }
+
+    /// Whether the header of `bytes` fits this number of elements.
+    static func hasCount(_ count: Int, _ bytes: Bytes) -> Bool {
+        let stored = Int(bytes.word16(at: 4))
+        return stored == manyElements || stored == count
     }
 
     /// Visits the elements of `bytes`, which must be valid.
@@ -32,27 +41,47 @@ extension Listpack {
             && (form == .bare || marked.hasRightMarks)
     }
 
+    /// Whether two elements are equal, among the first one and each `stride`-th after it. Takes O(*n*).
+    func hasDuplicates(stride: Int, hasher: KeyHasher) -> Bool {
+        let (endOffset, capacity) = (endOffset, 2 << (Int.bitWidth - (count / stride).leadingZeroBitCount))
+        // A hash table with open addressing. It has the offsets of elements, and 0 in free places.
+        return unsafe withUnsafeTemporaryAllocation(of: UInt32.self, capacity: capacity) { offsets in
+            unsafe offsets.initialize(repeating: 0)
+            var here = firstOffset
+            while here < endOffset {
+                let isRepeated = self[here].withBytes { text in
+                    var place = Int(truncatingIfNeeded: hasher.hash(of: text)) & (capacity - 1)
+                    while case let other = unsafe Int(offsets[place]), other != 0 {
+                        if self[other].withBytes({ $0.isEqual(to: text) }) { return true }
+                        place = (place + 1) & (capacity - 1)
+                    }
+                    unsafe offsets[place] = UInt32(here)
+                    return false
+                }
+                if isRepeated { return true }
+                here = offset(stride, elementsAfter: here, upTo: endOffset)
+            }
+            return false
+        }
+    }
+
     private static func hasElements(_ bytes: Bytes, _ range: Range<Int>, _ form: Form) -> Bool {
         var (offset, count, end) = (range.lowerBound, 0, range.upperBound)
         while offset < end {
-            // Most elements are small numbers or short strings, whose length has one byte.
-            if form == .full, case let head = bytes[offset], head < 0xC0 {
-                let byteCount = head < 0x80 ? 1 : head &- 0x7F
-                offset &+= Int(byteCount) &+ 1
-                guard offset <= end, bytes[offset &- 1] == byteCount else { return false }
-                count &+= 1
-                continue
-            }
-            guard let contentByteCount = contentByteCount(at: offset, of: bytes) else { return false }
-            let contentEnd = offset + contentByteCount
-            offset = form == .full ? contentEnd + backLengthByteCount(contentByteCount) : contentEnd
-            guard offset <= end, form != .full || hasBackLength(contentByteCount, at: contentEnd, of: bytes) else {
-                return false
-            }
+            guard let byteCount = checkedByteCount(at: offset, of: bytes, form, end: end) else { return false }
+            offset += form == .full ? byteCount + backLengthByteCount(byteCount) : byteCount
             count += 1
         }
-        let stored = Int(bytes[4]) | Int(bytes[5]) << 8
-        return offset == end && (stored == manyElements || stored == count)
+        return hasCount(count, bytes)
+    }
+
+    /// The size of the head and the content at `offset`. Nil unless the element is valid, and ends by `end`.
+    static func checkedByteCount(at offset: Int, of bytes: Bytes, _ form: Form, end: Int) -> Int? {
+        guard let byteCount = contentByteCount(at: offset, of: bytes) else { return nil }
+        let contentEnd = offset + byteCount
+        guard form == .full else { return contentEnd <= end ? byteCount : nil }
+        guard contentEnd + backLengthByteCount(byteCount) <= end else { return nil }
+        return hasBackLength(byteCount, at: contentEnd, of: bytes) ? byteCount : nil
     }
 
     /// The size of the head and the content at `offset`. Nil if the head is invalid or incomplete.

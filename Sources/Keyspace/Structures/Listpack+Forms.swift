@@ -44,40 +44,13 @@ extension Listpack {
         return contentByteCount + Self.backLengthByteCount(contentByteCount)
     }
 
-    /// Creates a bare copy of `bytes`, a valid listpack from a file or a client.
-    ///
-    /// Another program may have stored an integer as text. The copy contains it as a number, as `find` expects.
-    init(loading bytes: Bytes, memory: Memory) {
-        let source = Listpack(reading: bytes)
-        guard source.hasIntegerAsText else {
-            self = source.copy(in: .bare, to: memory)
-            return
-        }
-        self.init(.bare, memory: memory)
-        var offset = source.first
-        while let here = offset {
-            source[here].withBytes { append(ListpackElement($0), memory: memory) }
-            offset = source.next(after: here)
-        }
-    }
-
-    private var hasIntegerAsText: Bool {
-        var offset = first
-        while let here = offset {
-            if case .bytes(let text) = self[here], parseInteger(text) != nil { return true }
-            offset = next(after: here)
-        }
-        return false
-    }
-
     /// Returns a copy in the given form, in its own block.
     ///
     /// - Parameter form: bare or full. Marks can only be added to a bare listpack.
     func copy(in form: Form, to memory: Memory) -> Listpack {
         let byteCount = byteCount(in: form)
         let block = unsafe memory.allocate(byteCount)
-        unsafe write(to: block, in: form, byteCount: byteCount)
-        return unsafe Listpack(base: block)
+        return unsafe write(to: block, in: form, capacity: byteCount)
     }
 
     /// Returns the listpack in the given form. If it had another form, the old block is freed.
@@ -93,37 +66,44 @@ extension Listpack {
     /// Lends the bytes of the given form.
     func withBytes<Result>(in form: Form, _ body: (Bytes) -> Result) -> Result {
         if form == self.form { return body(block) }
-        let byteCount = byteCount(in: form)
-        let bytes = unsafe [UInt8](unsafeUninitializedCapacity: byteCount) { buffer, count in
-            guard let base = buffer.baseAddress else { preconditionFailure("the buffer for a listpack has no memory") }
-            unsafe write(to: UnsafeMutableRawPointer(base), in: form, byteCount: byteCount)
-            count = byteCount
+        let capacity = fullByteCountBounds.upperBound
+        return unsafe withUnsafeTemporaryAllocation(byteCount: capacity, alignment: 1) { buffer in
+            unsafe body(write(to: buffer.baseAddress.unsafelyUnwrapped, in: form, capacity: capacity).block)
         }
-        return bytes.withBytes(body)
     }
 
-    /// - Parameter byteCount: the size in the given form.
+    /// - Parameter capacity: at least the size in the given form.
     @unsafe
-    private func write(to destination: UnsafeMutableRawPointer, in form: Form, byteCount: Int) {
-        // `count`, not `storedCount`: another program may have stored 65535 although it has fewer elements.
-        _ = unsafe Listpack(form, in: destination, byteCount: byteCount, count: count)
+    private func write(to target: UnsafeMutableRawPointer, in form: Form, capacity: Int) -> Listpack {
         var (offset, written) = (firstOffset, Self.headerByteCount)
         let (endOffset, block) = (endOffset, block)
+        // The size of the length after a short element.
+        let (skipped, added) = (self.form == .full ? 1 : 0, form == .full ? 1 : 0)
         while offset < endOffset {
-            let contentEnd = contentEnd(of: offset)
-            let content = block[offset..<contentEnd]
-            if content.count <= 16, offset &+ 16 <= endOffset, written &+ 16 < byteCount {
-                // A copy of a fixed size needs no branches. The next elements overwrite its surplus.
-                unsafe (destination + written).copyMemory(from: content.base, byteCount: 16)
+            // Short elements are copied with a fixed size and with their length. Later ones overwrite the surplus.
+            let head = block[offset]
+            if head < 0x80, written &+ 33 <= capacity {
+                unsafe target.storeBytes(
+                    of: (UInt16(head) | 1 << 8).littleEndian,
+                    toByteOffset: written,
+                    as: UInt16.self
+                )
+                (offset, written) = (offset &+ 1 &+ skipped, written &+ 1 &+ added)
+            } else if head < 0xA0, written &+ 33 <= capacity, offset &+ 32 <= endOffset {
+                let byteCount = Int(head) &- 0x7F
+                unsafe (target + written).copyMemory(from: base + offset, byteCount: 32)
+                unsafe target.storeBytes(of: head &- 0x7F, toByteOffset: written &+ byteCount, as: UInt8.self)
+                (offset, written) = (offset &+ byteCount &+ skipped, written &+ byteCount &+ added)
             } else {
-                unsafe content.copy(to: destination + written)
+                let content = block[offset..<contentEnd(of: offset)]
+                unsafe content.copy(to: target + written)
+                if form == .full { unsafe Self.writeBackLength(content.count, to: target + written + content.count) }
+                let width = Self.backLengthByteCount(content.count)
+                offset &+= content.count &+ skipped &* width
+                written &+= content.count &+ added &* width
             }
-            written &+= content.count
-            if form == .full {
-                unsafe Self.writeBackLength(content.count, to: destination + written)
-                written &+= Self.backLengthByteCount(content.count)
-            }
-            offset = end(of: offset, contentEnd: contentEnd)
         }
+        // `count`, not `storedCount`: another program may have stored 65535 although it has fewer elements.
+        return unsafe Listpack(form, in: target, byteCount: written + Self.endByteCount(form), count: count)
     }
 }

@@ -87,6 +87,15 @@ extension Listpack {
         markIfLarge(memory)
     }
 
+    /// Creates the listpack of a list from untrusted `bytes`; nil if they are no valid listpack.
+    init?(loadingList bytes: Bytes, memory: Memory) {
+        self.init(loading: bytes, memory: memory) { loader in
+            while loader.next() != nil {}
+            return true
+        }
+        markIfLarge(memory)
+    }
+
     private mutating func markIfLarge(with byteCount: Int = 0, _ memory: Memory) {
         guard form == .bare, self.byteCount + byteCount > Self.greatestUnmarkedByteCount else { return }
         if let marked = MarkedListpack(marking: self, memory: memory) { self = marked.pack }

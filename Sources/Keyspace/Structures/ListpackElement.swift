@@ -76,6 +76,18 @@ struct ListpackElement {
 }
 
 extension Listpack {
+    /// Creates a bare listpack; nil if it would be too large.
+    init?(of elements: [ListpackElement], memory: Memory) {
+        let byteCount = elements.reduce(Self.headerByteCount) { $0 + $1.byteCount(in: .bare) }
+        guard byteCount < Self.greatestByteCount / 2 else { return nil }  // The full form is at most twice as large.
+        unsafe self.init(.bare, in: memory.allocate(byteCount), byteCount: byteCount, count: elements.count)
+        var offset = Self.headerByteCount
+        for element in elements {
+            unsafe element.write(to: base + offset, in: .bare)
+            offset += element.byteCount(in: .bare)
+        }
+    }
+
     /// The size of the length after an element whose head and content have `byteCount` bytes. The limits are those of
     /// Redis: 16383, for example, takes three bytes although it would fit into two.
     @inline(__always)

@@ -125,6 +125,9 @@ struct SortedMembers {
     /// Prefetches the member with `hash`, which is found by the tag in its bucket.
     func prefetchMember(_ hash: UInt64) { parts.index.prefetchEntry(hash) }
 
+    /// Gives a new set the buckets for `count` members.
+    func reserve(_ count: Int, in environment: TableEnvironment) { parts.index.reserve(count, in: environment) }
+
     /// Inserts `member`, which must not exist yet.
     func insert(_ member: Bytes, score: Double, in environment: TableEnvironment) {
         let element = ScoredMember(member, score: score, memory: environment.memory)
@@ -275,7 +278,7 @@ struct SortedMembers {
 
     func copy(in environment: TableEnvironment) -> SortedMembers {
         let copy = SortedMembers(memory: environment.memory)
-        copy.parts.index.reserve(count, in: environment)
+        copy.reserve(count, in: environment)
         tree.forEach(in: 0..<count) { copy.append($0.member, score: $0.score, in: environment) }
         return copy
     }

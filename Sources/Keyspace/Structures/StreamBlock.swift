@@ -22,7 +22,7 @@ struct StreamBlock: BitwiseCopyable {
     /// block, or there is no copy.
     var copyNumber: UInt32 = 0
 
-    private init(id: StreamID, pack: Listpack, lastOffset: UInt32) {
+    init(id: StreamID, pack: Listpack, lastOffset: UInt32) {
         self.id = id
         unsafe base = pack.base
         self.lastOffset = lastOffset
@@ -126,8 +126,10 @@ struct StreamBlockReader {
     ///
     /// - Returns: false if `body` returned false.
     func visitBackwards(_ body: (StreamEntry) -> Bool) -> Bool {
-        guard pack.form == .full else {
-            for offset in entryOffsets.reversed() {
+        if let lastOffset {
+            // Many callers need only the last entry. The others of a bare block must be found from its front.
+            guard body(StreamEntry(in: self, at: lastOffset)) else { return false }
+            for offset in entryOffsets.dropLast().reversed() {
                 guard body(StreamEntry(in: self, at: Int(offset))) else { return false }
             }
             return true

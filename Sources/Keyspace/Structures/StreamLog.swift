@@ -72,7 +72,7 @@ struct StreamLog {
     }
 
     /// Converts the last block to the given form. Appending entries needs the full form. The last block is bare if it
-    /// became the last one because a later block was removed.
+    /// was loaded, or became the last one because a later block was removed.
     func giveLastBlock(_ form: Listpack.Form, memory: Memory) {
         guard !blocks.isEmpty, blocks[blocks.count - 1].pack.form != form else { return }
         change(blockAt: blocks.count - 1, memory: memory) { $0.converted(to: form, memory: memory) }
@@ -210,7 +210,7 @@ struct StreamLog {
         var (count, bytes) = (0, 0)
         var (firstID, lastID) = (StreamID?.none, StreamID?.none)
         blocks.forEach(in: 0..<blocks.count) { block in
-            precondition(block.pack.isIntact && StreamBlock.isValid(block.pack, id: block.id), "a block is invalid")
+            precondition(block.isIntact, "a block is invalid")
             precondition(block.pack.form == .bare || block.id == lastBlockID, "a block before the last one is not bare")
             precondition(lastID.map { $0 < block.id } ?? true, "blocks overlap")
             let reader = StreamBlockReader(block)

@@ -15,8 +15,7 @@ extension HashValue {
     /// Replaces this hash, which must be empty, by the one in `bytes`, an untrusted listpack. Returns false if the
     /// listpack is not a valid hash.
     public func load(listpack bytes: Bytes) -> Bool {
-        guard Listpack.isValid(bytes), count == 0 else { return false }
-        let loaded = Listpack(loading: bytes, memory: keyspace.memory)
+        guard count == 0, let loaded = Listpack(loading: bytes, memory: keyspace.memory) else { return false }
         guard let shape = loaded.fieldShape(hasher: keyspace.environment.hasher) else {
             loaded.free(to: keyspace.memory)
             return false
@@ -37,34 +36,11 @@ struct FieldShape {
 
 extension Listpack {
     /// Measures a listpack of fields and values. Returns nil if a value is missing or a field occurs twice.
-    ///
-    /// - Complexity: O(*n* log *n*). Duplicates are found by sorting the fields' hash codes, because a listpack has no
-    ///   hash table.
     func fieldShape(hasher: KeyHasher) -> FieldShape? {
-        var (shape, fields): (FieldShape, [(hash: UInt64, offset: Int)]) = (FieldShape(), [])
-        var offset = first
-        while let here = offset {
-            let valueOffset = end(of: here)
-            guard valueOffset < endOffset else { return nil }
-            fields.append((self[here].withBytes { hasher.hash(of: $0) }, here))
-            shape.longest = max(shape.longest, self[here].byteCount, self[valueOffset].byteCount)
-            shape.count += 1
-            offset = next(after: valueOffset)
-        }
-        fields.sort { $0.hash < $1.hash }
-        return hasDuplicates(fields) ? nil : shape
-    }
-
-    /// Whether two of the elements are equal. `elements` must be sorted by hash.
-    private func hasDuplicates(_ elements: [(hash: UInt64, offset: Int)]) -> Bool {
-        for (index, element) in elements.enumerated() {
-            for other in elements[(index + 1)...].prefix(while: { $0.hash == element.hash }) {
-                let isTwin = self[element.offset].withBytes { one in
-                    self[other.offset].withBytes { one.isEqual(to: $0) }
-                }
-                if isTwin { return true }
-            }
-        }
-        return false
+        let count = count
+        guard count.isMultiple(of: 2), !hasDuplicates(stride: 2, hasher: hasher) else { return nil }
+        var (shape, cursor) = (FieldShape(count: count / 2), ListpackCursor(self))
+        for _ in 0..<count { shape.longest = max(shape.longest, cursor.value().byteCount) }
+        return shape
     }
 }

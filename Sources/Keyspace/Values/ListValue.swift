@@ -166,16 +166,23 @@ public struct ListValue: AggregateValue {
         return removed
     }
 
-    /// Appends the elements of a listpack in RDB format, which must be valid.
-    public func append(listpack bytes: Bytes) {
+    /// Appends the elements of an untrusted listpack in RDB format. Returns whether it is valid.
+    public func append(listpack bytes: Bytes) -> Bool {
         // A snapshot would pin a huge listpack, but listpacks are changed in place.
         guard bytes.count < PinnedBytes.leastByteCount / 2 else {
-            return ListNodeContent.listpack(Listpack(reading: bytes)).forEach { $0.withBytes { push($0, at: .tail) } }
+            guard Listpack.isValid(bytes) else { return false }
+            Listpack.forEachElement(of: bytes) { $0.withBytes { push($0, at: .tail) } }
+            return true
         }
-        let pack = Listpack(ofList: Listpack(reading: bytes), memory: memory)
+        guard let pack = Listpack(loadingList: bytes, memory: memory) else { return false }
+        append(adopting: pack, fullByteCount: bytes.count)
+        return true
+    }
+
+    private func append(adopting pack: Listpack, fullByteCount: Int) {
         guard !pack.isEmpty else { return pack.free(to: memory) }
         if isShort {
-            if self.pack.isEmpty, bytes.count <= limit.byteCount, pack.count <= limit.count {
+            if self.pack.isEmpty, fullByteCount <= limit.byteCount, pack.count <= limit.count {
                 self.pack.free(to: memory)
                 return store(pack)
             }

@@ -292,17 +292,26 @@ extension SetValue {
 
     /// Replaces this set, which must be empty, by a small set in RDB format.
     ///
-    /// - Parameter bytes: a valid listpack.
-    /// - Returns: whether there are no duplicates.
+    /// - Returns: whether the listpack is valid and has no duplicates.
     public func takeListpack(from bytes: Bytes) -> Bool {
-        let pack = Listpack(loading: bytes, memory: keyspace.memory)
+        guard let pack = Listpack(loading: bytes, memory: keyspace.memory) else { return false }
+        return take(pack)
+    }
+
+    /// Fills an empty set that `prepare` has made a listpack, without a search and an allocation for each member.
+    ///
+    /// - Returns: whether there are no duplicates.
+    public func take(_ members: [Bytes]) -> Bool {
+        guard members.allSatisfy({ $0.count <= keyspace.limits.setListpackByteCount }),
+            let pack = Listpack(of: members.map(ListpackElement.init), memory: keyspace.memory)
+        else { return members.allSatisfy { insert($0) } }
+        return take(pack)
+    }
+
+    private func take(_ pack: Listpack) -> Bool {
         exchange(for: .listpack(pack))
-        let (table, isSet) = table()
-        guard isSet, pack.count > keyspace.limits.setListpackCount else {
-            table.free(to: keyspace.memory)
-            return isSet
-        }
-        exchange(for: .table(table))
+        guard !pack.hasDuplicates(stride: 1, hasher: keyspace.environment.hasher) else { return false }
+        if pack.count > keyspace.limits.setListpackCount { makeTable() }
         return true
     }
 
@@ -356,22 +365,12 @@ extension SetValue {
     /// Converts the set to a hash table.
     public func makeTable() {
         if case .table = form { return }
-        exchange(for: .table(table().table))
-    }
-
-    /// A table of the members, and whether there are no duplicates. A duplicate leaves the table incomplete.
-    private func table() -> (table: ElementTable, isSet: Bool) {
         let table = ElementTable(holdingValues: false, memory: keyspace.memory)
-        var isSet = true
         forEach { member in
-            member.withBytes { member in
-                let hash = hash(member)
-                isSet = table.find(member, hash: hash) == nil
-                if isSet { table.insert(Element(field: member), hash: hash, in: keyspace.environment) }
-            }
-            return isSet
+            member.withBytes { table.insert(Element(field: $0), hash: hash($0), in: keyspace.environment) }
+            return true
         }
-        return (table, isSet)
+        exchange(for: .table(table))
     }
 
     private func exchange(for form: Form) {

@@ -17,14 +17,14 @@ extension SortedSetValue {
     /// Replaces this set, which must be empty, by the one in `bytes`, an untrusted listpack. Returns false if the
     /// listpack is not a valid sorted set.
     public func load(listpack bytes: Bytes) -> Bool {
-        guard Listpack.isValid(bytes), count == 0 else { return false }
-        let loaded = Listpack(loading: bytes, memory: keyspace.memory)
-        guard let shape = loaded.sortedSetShape(hasher: keyspace.environment.hasher) else {
+        guard count == 0, let loaded = Listpack(loading: bytes, memory: keyspace.memory) else { return false }
+        guard let shape = loaded.sortedSetShape, !loaded.hasDuplicates(stride: 2, hasher: keyspace.environment.hasher)
+        else {
             loaded.free(to: keyspace.memory)
             return false
         }
         let limits = keyspace.limits
-        if shape.isOrdered, shape.hasDifferentMembers, shape.count <= limits.sortedSetListpackCount,
+        if shape.isOrdered, shape.count <= limits.sortedSetListpackCount,
             shape.longestMember <= limits.sortedSetListpackByteCount
         {
             pack.free(to: keyspace.memory)
@@ -47,47 +47,40 @@ private struct SortedSetShape {
     var count = 0
     var longestMember = 0
     var isOrdered = true
-    /// Whether the hashes of all members differ. If false, there may be duplicates.
-    var hasDifferentMembers = true
 }
 
 extension Listpack {
     /// Whether the members are ordered by score, and members with equal scores by their bytes.
-    var isOrderedByScore: Bool {
-        sortedSetShape(hasher: KeyHasher(seed: 0))?.isOrdered ?? false
-    }
+    var isOrderedByScore: Bool { sortedSetShape?.isOrdered ?? false }
 
-    /// Measures a listpack of members and scores. Returns nil if a score is missing or invalid.
-    fileprivate func sortedSetShape(hasher: KeyHasher) -> SortedSetShape? {
-        var shape = SortedSetShape()
-        var hashes: [UInt64] = []
-        hashes.reserveCapacity(storedCount / 2)
-        var previous: Int?
-        var offset = first
-        while let here = offset {
-            let scoreOffset = end(of: here)
-            guard scoreOffset < endOffset, isScore(at: scoreOffset) else { return nil }
-            self[here].withBytes { member in
-                shape.longestMember = max(shape.longestMember, member.count)
-                hashes.append(hasher.hash(of: member))
-                if let previous, !isBefore(previous, score(after: here), member) { shape.isOrdered = false }
+    /// Measures a listpack of members and scores. Nil if a score is missing or invalid.
+    fileprivate var sortedSetShape: SortedSetShape? {
+        guard count.isMultiple(of: 2) else { return nil }
+        var (shape, cursor) = (SortedSetShape(count: count / 2), ListpackCursor(self))
+        var previous: (member: StringValue, score: Double)?
+        for _ in 0..<shape.count {
+            let member = cursor.value()
+            guard let score = cursor.value().score else { return nil }
+            shape.longestMember = max(shape.longestMember, member.byteCount)
+            if let previous, previous.score > score || previous.score == score && !previous.member.precedes(member) {
+                shape.isOrdered = false
             }
-            shape.count += 1
-            previous = here
-            offset = next(after: scoreOffset)
+            previous = (member, score)
         }
-        hashes.sort()
-        shape.hasDifferentMembers = zip(hashes, hashes.dropFirst()).allSatisfy { $0 != $1 }
         return shape
     }
+}
 
-    private func isScore(at offset: Int) -> Bool {
-        guard case .bytes(let text) = self[offset] else { return true }
-        return parseDouble(text) != nil
-    }
+extension StringValue {
+    fileprivate func precedes(_ other: StringValue) -> Bool { withBytes { one in other.withBytes(one.precedes) } }
 
-    private func isBefore(_ offset: Int, _ score: Double, _ member: Bytes) -> Bool {
-        let previous = self.score(after: offset)
-        return previous == score ? self[offset].withBytes { $0.precedes(member) } : previous < score
+    /// The score that an element of a listpack stands for.
+    var score: Double? {
+        @inline(__always) get {
+            switch self {
+            case .integer(let number): Double(number)
+            case .bytes(let text): parseDouble(text)
+            }
+        }
     }
 }

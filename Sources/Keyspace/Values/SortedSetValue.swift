@@ -63,7 +63,7 @@ public struct SortedSetValue: AggregateValue {
     public func insert(_ member: Bytes, score: Double) {
         if isSmall, !hasRoom(for: member) { convert() }
         if isSmall {
-            insertSmall(.init(member), compared: member, score)
+            insertSmall(member, score, at: pack.offset(for: member, score))
         } else {
             members.insert(member, score: score, in: keyspace.environment)
         }
@@ -78,7 +78,7 @@ public struct SortedSetValue: AggregateValue {
             remove(found)
             member.withBytes {
                 guard pack.hasRoom(for: $0.count + Self.overhead) else { return insert($0, score: score) }
-                insertSmall(.init($0), compared: $0, score)
+                insertSmall($0, score, at: pack.offset(for: $0, score))
             }
         }
     }
@@ -226,8 +226,10 @@ public struct SortedSetValue: AggregateValue {
     }
 
     /// Converts the set to its large form, which can store a score of negative zero. `compact` converts the set back.
-    public func expand() {
-        if isSmall { convert() }
+    ///
+    /// - Parameter leastCount: the set will get at least this many members.
+    public func expand(for leastCount: Int = 0) {
+        if isSmall { convert(reserving: leastCount) }
     }
 
     /// Converts the set to its small form if the limits allow it.
@@ -241,7 +243,7 @@ public struct SortedSetValue: AggregateValue {
         guard longest <= limits.sortedSetListpackByteCount, total <= Listpack.greatestByteCount else { return }
         let (large, aggregate) = (members, entry.aggregate)
         pack = Listpack(.bare, memory: keyspace.memory)
-        large.tree.forEach(in: 0..<large.count) { insertSmall(.init($0.member), compared: $0.member, $0.score) }
+        large.tree.forEach(in: 0..<large.count) { insertSmall($0.member, $0.score, at: pack.endOffset) }
         aggregate.free(to: keyspace.memory)
     }
 
@@ -254,11 +256,9 @@ public struct SortedSetValue: AggregateValue {
             && pack.hasRoom(for: member.count + Self.overhead)
     }
 
-    /// - Parameter member: the bytes of `element`.
-    private func insertSmall(_ element: ListpackElement, compared member: Bytes, _ score: Double) {
-        let memory = keyspace.memory
+    private func insertSmall(_ member: Bytes, _ score: Double, at offset: Int) {
+        let (element, memory) = (ListpackElement(member), keyspace.memory)
         var changed = pack
-        let offset = changed.offset(for: member, score)
         if let integer = integralValue(score) {
             changed.insert(element, ListpackElement(integer), at: offset, memory: memory)
         } else {
@@ -267,8 +267,9 @@ public struct SortedSetValue: AggregateValue {
         pack = changed
     }
 
-    func convert() {
+    func convert(reserving expectedCount: Int = 0) {
         let (small, large) = (pack, SortedMembers(memory: keyspace.memory))
+        if expectedCount > 0 { large.reserve(expectedCount, in: keyspace.environment) }
         forEach { member, score in member.withBytes { large.append($0, score: score, in: keyspace.environment) } }
         entry.aggregate = unsafe Aggregate(.sortedSet, .skiplist, base: large.base)
         small.free(to: keyspace.memory)
@@ -290,12 +291,7 @@ extension Listpack {
     func score(after offset: Int) -> Double { score(at: end(of: offset)) }
 
     @inline(__always)
-    private func score(at offset: Int) -> Double {
-        switch self[offset] {
-        case .integer(let number): Double(number)
-        case .bytes(let text): parseDouble(text) ?? 0
-        }
-    }
+    private func score(at offset: Int) -> Double { self[offset].score ?? 0 }
 
     /// The offset at which `member` must be inserted.
     fileprivate func offset(for member: Bytes, _ score: Double) -> Int {

@@ -13,16 +13,10 @@ extension StreamValue {
     /// - Returns: false if `bytes` are not a valid block, if its entries do not follow those of the other blocks, or if
     ///   it has no entries and is not the first block.
     public func appendBlock(_ id: StreamID, _ bytes: Bytes) -> Bool {
-        guard Listpack.isValid(bytes) else { return false }
         let log = log
         let isFirst = log.blocks.isEmpty
         if !isFirst, id <= log.blocks[log.blocks.count - 1].id || id <= lastValidID { return false }
-        let pack = Listpack(reading: bytes).copy(to: memory)
-        guard StreamBlock.isValid(pack, id: id) else {
-            pack.free(to: memory)
-            return false
-        }
-        let block = StreamBlock(id: id, pack: pack)
+        guard let block = StreamBlock(loading: bytes, id: id, memory: memory) else { return false }
         let count = StreamBlockReader(block).count
         log.append(block, memory: memory)
         log.state.count += count

@@ -35,6 +35,7 @@ public struct RDBDecoder {
     }
 
     /// Returns the next bytes as they are, without copying them.
+    @inline(__always)
     public mutating func read(byteCount: Int) throws(RDBError) -> Bytes {
         precondition(byteCount >= 0, "the number of bytes is negative")
         guard byteCount <= bytes.count - offset else {
@@ -61,8 +62,19 @@ public struct RDBDecoder {
         return raw.number(at: 0, as: Number.self)
     }
 
+    /// Reads a complete string of less than 64 bytes that is stored as it is. Leaves any other element unread.
+    @inline(__always)
+    mutating func readShortString() -> Bytes? {
+        guard offset < bytes.count, bytes[offset] & LengthForm.mask == LengthForm.six else { return nil }
+        let (start, end) = (offset + 1, offset + 1 + Int(bytes[offset]))
+        guard end <= bytes.count else { return nil }
+        offset = end
+        return bytes[start..<end]
+    }
+
     /// Reads a string in any encoding.
     public mutating func readString() throws(RDBError) -> RDBString {
+        if let string = readShortString() { return .lent(string) }
         let start = offset
         switch try readLengthOrForm() {
         case .length(let length): return .lent(try read(byteCount: byteCount(length, at: start)))

@@ -29,6 +29,7 @@ public struct RDBEncoder {
     ///   - output: gets the bytes in blocks. Nil: they stay in `bytes`.
     public init(version: RDBVersion = .redis7, compresses: Bool = true, output: ((Bytes) -> Void)? = nil) {
         (self.version, self.compresses, self.output) = (version, compresses, output)
+        bytes.reserveCapacity(400)  // Most payloads then need no second allocation.
     }
 
     public mutating func write(byte: UInt8) { bytes.append(byte) }
@@ -120,7 +121,7 @@ public struct RDBEncoder {
     }
 
     /// Writes a little-endian number of fixed width: a time, a version or a checksum.
-    public mutating func write<Number: FixedWidthInteger>(fixed number: Number) { write(bits: number.littleEndian) }
+    public mutating func write<Number: FixedWidthInteger>(fixed number: Number) { write(bits: number) }
 
     /// Writes `number` in an encoding for small integers. Returns false if it is too large.
     private mutating func write(small number: Int64) -> Bool {
@@ -145,11 +146,17 @@ public struct RDBEncoder {
     }
 
     /// Passes the bytes to `output` if there are enough for a block. Called before each length and each string.
+    @inline(__always)
     private mutating func passOnIfFull() {
-        if bytes.count >= RDBEncoder.blockByteCount { passOn() }
+        if output != nil, bytes.count >= RDBEncoder.blockByteCount { passOn() }
     }
 
     private mutating func write<Number: FixedWidthInteger>(bits: Number) {
-        unsafe withUnsafeBytes(of: bits) { unsafe bytes.append(contentsOf: $0) }
+        // Two single bytes cost less than a call of `memcpy`.
+        guard Number.bitWidth > 16 else {
+            for index in 0..<Number.bitWidth / 8 { bytes.append(UInt8(truncatingIfNeeded: bits >> (8 * index))) }
+            return
+        }
+        unsafe withUnsafeBytes(of: bits.littleEndian) { unsafe bytes.append(contentsOf: $0) }
     }
 }

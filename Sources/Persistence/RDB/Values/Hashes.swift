@@ -58,7 +58,7 @@ extension RDBDecoder {
         let start = offset
         switch type {
         case .hashAsListpack:
-            let isValid = try readString().withBytes { hash.load(listpack: $0) }
+            let isValid = try withString { hash.load(listpack: $0) }
             guard isValid else { throw .brokenCollection(offset: start) }
         case .hashAsZiplist:
             try readString().withBytes { (bytes) throws(RDBError) in

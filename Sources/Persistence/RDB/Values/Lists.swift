@@ -68,15 +68,12 @@ extension RDBDecoder {
     private mutating func readNode(into list: ListValue) throws(RDBError) {
         let start = offset
         let container = try readLength()
-        let content = try readString()
-        switch container {
-        case NodeContainer.element where content.count > 0: content.withBytes { list.push($0, at: .tail) }
-        case NodeContainer.listpack:
-            try content.withBytes { (bytes) throws(RDBError) in
-                guard Listpack.isValid(bytes) else { throw .brokenCollection(offset: start) }
-                list.append(listpack: bytes)
-            }
-        default: throw .brokenCollection(offset: start)
+        let isValid = try withString { content in
+            guard container != NodeContainer.listpack else { return list.append(listpack: content) }
+            guard container == NodeContainer.element, !content.isEmpty else { return false }
+            list.push(content, at: .tail)
+            return true
         }
+        guard isValid else { throw .brokenCollection(offset: start) }
     }
 }

@@ -36,16 +36,27 @@ extension RDBDecoder {
             let isValid = try readString().withBytes { set.takeIntegers(from: $0) }
             guard isValid else { throw .brokenCollection(offset: start) }
         case .setAsListpack:
-            let isValid = try readString().withBytes { Listpack.isValid($0) && set.takeListpack(from: $0) }
+            let isValid = try withString { set.takeListpack(from: $0) }
             guard isValid else { throw .brokenCollection(offset: start) }
-        default:
-            let count = try readLength()
-            for index in 0..<count {
-                let member = try readString()
-                if index == 0 { member.withBytes { set.prepare(for: Int(clamping: count), beginningWith: $0) } }
-                guard member.withBytes({ set.insert($0) }) else { throw .brokenCollection(offset: start) }
-            }
+        default: guard try readMembers(into: set) else { throw .brokenCollection(offset: start) }
         }
         guard set.count > 0 else { throw .emptyCollection(offset: start) }
+    }
+
+    /// Returns false if a member occurs twice.
+    private mutating func readMembers(into set: SetValue) throws(RDBError) -> Bool {
+        var left = Int(clamping: try readLength())
+        guard left > 0 else { return true }
+        var ahead = self
+        try ahead.withString { set.prepare(for: left, beginningWith: $0) }
+        if set.listpack != nil {
+            var members: [Bytes] = []
+            members.reserveCapacity(min(left, 32))
+            while members.count < left, let member = readShortString() { members.append(member) }
+            guard set.take(members) else { return false }
+            left -= members.count
+        }
+        for _ in 0..<left where try !withString({ set.insert($0) }) { return false }
+        return true
     }
 }

@@ -40,7 +40,7 @@ extension RDBDecoder {
         let start = offset
         switch type {
         case .sortedSetAsListpack:
-            guard try readString().withBytes({ set.load(listpack: $0) }) else { throw .brokenCollection(offset: start) }
+            guard try withString({ set.load(listpack: $0) }) else { throw .brokenCollection(offset: start) }
         case .sortedSetAsZiplist:
             try readString().withBytes { (bytes) throws(RDBError) in try load(ziplist: bytes, at: start, into: set) }
         default:

@@ -177,7 +177,7 @@ extension RDBDecoder {
         guard let id = try readString().withBytes({ StreamID(fixed: $0) }) else {
             throw .brokenCollection(offset: start)
         }
-        guard try readString().withBytes({ stream.appendBlock(id, $0) }) else { throw .brokenCollection(offset: start) }
+        guard try withString({ stream.appendBlock(id, $0) }) else { throw .brokenCollection(offset: start) }
     }
 
     private mutating func readGroup(of type: RDBType, into stream: StreamValue) throws(RDBError) {
