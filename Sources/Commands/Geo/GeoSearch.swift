@@ -274,6 +274,8 @@ struct GeoSearch {
         guard let value, let shape else { return [] }
         var hits: [Hit] = []
         let enough = takesAny ? count : .max
+        // The distance of the last among `count` sorted hits. A member must precede it to be in the reply.
+        var cutoff: Double?
         for cell in shape.cells {
             let (low, high) = cell.scores
             let ranks = value.ranks(in: ScoreRange(from: low, includingIt: true, to: high, includingThat: false))
@@ -283,19 +285,30 @@ struct GeoSearch {
                 let piece = start..<min(ranks.upperBound, start + 256)
                 value.forEach(in: piece) { member, score in
                     guard hits.count < enough,
-                        let distance = shape.distance(within: GeoCell(score: score).center)
+                        let distance = shape.distance(within: GeoCell(score: score).center),
+                        cutoff.map({ precedes(distance, $0) }) ?? true
                     else { return }
                     hits.append(Hit(member: member.withBytes { $0.array }, score: score, distance: distance))
                 }
                 start = piece.upperBound
+                if order != .any, count > 0, hits.count / 2 >= count {
+                    keepFirst(of: &hits)
+                    cutoff = hits.last?.distance
+                }
             }
         }
-        switch order {
-        case .any: break
-        case .ascending: hits.sort { $0.distance < $1.distance }
-        case .descending: hits.sort { $0.distance > $1.distance }
-        }
-        return count > 0 ? Array(hits.prefix(count)) : hits
+        keepFirst(of: &hits)
+        return hits
+    }
+
+    private func precedes(_ distance: Double, _ other: Double) -> Bool {
+        order == .ascending ? distance < other : distance > other
+    }
+
+    /// Sorts the hits, and removes those after the first `count`. Equal distances keep their order.
+    private func keepFirst(of hits: inout [Hit]) {
+        if order != .any { hits.sort { precedes($0.distance, $1.distance) } }
+        if count > 0, hits.count > count { hits.removeLast(hits.count - count) }
     }
 }
 

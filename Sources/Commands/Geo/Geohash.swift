@@ -116,9 +116,10 @@ struct GeoCell: Equatable {
 
     private static func edges(_ index: UInt32, step: Int, in range: ClosedRange<Double>) -> (low: Double, high: Double)
     {
-        let (scale, width) = (Double(UInt64(1) << UInt64(step)), range.upperBound - range.lowerBound)
+        // A product with 2^-step is as exact as a quotient, and faster.
+        let (share, width) = (Double(bitPattern: UInt64(1023 - step) << 52), range.upperBound - range.lowerBound)
         return (
-            range.lowerBound + Double(index) / scale * width, range.lowerBound + (Double(index) + 1) / scale * width
+            range.lowerBound + Double(index) * share * width, range.lowerBound + (Double(index) + 1) * share * width
         )
     }
 
