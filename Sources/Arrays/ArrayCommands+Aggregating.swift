@@ -33,17 +33,44 @@ extension ArrayCommands {
         case .match:
             let wanted = call.arguments[5]
             call.reply.integer(array.count(in: range) { $0.count == wanted.count && $0.order(wanted) == 0 })
-        case .and: call.reply.write(array.combineBits(in: range, &))
-        case .or: call.reply.write(array.combineBits(in: range, |))
-        case .xor: call.reply.write(array.combineBits(in: range, ^))
-        case .sum: call.reply.write(array.reduce(range, { $0.addingReportingOverflow($1) }, +))
-        case .min: call.reply.write(array.reduce(range, { (min($0, $1), false) }, { $1 < $0 ? $1 : $0 }))
-        case .max: call.reply.write(array.reduce(range, { (max($0, $1), false) }, { $0 < $1 ? $1 : $0 }))
+        case .and, .or, .xor: call.reply.write(array.combineBits(in: range, by: operation))
+        case .sum: call.reply.write(array.reduce(range, by: operation, +))
+        case .min: call.reply.write(array.reduce(range, by: operation) { $1 < $0 ? $1 : $0 })
+        case .max: call.reply.write(array.reduce(range, by: operation) { $0 < $1 ? $1 : $0 })
+        }
+    }
+}
+
+private enum Operation: String, CaseIterable {
+    case sum, min, max, and, or, xor, match, used
+
+    /// Returns nil if the result has more than 64 bits.
+    ///
+    /// - Parameter earlier: the result for the earlier numbers, if there are any.
+    func combine(_ earlier: Int64?, _ number: Int64) -> Int64? {
+        guard let earlier else { return number }
+        return switch self {
+        case .sum: earlier.addingReportingOverflow(number).overflow ? nil : earlier + number
+        case .min: Swift.min(earlier, number)
+        case .max: Swift.max(earlier, number)
+        case .and: earlier & number
+        case .or: earlier | number
+        case .xor: earlier ^ number
+        case .match, .used: nil
         }
     }
 
-    private enum Operation: String, CaseIterable {
-        case sum, min, max, and, or, xor, match, used
+    /// Combines values of a leaf at once; nil unless all are small integers. Each operation gets a loop of its own.
+    func combine(_ leaf: Leaf, at places: SetBits) -> Int64? {
+        switch self {
+        case .sum: leaf.reduceNumbers(at: places, 0, &+)
+        case .min: leaf.reduceNumbers(at: places, .max) { Swift.min($0, $1) }
+        case .max: leaf.reduceNumbers(at: places, 0) { Swift.max($0, $1) }
+        case .and: leaf.reduceNumbers(at: places, -1, &)
+        case .or: leaf.reduceNumbers(at: places, 0, |)
+        case .xor: leaf.reduceNumbers(at: places, 0, ^)
+        case .match, .used: nil
+        }
     }
 }
 
@@ -59,33 +86,44 @@ extension SparseArray {
     }
 
     /// Combines the numbers without their fractions. Other values, and numbers beyond 64 bits, are skipped.
-    @inline(__always)
-    fileprivate func combineBits(in range: IndexRange, _ combine: (Int64, Int64) -> Int64) -> Int64? {
+    fileprivate func combineBits(in range: IndexRange, by operation: Operation) -> Int64? {
         var result: Int64?
-        visit(range) { _, value in
-            if let number = parseInteger(value) ?? parseLongDouble(value)?.truncated {
-                result = result.map { combine($0, number) } ?? number
+        visitLeaves(range) { _, leaf, places in
+            if let number = operation.combine(leaf, at: places) {
+                result = operation.combine(result, number)
+                return true
+            }
+            for place in places {
+                let number = leaf.withValue(at: place) { parseInteger($0) ?? parseLongDouble($0)?.truncated }
+                if let number { result = operation.combine(result, number) }
             }
             return true
         }
         return result
     }
 
-    /// Combines the numbers, and skips other values. `exactly` is faster, and is used as long as all are integers.
-    @inline(__always)
+    /// Combines the numbers, and skips other values. `combine` is slower, and takes over when integers do not suffice.
     fileprivate func reduce(
         _ range: IndexRange,
-        _ exactly: (Int64, Int64) -> (partialValue: Int64, overflow: Bool),
+        by operation: Operation,
         _ combine: (LongDouble, LongDouble) -> LongDouble
     ) -> LongDouble? {
         var (whole, result) = (Int64?.none, LongDouble?.none)
-        visit(range) { _, value in
-            let integer = parseInteger(value)
-            if result == nil, let integer,
-                case (let next, false) = whole.map({ exactly($0, integer) }) ?? (integer, false)
-            {
-                whole = next
-            } else if let number = integer.map(LongDouble.init(integer:)) ?? parseLongDouble(value) {
+        func addExactly(_ integer: @autoclosure () -> Int64?) -> Bool {
+            guard result == nil, let integer = integer(), let next = operation.combine(whole, integer) else {
+                return false
+            }
+            whole = next
+            return true
+        }
+        visitLeaves(range) { _, leaf, places in
+            if addExactly(operation.combine(leaf, at: places)) { return true }
+            for place in places {
+                let integer = leaf.withValue(at: place) { parseInteger($0) }
+                guard !addExactly(integer),
+                    let number = integer.map(LongDouble.init(integer:))
+                        ?? leaf.withValue(at: place, { parseLongDouble($0) })
+                else { continue }
                 result = (result ?? whole.map(LongDouble.init(integer:))).map { combine($0, number) } ?? number
             }
             return true

@@ -101,7 +101,7 @@ private struct Predicate {
 
     init(_ kind: Kind, _ text: Bytes, ignoringCase: Bool) throws(RegularExpression.Failure) {
         (self.kind, self.text, ignoresCase) = (kind, text, ignoringCase)
-        expression = kind == .re ? try RegularExpression(text, ignoringCase: ignoringCase) : nil
+        expression = kind == .re ? try RegularExpression.compiled(text, ignoringCase: ignoringCase) : nil
     }
 
     /// The cost of testing a short value, relative to a comparison.

@@ -52,18 +52,15 @@ struct Branch {
         return start + UInt64(63 - leaves[leaves.count - 1].present.leadingZeroBitCount)
     }
 
-    /// Visits the values in `range` until `body` returns false. Returns whether it has visited all.
-    func visit(_ range: IndexRange, base: UInt64, shift: Int, _ body: (UInt64, Bytes) -> Bool) -> Bool {
+    /// Visits the leaves in `range` with their first indexes, until `body` returns false. Returns whether it has
+    /// visited all.
+    func visit(_ range: IndexRange, base: UInt64, shift: Int, _ body: (UInt64, Leaf) -> Bool) -> Bool {
         for position in SetBits(present & range.children(from: base, shift: shift), descending: range.isDescending) {
             let (rank, start) = (present.rank(of: position), base + UInt64(position) << shift)
-            guard shift == Self.step else {
-                guard branches[rank].visit(range, base: start, shift: shift - Self.step, body) else { return false }
-                continue
-            }
-            let leaf = leaves[rank]
-            for place in SetBits(leaf.present & range.children(from: start, shift: 0), descending: range.isDescending) {
-                guard leaf.withValue(at: place, { body(start + UInt64(place), $0) }) else { return false }
-            }
+            let continues =
+                shift == Self.step
+                ? body(start, leaves[rank]) : branches[rank].visit(range, base: start, shift: shift - Self.step, body)
+            guard continues else { return false }
         }
         return true
     }

@@ -29,6 +29,28 @@ struct Leaf {
         return packed.withBytes { body($0[range(of: position)]) }
     }
 
+    /// Combines the values at `places` in any order; nil unless there are some, and each has one to eight digits.
+    @inline(__always)
+    func reduceNumbers(at places: SetBits, _ neutral: Int64, _ combine: (Int64, Int64) -> Int64) -> Int64? {
+        guard places.bits != 0 else { return nil }
+        return packed.withBytes { packed in
+            var (rest, result) = (places.bits, neutral)
+            // The places are all those of a range, so each value begins where the one before it ends.
+            var start = range(of: rest.trailingZeroBitCount).lowerBound
+            while rest != 0 {
+                let end = Int(ends[rest.trailingZeroBitCount & 63])
+                if start <= packed.count &- 8, let number = parseDigits(end &- start, in: packed.word64(at: start)) {
+                    result = combine(result, number)
+                } else {
+                    guard let number = parseDigits(packed[start..<end]) else { return nil }
+                    result = combine(result, number)
+                }
+                (rest, start) = (rest & (rest &- 1), end)
+            }
+            return result
+        }
+    }
+
     mutating func set(_ position: Int, to value: Bytes) {
         removeLong(position)
         present |= 1 &<< position
@@ -80,7 +102,7 @@ extension UInt64 {
 
 /// The positions of the bits that are 1.
 struct SetBits: Sequence, IteratorProtocol {
-    private var bits: UInt64
+    private(set) var bits: UInt64
     private let isDescending: Bool
 
     init(_ bits: UInt64, descending: Bool = false) { (self.bits, isDescending) = (bits, descending) }

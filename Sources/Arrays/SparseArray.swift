@@ -25,7 +25,18 @@ struct SparseArray {
 
     /// Visits the values in `range`, in its direction, until `body` returns false.
     func visit(_ range: IndexRange, _ body: (_ index: UInt64, _ value: Bytes) -> Bool) {
-        _ = root.visit(range, base: 0, shift: shift, body)
+        visitLeaves(range) { start, leaf, places in
+            for place in places where !leaf.withValue(at: place, { body(start + UInt64(place), $0) }) { return false }
+            return true
+        }
+    }
+
+    /// Like `visit`, for a leaf at a time, with its first index and the places of its values in `range`.
+    func visitLeaves(_ range: IndexRange, _ body: (_ start: UInt64, Leaf, SetBits) -> Bool) {
+        _ = root.visit(range, base: 0, shift: shift) { start, leaf in
+            let places = leaf.present & range.children(from: start, shift: 0)
+            return body(start, leaf, SetBits(places, descending: range.isDescending))
+        }
     }
 
     /// Calls `body` with the number of values of each slice that has some.

@@ -173,3 +173,22 @@ def test_a_value_that_is_larger_than_any_request_is_loaded_from_commands(start):
     loaded = start("apus", "--appendonly", "yes", "--dir", node.folder)
 
     assert loaded.call("ARCOUNT", "k") == 515 and loaded.call("ARGET", "k", 514) == part
+
+
+@pytest.mark.parametrize("odd", [[], ["007"], ["-3"], ["2.5"], ["text"], [""], ["1" * 300], [2**63 - 9000]])
+def test_long_runs_of_numbers_are_reduced_as_in_redis(pair, odd):
+    chance = random.Random(SEED)
+    numbers = [chance.randrange(10 ** chance.randint(1, 8)) | 4 for _ in range(300)]
+    commands = [["ARSET", "k", 10, *numbers[:150], *odd, *numbers[150:]], ["ARDEL", "k", 64, 70, 127, 200]]
+    ranges = [(0, 400), (400, 0), (64, 64), *((chance.randrange(330), chance.randrange(330)) for _ in range(20))]
+    commands += [["AROP", "k", *ends, word] for ends in ranges for word in ("SUM", "MIN", "MAX", "AND", "OR", "XOR")]
+
+    with pair[0].wire() as ours, pair[1].wire() as theirs:
+        assert ours.pipeline(commands) == theirs.pipeline(commands)
+
+
+def test_a_repeated_expression_follows_the_options_of_each_call(server):
+    server.call("ARSET", "k", 0, "foo", "FOO")
+    for _ in range(2):
+        assert server.call("ARGREP", "k", "-", "+", "RE", "^fo+$") == [0]
+        assert server.call("ARGREP", "k", "-", "+", "RE", "^fo+$", "NOCASE") == [0, 1]
