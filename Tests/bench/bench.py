@@ -29,6 +29,7 @@ from replication import Replication
 from scripts import Scripts
 from space import Space
 from vectors import vectors
+from writes_while_saving import writes_while_saving
 
 #: The parts of the benchmark in their default order, each with the function that runs it.
 PARTS = {
@@ -42,6 +43,7 @@ PARTS = {
     "long": lambda *setting: Delays(*setting).long_commands(),
     "maintenance": lambda *setting: Maintenance(*setting).maintenance(),
     "saving": lambda *setting: Delays(*setting).saving(),
+    "bgsave": writes_while_saving,
     "memory": lambda *setting: Space(*setting).memory(),
     "types": lambda *setting: CPU(*setting).types(),
     "commands": commands,

@@ -26,8 +26,7 @@ struct Housekeeping {
     var awaitingDefragmentation = PartitionSet.none
     /// The second of the last check for idle clients.
     var lastSecond: Int64 = 0
-    /// The bytes that the worker had received at the last slice of a snapshot.
-    var receivedBytes: Int64 = 0
+    var snapshotPace = SnapshotPace()
     /// When the present turn began, in steady microseconds.
     var turnStart: Int64 = 0
     /// The processor's counter at that time.
@@ -136,12 +135,10 @@ extension Worker {
     }
 
     /// Copies a slice of the running snapshot. Returns whether more can be copied at once.
-    ///
-    /// Short slices delay single requests less. A busy worker has fewer turns, so it needs longer slices.
     func continueSnapshot() -> Bool {
-        let isBusy = counters.receivedBytes &- housekeeping.receivedBytes > 512
-        housekeeping.receivedBytes = counters.receivedBytes
-        return executor.continueSnapshot(of: housekeeping.partitions, budget: isBusy ? 256 : 32)
+        let (received, start, now) = (counters.receivedBytes, housekeeping.turnStart, Clock.steadyMicroseconds())
+        let budget = housekeeping.snapshotPace.nextBudget(received: received, turnStart: start, now: now)
+        return executor.continueSnapshot(of: housekeeping.partitions, budget: budget)
     }
 
     private func maintainWorkspaces() { housekeeping.areWorkspacesUnfinished = executor.maintainWorkspaces() }
