@@ -16,8 +16,11 @@ public struct CommandStatistics: ~Copyable {
 
     /// The counts until now.
     public struct Snapshot: Sendable {
-        /// Indexed by the commands' numbers.
-        public fileprivate(set) var counts: [Counts]
+        /// Indexed by the commands' numbers. Empty unless it was asked for.
+        public fileprivate(set) var counts: [Counts] = []
+        /// The number and the duration of the calls of all commands.
+        public fileprivate(set) var total: Int64 = 0
+        public fileprivate(set) var ticks: UInt64 = 0
         /// Error replies by their code.
         public fileprivate(set) var errors: [[UInt8]: Int64]
         public fileprivate(set) var errorTotal: Int64
@@ -34,15 +37,13 @@ public struct CommandStatistics: ~Copyable {
                 }
                 errors.merge(other.errors, uniquingKeysWith: +)
                 errorTotal += other.errorTotal
+                (total, ticks) = (total &+ other.total, ticks &+ other.ticks)
             }
         }
 
-        fileprivate init(counts: [Counts], errors: [[UInt8]: Int64], errorTotal: Int64) {
-            (self.counts, self.errors, self.errorTotal) = (counts, errors, errorTotal)
+        fileprivate init(errors: [[UInt8]: Int64], errorTotal: Int64) {
+            (self.errors, self.errorTotal) = (errors, errorTotal)
         }
-
-        /// The number of calls of all commands.
-        public var total: Int64 { counts.reduce(0) { $0 &+ $1.calls } }
     }
 
     private let counts: UnsafeMutablePointer<Counts>
@@ -72,9 +73,14 @@ public struct CommandStatistics: ~Copyable {
         return unsafe counts[index]
     }
 
-    public var snapshot: Snapshot {
-        let counts = (0..<commandCount).map { self[$0] }
-        return Snapshot(counts: counts, errors: errors, errorTotal: errorTotal)
+    public func snapshot(ofEachCommand: Bool) -> Snapshot {
+        var snapshot = Snapshot(errors: errors, errorTotal: errorTotal)
+        for index in 0..<commandCount {
+            snapshot.total &+= unsafe counts[index].calls
+            snapshot.ticks &+= unsafe counts[index].ticks
+        }
+        if ofEachCommand { snapshot.counts = (0..<commandCount).map { self[$0] } }
+        return snapshot
     }
 
     public func histogram(_ index: Int) -> LatencyHistogram? {

@@ -79,8 +79,10 @@ public final class LatencyHistogram: @unchecked Sendable {
     }
 
     /// The duration in ticks that `percent` of all calls did not exceed.
-    public func percentile(_ percent: Double) -> Double {
-        let total = total
+    ///
+    /// - Parameter total: `total`, if the caller has it.
+    public func percentile(_ percent: Double, total: UInt64? = nil) -> Double {
+        let total = total ?? self.total
         guard total > 0 else { return 0 }
         let wanted = max(1, UInt64((Double(total) * percent / 100).rounded(.up)))
         var seen: UInt64 = 0

@@ -32,15 +32,21 @@ extension Client {
 
     /// Returns the client's line of CLIENT LIST, without a line break. Sizes are in bytes, and ages in seconds.
     func line(now: Int64) -> String {
-        let transactionBytes = transaction?.byteCount ?? 0
         let line = ReplyBuffer(capacity: 512)
-        func add(_ name: StaticString, _ text: String) {
+        writeLine(to: line, now: now)
+        defer { extendLifetime(line) }
+        return line.unsent.text
+    }
+
+    func writeLine(to line: ReplyBuffer, now: Int64) {
+        let transactionBytes = transaction?.byteCount ?? 0
+        @inline(__always) func add(_ name: StaticString, _ text: String) {
             line.append(name)
             line.append(text)
         }
-        func add(_ name: StaticString, _ number: some BinaryInteger) {
+        @inline(__always) func add(_ name: StaticString, _ number: some BinaryInteger) {
             line.append(name)
-            withIntegerText(Int64(number)) { line.append($0) }
+            line.append(digitsOf: Int64(number))
         }
         add("id=", id)
         add(" addr=", address)
@@ -76,8 +82,6 @@ extension Client {
         add(" tot-net-in=", receivedByteCount)
         add(" tot-net-out=", sentByteCount)
         add(" tot-cmds=", commandCount)
-        defer { extendLifetime(line) }
-        return line.unsent.text
     }
 
     /// Returns the line for the log, which may hide the names of the client and its user.
@@ -90,5 +94,5 @@ extension Client {
 }
 
 extension Array<UInt8> {
-    var text: String { String(decoding: self, as: UTF8.self) }
+    var text: String { isEmpty ? "" : String(decoding: self, as: UTF8.self) }
 }

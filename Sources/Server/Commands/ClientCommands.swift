@@ -328,9 +328,19 @@ enum ClientCommands {
     ) { call throws(CommandError) in
         guard let filter = filter(call, skipsCaller: false) else { return }
         call.askWorkers { worker in
-            worker.clients.all.filter(filter.matches).map { ($0.id, $0.line(now: worker.executor.now)) }
+            let buffer = ReplyBuffer(capacity: 512)
+            var lines: [(id: Int64, text: [UInt8])] = []
+            for client in worker.clients.all where filter.matches(client) {
+                client.writeLine(to: buffer, now: worker.executor.now)
+                buffer.append("\n")
+                lines.append((client.id, buffer.unsent.array))
+                buffer.clear()
+            }
+            return lines
         } _: { lines, reply in
-            reply.verbatim(lines.joined().sorted { $0.0 < $1.0 }.map { $0.1 + "\n" }.joined())
+            var text: [UInt8] = []
+            for line in lines.flatMap(\.self).sorted(by: { $0.id < $1.id }) { text += line.text }
+            text.withBytes { reply.verbatim($0, format: Array("txt".utf8)) }
         }
     }
 

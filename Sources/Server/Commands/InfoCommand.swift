@@ -50,22 +50,18 @@ extension Call {
     /// Gathers what `sections` need, and then calls `write` to write the reply.
     fileprivate func readNode(for sections: [MetricSection], _ write: @escaping (NodeReading, ReplyBuffer) -> Void) {
         let needs = sections.reduce(into: MetricSection.Needs()) { $0.formUnion($1.needs) }
-        let (node, configuration) = (node, configuration)
         let partitions = needs.contains(.partitions) ? node.core.partitions.all : .none
         let withSizes = needs.contains(.keySizes)
         let busy = executor.publishFigures(of: partitions, withSizes: withSizes)
-        // Figures that are complete now must not include the later commands of a transaction.
-        let complete = busy.isEmpty ? node.core.figures.total : nil
-        func finish(_ workers: [WorkerReport], _ reply: ReplyBuffer) {
-            let figures = complete ?? node.core.figures.total
-            write(NodeReading(node: node, configuration: configuration, partitions: figures, workers: workers), reply)
-        }
-        guard needs.contains(.workers) || !busy.isEmpty else { return finish([], reply) }
+        let reading = NodeReading(by: worker)
+        guard needs.contains(.workers) || !busy.isEmpty else { return write(reading, reply) }
         askWorkers(isUrgent: true) { worker in
             worker.executor.publishFigures(of: busy, withSizes: withSizes)  // This worker may have had their locks.
-            return WorkerReport(worker, withHistograms: needs.contains(.histograms))
-        } _: {
-            finish($0, $1)
+            return WorkerReport(worker, needs)
+        } _: { workers, reply in
+            // Figures that were complete must not include the later commands of a transaction.
+            reading.complete(with: workers, renewingPartitions: !busy.isEmpty)
+            write(reading, reply)
         }
     }
 }

@@ -3,6 +3,23 @@
 internal import ApusProtocol
 
 struct InfoText {
+    /// The parts of a metric that INFO needs. Copying whole metrics would take a fifth of its time.
+    struct Field: Sendable {
+        fileprivate let name: StaticString
+        fileprivate let isPrefix: Bool
+        fileprivate var readValue: Metric.Read<MetricValue?>?
+        fileprivate var readSamples: Metric.Read<[MetricSample]>?
+
+        init?(_ metric: Metric) {
+            guard let name = metric.field else { return nil }
+            (self.name, isPrefix) = (name, metric.isPrefix)
+            switch metric.source {
+            case .single(let read): readValue = read
+            case .samples(let read): readSamples = read
+            }
+        }
+    }
+
     private let text = ReplyBuffer()
 
     init(_ sections: [MetricSection], of reading: NodeReading) {
@@ -10,10 +27,7 @@ struct InfoText {
             text.append(text.isEmpty ? "# " as StaticString : "\r\n# ")
             text.append(section.title)
             text.append("\r\n")
-            // A span lends each metric. A copy would retain all its parts, which takes a fifth of the time of INFO.
-            let all = section.metrics
-            let metrics = all.span
-            for index in metrics.indices { write(metrics[index], of: reading) }
+            for field in section.fields { write(field, of: reading) }
         }
     }
 
@@ -22,30 +36,30 @@ struct InfoText {
         extendLifetime(text)
     }
 
-    private func write(_ metric: borrowing Metric, of reading: NodeReading) {
-        guard let field = metric.field else { return }
-        switch metric.source {
-        case .single(let read): write(field, read(reading))
-        case .samples(let read):
-            for sample in read(reading) { write(field, suffixOf: metric.isPrefix ? sample : nil, sample.value) }
+    @inline(always)
+    private func write(_ field: Field, of reading: NodeReading) {
+        if let value = field.readValue?(reading) {
+            text.append(field.name)
+            endLine(with: value)
+        } else if let samples = field.readSamples?(reading) {
+            for sample in samples {
+                guard let value = sample.value else { continue }
+                text.append(field.name)
+                if field.isPrefix { sample.bytesInInfo?.withBytes { text.append($0) } ?? text.append(sample.labels[0]) }
+                endLine(with: value)
+            }
         }
     }
 
-    private func write(_ field: StaticString, suffixOf sample: MetricSample? = nil, _ value: MetricValue?) {
-        guard let value else { return }
-        text.append(field)
-        if let bytes = sample?.bytesInInfo {
-            bytes.withBytes { text.append($0) }
-        } else if let sample {
-            text.append(sample.labels[0])
-        }
+    @inline(__always)
+    private func endLine(with value: consuming MetricValue) {
         text.append(byte: UInt8(ascii: ":"))
         switch value {
-        case .integer(let number): withIntegerText(number) { text.append($0) }
+        case .integer(let number): text.append(digitsOf: number)
         case .decimal(let number, let places): text.append(decimal(number, places))
         case .state(let word, _): text.append(word)
         case .text(let words): text.append(words.inOneLine)
-        case .distribution: assertionFailure("INFO has no form for \(field)")
+        case .distribution: assertionFailure("INFO has no form for a distribution")
         }
         text.append("\r\n")
     }

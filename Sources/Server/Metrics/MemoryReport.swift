@@ -5,7 +5,7 @@ internal import ApusKeyspace
 internal import Synchronization
 
 /// A snapshot of the memory usage in bytes.
-struct MemoryReport {
+final class MemoryReport: Sendable {
     /// Keyspaces, clients, the change log, the AOF buffer, and what the process needed at its start.
     let used: Int
     let resident: Int
@@ -36,7 +36,7 @@ struct MemoryReport {
     /// Measures now.
     ///
     /// - Parameter executor: an executor that has locked all partitions.
-    init(_ executor: Executor) {
+    convenience init(_ executor: Executor) {
         executor.publishFigures(of: executor.core.partitions.all)
         self.init(executor.worker.node, keyspaces: executor.core.figures.total.memory, process: .measure())
     }

@@ -7,7 +7,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 
 extension Metric {
-    static let commands = MetricSection("Commandstats", isDefault: false, needs: .workers) {
+    static let commands = MetricSection("Commandstats", isDefault: false, needs: .commands) {
         lines("cmdstat_", by: "command", "A command's calls, their time, its refusals and its failures.") {
             $0.commands.map { MetricSample($0.name, value: $0.line) }
         }
@@ -184,8 +184,15 @@ struct CommandFigures {
 extension NodeReading {
     /// Returns the `latency-tracking-info-percentiles` in microseconds.
     func percentileText(of histogram: LatencyHistogram?) -> String {
-        configuration.latencyPercentiles.map { "p\(trimmed($0))=\(decimal(percentile($0, of: histogram), 3))" }
-            .joined(separator: ",")
+        let (text, total) = (ReplyBuffer(capacity: 128), histogram?.total ?? 0)
+        for percent in configuration.latencyPercentiles {
+            text.append(text.isEmpty ? "p" as StaticString : ",p")
+            text.append(trimmed(percent))
+            text.append("=")
+            text.append(decimal((histogram?.percentile(percent, total: total) ?? 0) / core.ticks.perMicrosecond, 3))
+        }
+        defer { extendLifetime(text) }
+        return text.unsent.text
     }
 
     fileprivate func percentile(_ percent: Double, of histogram: LatencyHistogram?) -> Double {

@@ -170,7 +170,7 @@ extension NodeReading {
     fileprivate var busyMicroseconds: Int { Int(core.ticks.microseconds(UInt64(clamping: sum(\.counters.busyTicks)))) }
 
     fileprivate var commandMicroseconds: Int {
-        Int(core.ticks.microseconds(statistics.counts.reduce(0) { $0 &+ $1.ticks }))
+        Int(core.ticks.microseconds(statistics.ticks))
     }
 
     fileprivate var recentTurnMicroseconds: Int {

@@ -1,14 +1,15 @@
 // The sections of INFO, which together contain all metrics.
 
-package struct MetricSection: Sendable {
+package final class MetricSection: Sendable {
     /// The parts of a `NodeReading` that must be gathered before it is read.
     struct Needs: OptionSet, Sendable {
         let rawValue: UInt8
 
         static let partitions = Needs(rawValue: 1 << 0)
         static let workers = Needs(rawValue: 1 << 1)
-        static let histograms: Needs = [Needs(rawValue: 1 << 2), .workers]
+        static let histograms: Needs = [Needs(rawValue: 1 << 2), .commands]
         static let keySizes = Needs(rawValue: 1 << 3)
+        static let commands: Needs = [Needs(rawValue: 1 << 4), .workers]
     }
 
     @resultBuilder
@@ -23,6 +24,7 @@ package struct MetricSection: Sendable {
     /// Whether the section is so costly that `all` and METRICS leave it out.
     package var needsName: Bool { needs.contains(.keySizes) }
     let needs: Needs
+    let fields: [InfoText.Field]
     private let name: String
 
     /// In the order of INFO.
@@ -37,7 +39,7 @@ package struct MetricSection: Sendable {
 
     init(_ title: String, isDefault: Bool = true, needs: Needs = [], @Builder metrics: () -> [Metric]) {
         (self.title, self.isDefault, self.needs, self.metrics) = (title, isDefault, needs, metrics())
-        name = title.lowercased()
+        (name, fields) = (title.lowercased(), self.metrics.compactMap(InfoText.Field.init))
     }
 
     /// Returns the sections that these lowercase names select. `all`, `everything` and `default` select several, and no

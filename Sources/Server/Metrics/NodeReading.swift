@@ -11,13 +11,19 @@ internal import Synchronization
 /// Thread: that of the worker that writes the reply.
 final class NodeReading {
     /// A replica's connection to its primary.
-    struct Link {
+    final class Link {
         let primary: SocketAddress
         let status: PrimaryLinkStatus
         /// The offset up to which the primary's changes were applied.
         let offset: Int64
         let receivedOffset: Int64
-        fileprivate let now: Int64
+        private let now: Int64
+
+        fileprivate init(to primary: SocketAddress, _ reading: NodeReading) {
+            (self.primary, status, now) = (primary, reading.node.replication.status, reading.now)
+            offset = status.divergence.intactOffset ?? reading.endOffset
+            receivedOffset = max(offset, reading.node.replication.receivedOffset.load(ordering: .relaxed))
+        }
 
         var isUp: Bool { status.phase == .connected }
         var hasDiverged: Bool { status.divergence.intactOffset != nil }
@@ -34,14 +40,22 @@ final class NodeReading {
 
     let node: Node
     let configuration: Configuration
-    let partitions: PartitionFigures
+    private(set) var partitions: PartitionFigures
     /// Empty unless a section needs the workers.
-    let workers: [WorkerReport]
+    private(set) var workers: [WorkerReport] = []
     /// Steady milliseconds.
-    let now = Clock.steadyMilliseconds()
+    private(set) var now = Clock.steadyMilliseconds()
 
-    init(node: Node, configuration: Configuration, partitions: PartitionFigures, workers: [WorkerReport]) {
-        (self.node, self.configuration, self.partitions, self.workers) = (node, configuration, partitions, workers)
+    init(by worker: Worker) {
+        node = worker.node
+        configuration = worker.configuration
+        partitions = worker.core.figures.total
+    }
+
+    /// Adds the answers of the workers, before any metric is read.
+    func complete(with workers: [WorkerReport], renewingPartitions: Bool) {
+        (self.workers, now) = (workers, Clock.steadyMilliseconds())
+        if renewingPartitions { partitions = core.figures.total }
     }
 
     var core: Core { node.core }
@@ -89,10 +103,5 @@ final class NodeReading {
     private(set) lazy var cluster: ClusterFigures? = node.cluster?.figures.withLock { $0 }
 
     /// Nil on a primary.
-    private(set) lazy var link: Link? = node.replication.primary.map { primary in
-        let status = node.replication.status
-        let offset = status.divergence.intactOffset ?? endOffset
-        let received = max(offset, node.replication.receivedOffset.load(ordering: .relaxed))
-        return Link(primary: primary, status: status, offset: offset, receivedOffset: received, now: now)
-    }
+    private(set) lazy var link: Link? = node.replication.primary.map { Link(to: $0, self) }
 }

@@ -4,7 +4,8 @@ internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
 
-struct WorkerReport: Sendable {
+/// A class, because dozens of metrics read one field each, and would copy a struct.
+final class WorkerReport: Sendable {
     let clients: ClientCensus.Counts
     let trackerCount: Int
     let localKeyCount: Int
@@ -27,7 +28,7 @@ struct WorkerReport: Sendable {
     let currentDefragmentation: Int64
     let totalDefragmentation: Int64
 
-    init(_ worker: Worker, withHistograms: Bool) {
+    init(_ worker: Worker, _ needs: MetricSection.Needs) {
         let (executor, clock) = (worker.executor, Clock.monotonicNanoseconds())
         worker.updateCensus()
         clients = worker.census.counts
@@ -38,9 +39,9 @@ struct WorkerReport: Sendable {
         (hits, misses) = (executor.call.hitCount, executor.call.missCount)
         slowLogCount = executor.commandLog(.slow).count
         luaBytes = executor.luaBytes
-        statistics = executor.statistics.snapshot
+        statistics = executor.statistics.snapshot(ofEachCommand: needs.contains(.commands))
         histograms =
-            withHistograms
+            needs.contains(.histograms)
             ? (0..<executor.core.table.indexCount).map { executor.statistics.histogram($0)?.copy } : []
         maintenanceSlices = executor.maintenanceSlices
         (counters, rates) = (worker.counters, worker.rates)

@@ -22,7 +22,8 @@ struct ClientFilter: Sendable {
     /// - Parameter skipsCaller: the default of SKIPME.
     init(_ call: Call, skipsCaller: Bool) throws(ParsingError) {
         let (words, caller) = (call.arguments, call.session.id)
-        var conditions: [String: Condition] = ["SKIPME": { !skipsCaller || $0.id != caller }]
+        var conditions: [String: Condition] = [:]
+        if skipsCaller { conditions["SKIPME"] = { $0.id != caller } }
         var identifiers: [String: Set<Int64>] = [:]
         var position = 2
         while position < words.count {
