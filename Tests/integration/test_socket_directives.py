@@ -101,6 +101,18 @@ def test_connections_have_a_keepalive_timer_as_configured(start, seconds):
         assert ("keepalive" in sockets("-to", f"sport = :{node.port}")) == (seconds > 0)
 
 
+def test_new_connections_get_a_changed_keepalive_time(start):
+    node = start("apus")
+    for seconds, timer in (630, "keepalive,10min"), (0, None), (1230, "keepalive,20min"):
+        node.call("CONFIG", "SET", "tcp-keepalive", seconds)
+        for _ in range(3):
+            with node.wire() as wire:
+                wire.call("PING")
+                ends = f"sport = :{node.port} and dport = :{wire.socket.getsockname()[1]}"
+                wait_for_value(False, lambda ends=ends: "timer:(on" in sockets("-to", ends))
+                assert timer in sockets("-to", ends) if timer else "keepalive" not in sockets("-to", ends)
+
+
 def test_listening_sockets_get_the_backlog(start):
     node = start("apus", "--tcp-backlog", 77)
 

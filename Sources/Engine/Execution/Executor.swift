@@ -122,7 +122,7 @@ public final class Executor {
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.
     private let prepared = PreparedRequests()
-    /// After this many bytes of replies, a run stops at the end of its batch, so that they are sent. Otherwise one
+    /// After this many bytes of replies, a run stops before its next command, so that they are sent. Otherwise one
     /// pipeline of large values could fill the memory.
     private static let replyLimitOfRun = 1 << 20
 
@@ -266,6 +266,7 @@ public final class Executor {
     @inline(never)
     private func executeBatch(_ session: Session) -> (index: Int, interruption: Interruption)? {
         for index in 0..<prepared.count {
+            if reply.mark > Self.replyLimitOfRun, index > 0, !isReplaying { return (index, .mustSendReplies) }
             let request = prepared[index]
             func run(_ command: Command) -> Interruption? {
                 execute(command, request.arguments, request.firstKey, session)

@@ -14,6 +14,18 @@ final class Listeners: Sendable {
         let kind: Kind
         /// The file of a Unix socket.
         let path: String?
+        /// The time that all waiting connections have inherited from this socket, which saves five system calls each.
+        var inheritedKeepAlive: Int?
+
+        mutating func accept(keepAlive: Int?) throws(SystemError) -> Int32? {
+            guard kind != .unix, let keepAlive, keepAlive != inheritedKeepAlive else { return try Socket.accept(file) }
+            inheritedKeepAlive = nil
+            Socket.tune(file, keepAlive: keepAlive)
+            // A connection that has waited since before the change has the former options.
+            let accepted = try Socket.accept(file)
+            if let accepted { Socket.tune(accepted, keepAlive: keepAlive) } else { inheritedKeepAlive = keepAlive }
+            return accepted
+        }
     }
 
     private let listeners = Mutex<[Listener]>([])
@@ -56,11 +68,13 @@ final class Listeners: Sendable {
     var tokens: [Poller.Token] { listeners.withLock { $0.map(\.token) } }
 
     /// Accepts the next connection of the socket of `token`; nil if none waits.
-    func accept(_ token: Poller.Token) throws(SystemError) -> (file: Int32, kind: Kind)? {
+    ///
+    /// - Parameter keepAlive: unless it is nil, a TCP connection has the options of `Socket.tune` with this time.
+    func accept(_ token: Poller.Token, keepAlive: Int? = nil) throws(SystemError) -> (file: Int32, kind: Kind)? {
         let result = listeners.withLock { listeners -> Result<(Int32, Kind)?, SystemError> in
-            guard let listener = listeners.first(where: { $0.token == token }) else { return .success(nil) }
+            guard let index = listeners.firstIndex(where: { $0.token == token }) else { return .success(nil) }
             do throws(SystemError) {
-                return .success(try Socket.accept(listener.file).map { ($0, listener.kind) })
+                return .success(try listeners[index].accept(keepAlive: keepAlive).map { ($0, listeners[index].kind) })
             } catch {
                 return .failure(error)
             }

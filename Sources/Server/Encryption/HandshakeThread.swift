@@ -82,7 +82,7 @@ final class HandshakeThread: @unchecked Sendable {
 
     private func begin(_ handshake: Handshake) {
         guard poller.watch(handshake.file, token: nextToken) else { return _ = close(handshake.file) }
-        Socket.tune(handshake.file, keepAlive: 0)
+        Socket.sendSmallPackets(handshake.file)
         handshakes[nextToken] = handshake
         nextToken += 1
         limit = handshake.limit

@@ -40,7 +40,7 @@ extension Node {
             guard let peer = Socket.peer(of: file), let local = Socket.local(of: file) else {
                 throw SystemError("getpeername")
             }
-            Socket.tune(file, keepAlive: 0)
+            Socket.sendSmallPackets(file)
             if case let tls = configuration.current.tls, tls.encryptsHTTP {
                 guard let context = encryption.credentials.current?.server else { throw TLSError("No certificate") }
                 // Probes have no certificate, so the need for one is checked for each request.

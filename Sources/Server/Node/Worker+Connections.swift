@@ -13,9 +13,10 @@ extension Worker {
     /// Accepts waiting connections, and distributes them to the workers. Only the first worker gets these events.
     func acceptClients(from token: Poller.Token) {
         guard !acceptor.isPaused(token) else { return }
+        let keepAlive = configuration.tcpKeepAliveSeconds
         for count in 1... {
             do {
-                guard let (file, kind) = try node.listeners.accept(token) else { return }
+                guard let (file, kind) = try node.listeners.accept(token, keepAlive: keepAlive) else { return }
                 distribute(file, kind)
                 let limit = kind == .tls ? configuration.tlsConnectionsPerTurn : configuration.connectionsPerTurn
                 if count >= limit { break }
@@ -68,10 +69,7 @@ extension Worker {
             transport.offer(refusal)
             return transport.close()
         }
-        if !isUnixSocket {
-            Socket.tune(file, keepAlive: configuration.tcpKeepAliveSeconds)
-            if peer.isLoopback { Socket.expectNoCongestion(file) }
-        }
+        if !isUnixSocket, peer.isLoopback { Socket.expectNoCongestion(file) }
         guard let client = add(transport, peer: peer, local: local, isUnixSocket: isUnixSocket) else { return }
         if let tls = transport.tls {
             authenticate(client, byCertificateOf: tls)
@@ -191,6 +189,8 @@ extension Worker {
             if count > 0 { runKept(client) }
         }
         guard !client.isClosed else { return }
+        // Requests that a run has left for the next turn come before the end of the stream.
+        if count == 0, client.isReady, !client.input.isEmpty { return }
         if count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR) { return close(client) }
         if count < 0 { client.isReadable = false }
         if client.isEncrypted, client.transport.tls?.hasMoreInput == true { client.isReadable = true }

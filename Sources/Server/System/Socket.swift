@@ -27,7 +27,7 @@ package struct SocketAddress: Equatable, Sendable {
     static let inProcess = SocketAddress(host: "in-process", port: 0)
 
     /// For example `127.0.0.1:6379` or `[::1]:6379`. For a Unix socket it is `path:0`.
-    var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+    var description: String { (host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:" : host + ":") + port.description }
 
     var isLoopback: Bool { host.hasPrefix("127.") || host == "::1" || host.hasPrefix("::ffff:127.") }
 }
@@ -129,19 +129,21 @@ package enum Socket {
     /// Throws EMFILE if a new connection would get one of the last eight descriptors. They are kept for files: anybody
     /// can open connections, and a node that cannot save nodes.conf must end.
     private static func requireSpareDescriptors(for operation: String) throws(SystemError) {
+        let highestAllowed = sysconf(Int32(_SC_OPEN_MAX)) - 9
+        if highestAllowed >= 0, fcntl(Int32(clamping: highestAllowed), F_GETFD) < 0 { return }  // That one is free.
         let lowestFree = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0)
         guard lowestFree >= 0 else { return }  // The operation reports the error.
         close(lowestFree)
-        guard Int(lowestFree) + 8 < sysconf(Int32(_SC_OPEN_MAX)) else { throw SystemError(operation, code: EMFILE) }
+        guard lowestFree <= highestAllowed else { throw SystemError(operation, code: EMFILE) }
     }
 
     /// Sets TCP_NODELAY, and enables keepalive probes after `keepAlive` idle seconds (0: no probes).
     static func tune(_ file: Int32, keepAlive: Int) {
-        var one: Int32 = 1
-        unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_NODELAY, &one, 4)
+        sendSmallPackets(file)
+        var probes: Int32 = keepAlive > 0 ? 1 : 0
+        unsafe setsockopt(file, SOL_SOCKET, SO_KEEPALIVE, &probes, 4)
         guard keepAlive > 0 else { return }
         var (idle, interval, count) = (Int32(clamping: keepAlive), max(1, Int32(clamping: keepAlive / 3)), Int32(3))
-        unsafe setsockopt(file, SOL_SOCKET, SO_KEEPALIVE, &one, 4)
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPIDLE, &idle, 4)
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPINTVL, &interval, 4)
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPCNT, &count, 4)
@@ -157,6 +159,12 @@ package enum Socket {
             unsafe (message.msg_iov, message.msg_iovlen) = (vectors.baseAddress, vectors.count)
             return unsafe sendmsg(file, &message, Int32(MSG_NOSIGNAL))
         }
+    }
+
+    /// Disables Nagle's algorithm.
+    static func sendSmallPackets(_ file: Int32) {
+        var one: Int32 = 1
+        unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_NODELAY, &one, 4)
     }
 
     /// Enables Nagle's algorithm, which saves bandwidth and adds a delay.

@@ -95,7 +95,7 @@ package struct Connector: Sendable {
             throw SystemError(error.description, code: ENOMEM)
         }
         let file = try Socket.connect(host: host, port: port, from: source, multipath: usesMultipath)
-        Socket.tune(file, keepAlive: 0)
+        Socket.sendSmallPackets(file)
         return Transport(file: file, tls: encryption)
     }
 }
