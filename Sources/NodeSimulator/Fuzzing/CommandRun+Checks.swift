@@ -12,7 +12,9 @@ extension CommandRun {
 
     /// The number of successful calls of each command.
     public var successCounts: [String: Int64] {
-        let statistics = CommandStatistics.Snapshot(sumOf: node.executors.map { $0.statistics.snapshot })
+        let statistics = CommandStatistics.Snapshot(
+            sumOf: node.executors.map { $0.statistics.snapshot(ofEachCommand: true) }
+        )
         let counts = node.core.table.all.filter(RandomCalls.mayCall).map { command in
             (command.name, statistics.counts[command.index].calls - statistics.counts[command.index].failed)
         }
