@@ -97,12 +97,11 @@ private enum Compressor<let size: Int> {
         while offset <= bytes.count &- 4 {
             let four = unsafe bytes.uncheckedLoad(at: offset, as: UInt32.self)
             let place = Int((four &* 0x9E37_79B1) &>> (32 &- size.trailingZeroBitCount))
-            // The table has 0 or an earlier offset, so the distance is at most `offset`.
-            let distance = Int(UInt16(truncatingIfNeeded: offset) &- seen[place])
+            // The table has 0 or an earlier offset, so the distance is at most `offset`. One that is too far wraps
+            // around to other bytes, which the comparison rejects.
+            let distance = (offset &- Int(seen[place]) &- 1) & (farthest - 1) &+ 1
             seen[place] = UInt16(truncatingIfNeeded: offset)
-            guard unsafe bytes.uncheckedLoad(at: offset &- distance, as: UInt32.self) == four,
-                distance > 0, distance <= farthest
-            else {
+            guard unsafe bytes.uncheckedLoad(at: offset &- distance, as: UInt32.self) == four else {
                 // The steps grow in bytes that do not compress, and begin again after 64.
                 (offset, missCount) = (offset &+ 1 &+ (missCount >> 6) & 63, missCount &+ 1)
                 continue
