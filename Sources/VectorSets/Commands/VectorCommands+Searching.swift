@@ -129,7 +129,8 @@ private struct SearchRequest {
         }
         let filterWork = filter.work
         func accepts(_ node: Int) -> Bool { set.labels.withAttributes(of: node) { filter.matches($0) } ?? false }
-        if !scans || !isExact && effort ?? .max < set.count {
+        let forbidsScan = !isExact && effort ?? .max < set.count
+        if !scans || forbidsScan {
             // Without FILTER-EF, the search gives way to a scan when that would not take much longer.
             let stepLimit = effort ?? max(8 * breadth, set.count / 16)
             // The time depends on the filter's results, so the search begins on the worker.

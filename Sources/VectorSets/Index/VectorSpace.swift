@@ -66,14 +66,18 @@ struct VectorSpace {
         precondition(vector.count == dimension, "the vector has another dimension")
         let length = Self.sumOfSquares(vector).squareRoot()
         let norm = length == 0 ? 1 : length
-        let unit = vector.map { $0 / norm }
+        // Unlike `map`, loops that write in place use vector instructions.
+        var unit = vector
+        for index in unit.indices { unit[index] /= norm }
         let range = quantization == .int8 ? unit.reduce(0) { $1.magnitude > $0 ? $1.magnitude : $0 } : Float(0)
         var record = head(range: range, norm: norm)
         switch quantization {
         case .none: record.append(floats: unit)
         case .int8:
             let scale = 127 / range
-            record += unit.map { Self.byte(nearest: $0 * scale) }
+            var code = [UInt8](repeating: 0, count: unit.count)
+            for index in unit.indices { code[index] = Self.byte(nearest: unit[index] * scale) }
+            record += code
         case .binary:
             record += repeatElement(0, count: codeByteCount)
             for (index, component) in unit.enumerated() where component > 0 {
@@ -136,5 +140,10 @@ extension [UInt8] {
 
 extension Bytes {
     /// The little-endian floats in these bytes.
-    var floats: [Float] { (0..<count / 4).map { Float(bitPattern: word32(at: 4 * $0)) } }
+    var floats: [Float] {
+        unsafe [Float](unsafeUninitializedCapacity: count / 4) { buffer, initializedCount in
+            initializedCount = count / 4
+            if let start = buffer.baseAddress { unsafe self[0..<4 * initializedCount].copy(to: start) }
+        }
+    }
 }
