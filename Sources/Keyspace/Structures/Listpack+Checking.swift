@@ -27,10 +27,10 @@ extension Listpack {
         _ body: (StringValue) throws(Failure) -> Void
     ) throws(Failure) {
         let pack = Listpack(reading: bytes)
-        var offset = pack.first
-        while let here = offset {
-            try body(pack[here])
-            offset = pack.next(after: here)
+        var offset = headerByteCount
+        while let size = checkedSize(at: offset, of: bytes, .full, end: pack.endOffset) {
+            try body(pack[offset])
+            offset += size.content + size.backLength
         }
     }
 
@@ -68,20 +68,24 @@ extension Listpack {
     private static func hasElements(_ bytes: Bytes, _ range: Range<Int>, _ form: Form) -> Bool {
         var (offset, count, end) = (range.lowerBound, 0, range.upperBound)
         while offset < end {
-            guard let byteCount = checkedByteCount(at: offset, of: bytes, form, end: end) else { return false }
-            offset += form == .full ? byteCount + backLengthByteCount(byteCount) : byteCount
+            guard let size = checkedSize(at: offset, of: bytes, form, end: end) else { return false }
+            offset += size.content + size.backLength
             count += 1
         }
         return hasCount(count, bytes)
     }
 
-    /// The size of the head and the content at `offset`. Nil unless the element is valid, and ends by `end`.
-    static func checkedByteCount(at offset: Int, of bytes: Bytes, _ form: Form, end: Int) -> Int? {
-        guard let byteCount = contentByteCount(at: offset, of: bytes) else { return nil }
-        let contentEnd = offset + byteCount
-        guard form == .full else { return contentEnd <= end ? byteCount : nil }
-        guard contentEnd + backLengthByteCount(byteCount) <= end else { return nil }
-        return hasBackLength(byteCount, at: contentEnd, of: bytes) ? byteCount : nil
+    /// The size of the head and the content at `offset`, and that of the length after them. Nil unless the element is
+    /// valid, and ends by `end`.
+    static func checkedSize(at offset: Int, of bytes: Bytes, _ form: Form, end: Int) -> (content: Int, backLength: Int)?
+    {
+        guard let byteCount = contentByteCount(at: offset, of: bytes), offset + byteCount <= end else { return nil }
+        guard form == .full else { return (byteCount, 0) }
+        let start = offset + byteCount
+        guard byteCount > 127 else { return bytes[start] == byteCount ? (byteCount, 1) : nil }
+        // Where servers differ, the wider length begins with a zero.
+        let width = bytes[start] == 0 ? backLengthByteCount(byteCount) : shortestBackLengthByteCount(byteCount)
+        return start + width <= end && isBackLength(byteCount, bytes[start..<start + width]) ? (byteCount, width) : nil
     }
 
     /// The size of the head and the content at `offset`. Nil if the head is invalid or incomplete.
@@ -106,13 +110,10 @@ extension Listpack {
         }
     }
 
-    @inline(__always)
-    private static func hasBackLength(_ byteCount: Int, at offset: Int, of bytes: Bytes) -> Bool {
-        guard byteCount > 127 else { return bytes[offset] == byteCount }
+    private static func isBackLength(_ byteCount: Int, _ bytes: Bytes) -> Bool {
         var rest = byteCount
-        let width = backLengthByteCount(byteCount)
-        for position in stride(from: width - 1, through: 0, by: -1) {
-            guard bytes[offset + position] == UInt8(rest & 0x7F) | (position == 0 ? 0 : 0x80) else { return false }
+        for position in (0..<bytes.count).reversed() {
+            guard bytes[position] == UInt8(rest & 0x7F) | (position == 0 ? 0 : 0x80) else { return false }
             rest >>= 7
         }
         return true

@@ -63,18 +63,29 @@ extension Listpack {
     /// Lends the bytes of the full form, which is the RDB format.
     public func withFullBytes<Result>(_ body: (Bytes) -> Result) -> Result { withBytes(in: .full, body) }
 
+    /// Like `withFullBytes`, for Redis 8.8 (see `shortestBackLengthByteCount`). Only a loader can read these bytes.
+    public func withShortestFullBytes<Result>(_ body: (Bytes) -> Result) -> Result {
+        byteCount < 16383 ? withFullBytes(body) : withCopy(in: .full, isShortest: true, body)
+    }
+
     /// Lends the bytes of the given form.
     func withBytes<Result>(in form: Form, _ body: (Bytes) -> Result) -> Result {
-        if form == self.form { return body(block) }
+        form == self.form ? body(block) : withCopy(in: form, isShortest: false, body)
+    }
+
+    private func withCopy<Result>(in form: Form, isShortest: Bool, _ body: (Bytes) -> Result) -> Result {
         let capacity = fullByteCountBounds.upperBound
         return unsafe withUnsafeTemporaryAllocation(byteCount: capacity, alignment: 1) { buffer in
-            unsafe body(write(to: buffer.baseAddress.unsafelyUnwrapped, in: form, capacity: capacity).block)
+            let target = unsafe buffer.baseAddress.unsafelyUnwrapped
+            return unsafe body(write(to: target, in: form, capacity: capacity, isShortest: isShortest).block)
         }
     }
 
     /// - Parameter capacity: at least the size in the given form.
     @unsafe
-    private func write(to target: UnsafeMutableRawPointer, in form: Form, capacity: Int) -> Listpack {
+    private func write(to target: UnsafeMutableRawPointer, in form: Form, capacity: Int, isShortest: Bool = false)
+        -> Listpack
+    {
         var (offset, written) = (firstOffset, Self.headerByteCount)
         let (endOffset, block) = (endOffset, block)
         // The size of the length after a short element.
@@ -97,10 +108,11 @@ extension Listpack {
             } else {
                 let content = block[offset..<contentEnd(of: offset)]
                 unsafe content.copy(to: target + written)
-                if form == .full { unsafe Self.writeBackLength(content.count, to: target + written + content.count) }
                 let width = Self.backLengthByteCount(content.count)
+                let newWidth = added &* (isShortest ? Self.shortestBackLengthByteCount(content.count) : width)
+                unsafe Self.writeBackLength(content.count, width: newWidth, to: target + written + content.count)
                 offset &+= content.count &+ skipped &* width
-                written &+= content.count &+ added &* width
+                written &+= content.count &+ newWidth
             }
         }
         // `count`, not `storedCount`: another program may have stored 65535 although it has fewer elements.

@@ -89,7 +89,7 @@ extension Listpack {
     }
 
     /// The size of the length after an element whose head and content have `byteCount` bytes. The limits are those of
-    /// Redis: 16383, for example, takes three bytes although it would fit into two.
+    /// Redis 7.0: 16383, for example, takes three bytes although it would fit into two.
     @inline(__always)
     static func backLengthByteCount(_ byteCount: Int) -> Int {
         if byteCount <= 127 { return 1 }
@@ -98,16 +98,20 @@ extension Listpack {
         return byteCount < 268_435_455 ? 4 : 5
     }
 
+    /// The size that Redis 8.8 and Valkey 9.1 use, which is one less at each limit. Every server fails on the other size.
+    static func shortestBackLengthByteCount(_ byteCount: Int) -> Int {
+        (Int.bitWidth - byteCount.leadingZeroBitCount + 6) / 7
+    }
+
     @unsafe @inline(__always)
     static func writeBackLength(_ byteCount: Int, to destination: UnsafeMutableRawPointer) {
         guard byteCount > 127 else { return unsafe destination.storeBytes(of: UInt8(byteCount), as: UInt8.self) }
-        unsafe writeLongBackLength(byteCount, to: destination)
+        unsafe writeBackLength(byteCount, width: backLengthByteCount(byteCount), to: destination)
     }
 
     @unsafe
-    private static func writeLongBackLength(_ byteCount: Int, to destination: UnsafeMutableRawPointer) {
+    static func writeBackLength(_ byteCount: Int, width: Int, to destination: UnsafeMutableRawPointer) {
         var rest = byteCount
-        let width = backLengthByteCount(byteCount)
         for position in stride(from: width - 1, through: 0, by: -1) {
             let byte = UInt8(rest & 0x7F) | (position == 0 ? 0 : 0x80)
             unsafe destination.storeBytes(of: byte, toByteOffset: position, as: UInt8.self)

@@ -43,19 +43,10 @@ struct ListpackLoader {
             advance(by: byteCount, and: 1)
             return .bytes(unsafe Bytes(base: source.base + start + 1, count: byteCount &- 1))
         }
-        guard let byteCount = copyAnyElement() else { return nil }
-        advance(by: byteCount, and: Listpack.backLengthByteCount(byteCount))
+        guard let size = Listpack.checkedSize(at: start, of: source, .full, end: endOffset) else { return nil }
+        unsafe source[start..<start &+ size.content].copy(to: target + position)
+        advance(by: size.content, and: size.backLength)
         return unsafe Listpack(base: UnsafeMutableRawPointer(mutating: source.base), form: .full)[start]
-    }
-
-    /// Returns the size of the element in the copy.
-    @inline(__always)
-    private func copyAnyElement() -> Int? {
-        guard let byteCount = Listpack.checkedByteCount(at: offset, of: source, .full, end: endOffset) else {
-            return nil
-        }
-        unsafe source[offset..<offset &+ byteCount].copy(to: target + position)
-        return byteCount
     }
 
     @inline(always)

@@ -14,7 +14,7 @@ extension RDBEncoder {
     mutating func write(hash: HashValue) {
         if let listpack = hash.listpack {
             write(type: .hashAsListpack)
-            return listpack.withFullBytes { write(string: $0) }
+            return write(listpack: listpack)
         }
         let isVolatile = hash.isVolatile
         begin(hashOf: hash.count, isVolatile: isVolatile)

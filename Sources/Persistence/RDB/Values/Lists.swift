@@ -24,7 +24,7 @@ extension RDBEncoder {
         switch node {
         case .listpack(let pack):
             write(length: NodeContainer.listpack)
-            pack.withFullBytes { write(string: $0) }
+            write(listpack: pack)
         case .element(let bytes):
             write(length: NodeContainer.element)
             write(string: bytes)

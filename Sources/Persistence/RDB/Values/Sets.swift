@@ -12,7 +12,7 @@ extension RDBEncoder {
         }
         if version.hasCompactSets, let listpack = set.listpack {
             write(type: .setAsListpack)
-            return listpack.withFullBytes { write(string: $0) }
+            return write(listpack: listpack)
         }
         begin(setOf: set.count)
         set.forEach { member in

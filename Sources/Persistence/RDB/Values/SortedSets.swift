@@ -16,7 +16,7 @@ extension RDBEncoder {
     mutating func write(sortedSet set: SortedSetValue) {
         if let listpack = set.listpack {
             write(type: .sortedSetAsListpack)
-            return listpack.withFullBytes { write(string: $0) }
+            return write(listpack: listpack)
         }
         begin(sortedSetOf: set.count)
         // The highest score comes first. A reader that inserts members in this order always inserts at the front.

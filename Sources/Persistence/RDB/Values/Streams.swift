@@ -64,7 +64,7 @@ extension RDBEncoder {
     mutating func write(block id: StreamID, _ pack: Listpack) {
         write(length: UInt64(StreamID.byteCount))
         write(fixed: id)
-        pack.withFullBytes { write(string: $0) }
+        write(listpack: pack)
     }
 
     private mutating func write(_ state: StreamState, groupCount: Int) {

@@ -23,6 +23,11 @@ extension RDBEncoder {
         }
     }
 
+    mutating func write(listpack: Listpack) {
+        guard version.includes(.redis88) else { return listpack.withFullBytes { write(string: $0) } }
+        listpack.withShortestFullBytes { write(string: $0) }
+    }
+
     mutating func write(string: StringValue) {
         switch string {
         case .integer(let number): write(string: number)
