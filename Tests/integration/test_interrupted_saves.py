@@ -60,6 +60,17 @@ def test_the_file_has_the_keys_that_were_flushed_during_the_save(saving, command
     assert node.call("DEBUG", "DIGEST", "WITHTIMES") == node.digest
 
 
+def test_the_file_has_no_change_that_follows_bgsave(start, workers):
+    node = start("apus", workers=workers)
+    with node.wire() as wire:
+        replies = wire.pipeline([("SET", "earlier", 1), ("BGSAVE",), ("FLUSHDB",), ("SET", "later", 1)])
+    assert replies == ["OK", "Background saving started", "OK", "OK"]
+
+    finish_and_restart(node)
+
+    assert node.call("KEYS", "*") == [b"earlier"]
+
+
 def test_flushslot_copies_no_keys_for_the_save(saving):
     node = saving("--snapshot-memory-limit", "2mb", cluster=True)  # Less than the size of the slot.
 

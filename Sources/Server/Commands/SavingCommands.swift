@@ -45,8 +45,12 @@ enum SavingCommands {
         if call.executor.isInTransaction, call.node.storage.saver.status.startTime == nil {
             call.node.storage.saver.schedule()
             call.reply.simple("Background saving scheduled")
-        } else if call.node.storage.saver.start(call.configuration, now: call.executor.now) {
-            call.reply.simple("Background saving started")
+        } else if call.node.storage.saver.start(
+            call.configuration,
+            now: call.executor.now,
+            confirmingTo: call.leaveGap()
+        ) {
+            return
         } else if call.node.storage.saver.status.startTime != nil
             || call.node.replication.isSendingSnapshot && !schedules
         {

@@ -112,17 +112,25 @@ final class Saver: Sendable {
 
     /// Starts to save in the background. Replicas that wait for a snapshot now get the file when the save has ended.
     ///
+    /// - Parameter ticket: gets the reply of BGSAVE after the moment of the snapshot, so that the file has none of the
+    ///   client's later changes. It is only evaluated if the save starts.
     /// - Parameter atEnd: a function that gets whether the save succeeded. It may run on any thread.
     /// - Returns: false if any snapshot is running already.
     func start(
         _ configuration: Configuration,
         now: Int64,
+        confirmingTo ticket: @autoclosure () -> Ticket? = nil,
         atEnd: (@Sendable (Bool) -> Void)? = nil
     ) -> Bool {
         guard storage.reserveSnapshot() else { return false }
         state.withLock { ($0.startTime, $0.lastAttemptTime, $0.isScheduled) = (now, now, false) }
         storage.log.notice("Background saving started by pid \(getpid())")
         let changeCount = Atomic<Int>(0)
+        let unconfirmed = Mutex(ticket())
+        let confirm: @Sendable () -> Void = { [core = storage.core] in
+            guard let ticket = unconfirmed.withLock({ $0.take() }) else { return }
+            core.post(.answer(ticket, Array("+Background saving started\r\n".utf8)), to: ticket.worker)
+        }
         // Saves that fail again and again must not keep replicas from getting a snapshot of their own.
         let isRetry = state.withLock { $0.hasFailed || $0.wasGivenUp }
         let delivery = isRetry ? nil : storage.host.takeWaitingReplicas(configuration)
@@ -136,10 +144,12 @@ final class Saver: Sendable {
             atStart: { [self] executor in
                 changeCount.store(storage.core.changeCount, ordering: .relaxed)
                 delivery?.begin(executor)
+                confirm()
             },
             atEnd: { [self] result in
                 self.thread.withLock { $0 = nil }
                 end(result, changeCount: changeCount.load(ordering: .relaxed))
+                confirm()  // The save may have been cancelled before its moment.
                 if case .success = result { atEnd?(true) } else { atEnd?(false) }
                 delivery?.sendSavedFile(after: result)  // This comes last, because it waits for the replicas.
             }
