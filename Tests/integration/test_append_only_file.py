@@ -383,6 +383,18 @@ def test_the_single_file_of_an_old_server_becomes_the_base(start):
     assert (node.call("GET", "a"), node.call("GET", "b")) == (b"1", b"2")
 
 
+def test_the_single_file_of_an_old_server_may_end_within_a_command(start):
+    node = start("apus", "--appendonly", "yes", start=False)
+    increment = b"*2\r\n$4\r\nINCR\r\n$1\r\na\r\n"
+    (node.folder / "appendonly.aof").write_bytes((increment * 3)[:-4])
+
+    node.start()
+
+    assert node.call("INCR", "a") == 3
+    node.restart()
+    assert node.call("GET", "a") == b"3"
+
+
 def test_leftovers_of_a_killed_rewrite_are_deleted(start):
     node = start("apus", "--appendonly", "yes", "--rdb-key-save-delay", 10_000_000)
     node.call("SET", "a", 1)

@@ -172,7 +172,9 @@ extension Storage {
         var position: AOFPosition?
         for (index, part) in parts.enumerated() {
             let path = "\(log.folder)/\(part.name)"
-            logOffset = max(logOffset, try load(path, isLast: index == parts.count - 1, &position, configuration))
+            // The single file of an old server is the last one until something is written after it.
+            let isLast = sizes[(index + 1)...].allSatisfy { $0 == 0 && part.name == log.fileName }
+            logOffset = max(logOffset, try load(path, isLast: isLast, &position, configuration))
             let size = Files.size(path)
             log.status.withLock { status in
                 if index == 0 { (status.size, status.baseSize) = (0, size) }
