@@ -79,3 +79,11 @@ def test_queued_commands_count_for_the_query_buffer_limit(start, kind, options, 
             wire.call(*words)
 
     assert node.call("EXISTS", "k") == (not is_limited)
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("kind, options", [("valkey", []), ("redis8", ["--compatible-version", "8.8"])])
+def test_the_last_entry_after_a_deletion_is_that_of_the_chosen_version(start, kind, options):
+    lines = [line.split() for line in ("XADD s 1-1 f 1", "XADD s 2-1 f 2", "XDEL s 2-1", "XREAD STREAMS s +")]
+    with start("apus", *options).wire() as ours, start(kind).wire() as theirs:
+        assert ours.pipeline(lines) == theirs.pipeline(lines)

@@ -217,7 +217,9 @@ private struct ReadRequest {
             // `+` reads from the stream's last id on, so the id before it is returned. An empty stream has nothing to
             // read yet.
             guard let value else { return .zero }
-            return value.count > 0 ? value.state.lastID.previous ?? .zero : value.state.lastID
+            guard value.count > 0 else { return value.state.lastID }
+            // If the last entry was deleted, Redis reads the one before it, and Valkey none.
+            return (call.followsRedis88 ? value.lastValidID : value.state.lastID).previous ?? .zero
         }
         if text.isOnly(">") {
             throw .text(
