@@ -25,3 +25,12 @@ def test_all_requests_run_if_the_client_has_ended_its_stream(server, count):
         wire.finish()
 
         wait_for_value(b"%d" % count, lambda: server.call("GET", "count"))
+
+
+def test_all_requests_run_if_the_client_closes_without_reading(server):
+    server.call("SET", "large", VALUE * 4)
+    for _ in range(10):
+        with server.wire() as wire:
+            wire.send((command("GET", "large") + command("INCR", "count")) * 3)
+
+    wait_for_value(b"30", lambda: server.call("GET", "count"))

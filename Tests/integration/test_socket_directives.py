@@ -103,7 +103,7 @@ def test_connections_have_a_keepalive_timer_as_configured(start, seconds):
 
 def test_new_connections_get_a_changed_keepalive_time(start):
     node = start("apus")
-    for seconds, timer in (630, "keepalive,10min"), (0, None), (1230, "keepalive,20min"):
+    for seconds, timer in (630, "keepalive,10min"), (0, None), (1230, "keepalive,20min"), (40_000, "keepalive,54"):
         node.call("CONFIG", "SET", "tcp-keepalive", seconds)
         for _ in range(3):
             with node.wire() as wire:

@@ -21,6 +21,8 @@ final class Client: Session {
     var isPeerClosed = false
     /// Whether a short read may leave bytes in the socket, because a read stops at TCP urgent data.
     var hasSentUrgentData = false
+    /// Whether the last run has ended before the end of its input.
+    var wasInterrupted = false
     var agendaEntry = Agenda.Entry()
     var isClosed = false
     /// Replies that the socket did not take at once, or that are held back.
@@ -104,6 +106,11 @@ final class Client: Session {
         case .parts: waitsForConfirmation
         case .postponed(.busy), .longCommand, .stalled, nil: false
         }
+    }
+
+    /// Whether requests have arrived that must still run, even if their replies cannot be sent any more.
+    var hasDeferredRequests: Bool {
+        wasInterrupted && !input.isEmpty && !obstacles.contains(.closing) && !isReplica && !sendsChanges
     }
 
     /// Whether the connection may be closed as soon as the peer has stopped sending. Held replies, and commands that

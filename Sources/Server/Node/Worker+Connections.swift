@@ -171,6 +171,7 @@ extension Worker {
             if isLeft || client.obstacles.contains(.closing) && isDone { close(client) }
             return
         }
+        if client.hasDeferredRequests { return makeReady(client) }
         let wanted =
             client.input.isEmpty
             ? Self.readByteCount : client.partial.readSize(having: client.input.count, usual: Self.readByteCount)
@@ -189,8 +190,6 @@ extension Worker {
             if count > 0 { runKept(client) }
         }
         guard !client.isClosed else { return }
-        // Requests that a run has left for the next turn come before the end of the stream.
-        if count == 0, client.isReady, !client.input.isEmpty { return }
         if count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR) { return close(client) }
         if count < 0 { client.isReadable = false }
         if client.isEncrypted, client.transport.tls?.hasMoreInput == true { client.isReadable = true }
@@ -244,6 +243,7 @@ extension Worker {
 
     private func finish(_ client: Client, _ interruption: Interruption?) {
         clients.noteActivity(of: client)
+        client.wasInterrupted = interruption != nil
         if executor.hasRecordedInRun { client.changeOffset = node.storage.changeLog.endOffset }
         sendReplies(to: client, mayWait: (agenda.hasEvents || client.cachesKeys) && interruption == nil)
         pushDeferred(to: client)

@@ -120,13 +120,15 @@ extension Worker {
     }
 
     /// Sends bytes. Returns the number of bytes that the socket has taken; nil if the connection is broken.
+    /// While received requests have yet to run, a broken connection drops the bytes instead.
     @inline(__always)
     func transmit(_ bytes: Bytes, to client: Client) -> Int? {
         while true {
             let count = client.send(bytes)
             guard count > 0 else {
                 if count < 0, errno == EINTR { continue }
-                return count < 0 && errno == EAGAIN ? 0 : nil
+                if count < 0, errno == EAGAIN { return 0 }
+                return client.hasDeferredRequests ? bytes.count : nil
             }
             traffic.noteWrite(byteCount: count)
             client.sentByteCount &+= Int64(count)

@@ -143,7 +143,8 @@ package enum Socket {
         var probes: Int32 = keepAlive > 0 ? 1 : 0
         unsafe setsockopt(file, SOL_SOCKET, SO_KEEPALIVE, &probes, 4)
         guard keepAlive > 0 else { return }
-        var (idle, interval, count) = (Int32(clamping: keepAlive), max(1, Int32(clamping: keepAlive / 3)), Int32(3))
+        var idle = Int32(min(keepAlive, 32_767))  // Linux refuses a longer time.
+        var (interval, count) = (max(1, idle / 3), Int32(3))
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPIDLE, &idle, 4)
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPINTVL, &interval, 4)
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_KEEPCNT, &count, 4)
