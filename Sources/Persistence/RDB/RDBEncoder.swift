@@ -20,7 +20,8 @@ public struct RDBEncoder {
 
     /// The minimum length of a string that is compressed. Compressing a shorter one would save too little.
     private static let compressedFrom = 21
-    private static let leastSaving = 4
+    /// The longer head of a compressed string would take up most of a smaller saving.
+    private static let leastSaving = 5
     /// The length of the longest 32-bit integer as text: "-2147483648".
     private static let longestInteger = 11
 
