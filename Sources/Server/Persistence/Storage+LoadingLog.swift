@@ -173,7 +173,9 @@ extension Storage {
         for (index, part) in parts.enumerated() {
             let path = "\(log.folder)/\(part.name)"
             // The single file of an old server is the last one until something is written after it.
-            let isLast = sizes[(index + 1)...].allSatisfy { $0 == 0 && part.name == log.fileName }
+            let isLast = zip(parts, sizes).dropFirst(index + 1).allSatisfy { later, size in
+                part.name == log.fileName && size == 0 && Files.read("\(log.folder)/\(later.name)") != nil
+            }
             logOffset = max(logOffset, try load(path, isLast: isLast, &position, configuration))
             let size = Files.size(path)
             log.status.withLock { status in
