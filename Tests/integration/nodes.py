@@ -1,5 +1,6 @@
 """Starts and stops server processes for the tests, connects to them, and joins them into clusters."""
 
+import collections
 import itertools
 import os
 import pathlib
@@ -56,22 +57,28 @@ def preloading(source, folder):
     return {**os.environ, "LD_PRELOAD": str(library)}
 
 
+#: A port looks free until its server has started, and while that server restarts.
+_recent_ports = collections.deque(maxlen=100)
+
+
 def free_port():
     """Returns a free port whose bus port (10000 higher) is also free.
 
     The default range is below the ephemeral ports, so no outgoing connection gets the port before the server binds it.
     """
     low, high = port_range()
+    recent = list(_recent_ports)[:(high - low) // 2]
     for _ in range(1000):
         port = random.randrange(low, high)
-        if _is_free(port) and _is_free(port + 10000):
+        if port not in recent and _is_free(port) and _is_free(port + 10000):
+            _recent_ports.appendleft(port)
             return port
     raise AssertionError(f"no free port from {low} to {high}")
 
 
 def port_range():
     """Returns the range of ports for this process of pytest-xdist. Each process has its own."""
-    low, high = map(int, os.environ.get("APUS_TEST_PORTS", "11000-22000").split("-"))
+    low, high = map(int, os.environ.get("APUS_TEST_PORTS", "11000-21000").split("-"))
     worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:])
     share = (high - low) // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1))
     return low + worker * share, low + (worker + 1) * share

@@ -141,7 +141,11 @@ class TestSlots:
         # Measured separately, because a long reply displaces the data of the next command from the caches.
         large = measure(node, [("CLUSTER", "COUNTKEYSINSLOT", many)], 500)
         large |= measure(node, [("CLUSTER", "GETKEYSINSLOT", many, self.MANY)], 5)
-        removed = self.removal(node, few), self.removal(node, many)
+        removals = []
+        for _ in range(9):  # A single interruption takes longer than this command.
+            self.fill(node, "{{few}}:{}", self.FEW)
+            removals.append(self.removal(node, few))
+        removed = min(removals), self.removal(node, many)
 
         print(f"\nalone {alone}, among others {among}, large {large}, removed {removed}", end="")
         for name in alone:

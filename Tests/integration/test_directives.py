@@ -147,7 +147,9 @@ def test_a_replica_with_data_can_load_a_snapshot_without_a_file(start, kind, mod
 @kinds
 def test_a_short_ping_interval_sends_more_heartbeats(start, kind):
     """Without the directive, a node with this timeout sends one PING per second."""
-    first, second = (start(kind, "--cluster-node-timeout", 60_000, "--cluster-ping-interval", 10, cluster=True) for _ in range(2))
+    first = start(kind, "--cluster-node-timeout", 60_000, "--cluster-ping-interval", 10, cluster=True)
+    # With the directive, this node could send its own PING just before each tick of the first, and never be silent.
+    second = start(kind, "--cluster-node-timeout", 60_000, cluster=True)
 
     first.meet(second)
 
