@@ -1,6 +1,17 @@
 # A cluster of three primaries and three replicas. docs/install.md has the steps: create the Secret `apus` with the
 # keys `password` and `cluster-secret`, and replace APUS_IMAGE by the image in your registry.
 
+# Clients connect to this Service, which has only the pods that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: apus-client
+spec:
+  selector: {app.kubernetes.io/name: apus}
+  ports:
+    - {name: client, port: 6379}
+---
+# This Service gives each pod its name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,7 +22,6 @@ spec:
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: apus}
   ports:
-    - {name: client, port: 6379}
     - {name: bus, port: 16379}
     - {name: http, port: 8080}
 ---
@@ -25,6 +35,8 @@ spec:
   replicas: 6
   # No pod is ready before the cluster is up, so the pods must not wait for each other. Updates still go one by one.
   podManagementPolicy: Parallel
+  # An update stops the next pod only when the last one is ready, which means that its shard has two copies again.
+  updateStrategy: {type: RollingUpdate}
   minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: apus}
@@ -42,6 +54,12 @@ spec:
         runAsGroup: 999
         fsGroup: 999
         seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: apus}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -62,6 +80,10 @@ spec:
             - apus-0.apus:6379 apus-1.apus:6379 apus-2.apus:6379 apus-3.apus:6379 apus-4.apus:6379 apus-5.apus:6379
             - --cluster-secret
             - $(CLUSTER_SECRET)
+            # The autopilot puts a primary and its replica into different zones.
+            - --availability-zone
+            - $(ZONE)
+            # An empty pod takes the place of the dead node with the same name.
             - --cluster-announce-hostname
             - $(POD_NAME).apus.$(NAMESPACE).svc
             - --cluster-preferred-endpoint-type
@@ -88,6 +110,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            # Kubernetes 1.35 copies this label from the machine to the pod. Without the label, the zone is empty.
+            - name: ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: apus, key: cluster-secret}}
             - name: REDISCLI_AUTH
@@ -98,7 +123,7 @@ spec:
             - {name: http, containerPort: 8080}
           resources:
             requests: {cpu: 250m, memory: 1Gi}
-          # Ready means that the data are loaded, a replica follows its primary, and the cluster is up.
+          # Ready means that the node serves clients and has taken its place, so the next pod may be stopped.
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 5

@@ -33,6 +33,8 @@ public struct SafetyWatch {
         var promisedEpoch: UInt64 = 0
         var claim: Claim?
         var tableRevision: UInt64?
+        /// Whether the node runs on a copy of another node's disk, and so repeats its claim.
+        var isClone = false
     }
 
     private struct Claim: Equatable {
@@ -67,9 +69,16 @@ public struct SafetyWatch {
         records[number].currentEpoch = max(records[number].claimedEpoch, records[number].lastVoteEpoch)
     }
 
+    /// Forgets the epochs and the claim of a node whose disk is replaced. Its votes are kept.
+    mutating func forgetDisk(of number: Int, isClone: Bool) {
+        records[number] = Record(isClone: isClone)
+        contests.removeAll { $0.one == number || $0.other == number }
+    }
+
     /// Checks a node after one of its steps, before its effects are carried out.
     /// `state` is `inout` only because a copy is slow.
     mutating func check(_ state: inout ClusterState, _ number: Int, at now: Moment) {
+        guard !records[number].isClone else { return }
         checkEpochs(of: state, number, at: now)
         checkClaim(of: state, number, at: now)
         checkNames(of: state, number, at: now)

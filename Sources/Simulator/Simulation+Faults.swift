@@ -60,6 +60,20 @@ extension Simulation {
 
     public func isPaused(_ number: Int) -> Bool { nodes[number].isPaused }
 
+    // MARK: Disks
+
+    public func disk(of number: Int) -> Disk { nodes[number].disk }
+
+    /// Gives a machine that is down an empty disk, or one with the files of an earlier time or of another node.
+    ///
+    /// - Parameter isClone: whether the files are those of a node that still runs. The safety rules then ignore it.
+    public mutating func replaceDisk(of number: Int, with disk: Disk, isClone: Bool = false) {
+        precondition(nodes[number].state == nil, "node \(number) runs")
+        nodes[number].disk = disk
+        watch.forgetDisk(of: number, isClone: isClone)
+        note("node \(number) gets \(disk.written == nil ? "an empty disk" : isClone ? "a clone" : "an older disk")")
+    }
+
     // MARK: Network
 
     /// Gives a machine that is down another address, which no other machine has.

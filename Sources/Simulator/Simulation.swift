@@ -34,11 +34,13 @@ public struct Simulation {
 
     /// The contents of nodes.conf. `written` survives a crash of the process, but only `synced` is sure to survive a
     /// power failure.
-    struct Disk {
+    public struct Disk {
         var written: String?
         var synced: String?
         /// The file of the shared entries, which is always synced.
         var shared: [UInt8]?
+
+        public init() {}
     }
 
     enum Event {
@@ -109,7 +111,7 @@ public struct Simulation {
     public var running: [Int] { nodes.indices.filter { nodes[$0].state != nil } }
 
     func address(of number: Int) -> String { addresses[number] }
-    func number(at address: String) -> Int? { numbersByIP[address] }
+    public func number(at address: String) -> Int? { numbersByIP[address] }
 
     /// The address with which a node begins.
     public static func ip(of number: Int) -> String { "10.0.\(number / 250).\(number % 250 + 1)" }
@@ -120,6 +122,12 @@ public struct Simulation {
     }
 
     public func effects(of number: Int) -> [ClusterEffect] { nodes[number].effects }
+    /// The words with which a node introduces itself to its primary.
+    public func claim(of number: Int) -> ReplicaClaim {
+        let run = configurations[number].usesClassicMembership ? nil : self[number].run
+        return ReplicaClaim(id: self[number].myself.id, run: run, host: addresses[number], port: 7000)
+    }
+
     public func savedConfiguration(of number: Int) -> String? { nodes[number].disk.written }
     /// The time on the node's clock.
     public func time(of number: Int) -> Instant { nodes[number].clock.time(at: now) }

@@ -23,6 +23,10 @@ struct SeedsTool: AsyncParsableCommand {
     @Flag(help: "Runs only the clusters with an autopilot.") var autopilot = false
     @Flag(help: "Runs only the clusters of one or two shards in which all nodes vote.") var voters = false
 
+    @Flag(help: "Runs only the clusters whose nodes are replaced, restored and cloned.") var copies = false
+    @Option(help: "The only kind of fault in those clusters: \(CopyRun.Fault.allCases.map(\.rawValue)).")
+    var fault: String?
+
     struct Outcome: Sendable {
         let seed: UInt64
         let failure: FaultRun.Failure?
@@ -34,6 +38,10 @@ struct SeedsTool: AsyncParsableCommand {
             fingerprint = clusters.reduce(0) { $0 &+ $1.fingerprint }
             eventCount = clusters.reduce(0) { $0 + $1.eventCount }
         }
+    }
+
+    func validate() throws {
+        if let fault, CopyRun.Fault(rawValue: fault) == nil { throw ValidationError("There is no fault \(fault).") }
     }
 
     func run() async throws {
@@ -66,7 +74,10 @@ struct SeedsTool: AsyncParsableCommand {
     private func add(_ seed: UInt64, to group: inout TaskGroup<Outcome>) {
         let (nodes, minutes, isSmall, isClassic) = (nodes, minutes, small, classic)
         let (isOnlyAutopilot, isOnlyVoters) = (autopilot, voters)
+        let (isOnlyCopies, fault) = (copies, fault.flatMap(CopyRun.Fault.init))
         group.addTask {
+            var copying = CopyRun(seed: seed, size: isSmall || !isOnlyCopies ? .small : .full, fault: fault)
+            if isOnlyCopies { return Outcome(seed, copying.run(), of: [copying.cluster]) }
             var voting = VoterRun(seed: seed, size: isSmall ? .small : .full)
             if isOnlyVoters { return Outcome(seed, voting.run(), of: [voting.cluster]) }
             var piloted = AutopilotRun(seed: seed, size: isSmall ? .small : .full)
@@ -81,10 +92,12 @@ struct SeedsTool: AsyncParsableCommand {
             var data = DataRun(seed: seed, usesClassicHandOvers: isClassic)
             let failure =
                 faults.run() ?? failovers.run() ?? data.run() ?? members.run() ?? piloted.run() ?? voting.run()
+                ?? copying.run()
             return Outcome(
                 seed,
                 failure,
                 of: [faults.cluster, failovers.cluster, data.cluster, members.cluster, piloted.cluster, voting.cluster]
+                    + [copying.cluster]
             )
         }
     }
@@ -94,6 +107,8 @@ struct SeedsTool: AsyncParsableCommand {
         if let nodes { command += " --nodes \(nodes)" }
         if autopilot { command += " --autopilot" }
         if voters { command += " --voters" }
+        if copies { command += " --copies" }
+        if let fault { command += " --fault \(fault)" }
         return classic ? command + " --classic" : command
     }
 }

@@ -8,61 +8,10 @@ import pytest
 import redis
 
 import tool
-from nodes import free_port
+from fleets import SECRET, Fleet, plan
 from wire import Error, wait_for
 
 pytestmark = pytest.mark.apus_only
-SECRET = ("--cluster-secret", "a secret that is long enough")
-
-
-class Fleet:
-    """Starts nodes that all have the same configuration."""
-
-    def __init__(self, start, count, *options, seed_count=3, workers=None):
-        ports = set()
-        while len(ports) < seed_count:
-            ports.add(free_port())
-        self.seed_ports = list(ports)
-        seeds = " ".join(f"127.0.0.1:{port}" for port in ports)
-        self.options = [
-            *SECRET,
-            "--cluster-autopilot",
-            "yes",
-            "--cluster-autopilot-nodes",
-            count,
-            "--cluster-seeds",
-            seeds,
-        ]
-        self.options += ["--cluster-node-timeout", 3000, *options]
-        self.start, self.workers, self.nodes = start, workers, []
-
-    def add(self, count, *options):
-        for _ in range(count):
-            port = self.seed_ports.pop() if self.seed_ports else None
-            self.nodes.append(
-                self.start("apus", *self.options, *options, cluster=True, port=port, workers=self.workers)
-            )
-        return self.nodes[-count:]
-
-    def shape(self):
-        """Returns the number of nodes of each shard if all nodes rest, and otherwise what one of them says."""
-        for node in self.nodes:
-            if plan(node)["state"] != "idle" or len(node.nodes()) != len(self.nodes):
-                return plan(node)
-            if node.info()["cluster_state"] != "ok":
-                return node.info()
-        return sorted(len(shard["nodes"]) for shard in tool.result("status", self.nodes[0])["shards"])
-
-    def wait_for_shape(self, *sizes):
-        limit = time.monotonic() + 100
-        while (shape := self.shape()) != sorted(sizes):
-            assert time.monotonic() < limit, shape
-            time.sleep(0.2)
-
-
-def plan(node):
-    words = [word.decode() for word in node.call("CLUSTER", "PLAN")]
-    return dict(zip(words[::2], words[1::2], strict=True))
 
 
 class Appender(threading.Thread):

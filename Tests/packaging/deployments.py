@@ -39,16 +39,20 @@ def read_compose(folder: Path) -> list[Task]:
 
 
 def read_kubernetes() -> list[Task]:
-    objects = {item["kind"]: item for item in json.loads(run("yq", "--slurp", ".", ROOT / "deploy/kubernetes.yaml"))}
-    service, stateful = objects["Service"], objects["StatefulSet"]
+    items = json.loads(run("yq", "--slurp", ".", ROOT / "deploy/kubernetes.yaml"))
+    objects = {(item["kind"], item["metadata"]["name"]): item for item in items}
+    service, stateful = objects["Service", "apus"], objects["StatefulSet", "apus"]
     domain, labels = service["metadata"]["name"], stateful["spec"]["template"]["metadata"]["labels"]
     # Pods have names in the DNS only on these conditions.
     assert stateful["spec"]["serviceName"] == domain and service["spec"]["clusterIP"] == "None"
     assert service["spec"]["selector"].items() <= labels.items() and service["spec"]["publishNotReadyAddresses"]
+    for_clients = objects["Service", "apus-client"]["spec"]
+    assert for_clients["selector"].items() <= labels.items() and "publishNotReadyAddresses" not in for_clients
 
     def task(name: str, owner: Any) -> Task:
         (container,) = owner["spec"]["template"]["spec"]["containers"]
         values = {"metadata.name": name, "metadata.namespace": "shop", "password": PASSWORD, "cluster-secret": SECRET}
+        values["metadata.labels['topology.kubernetes.io/zone']"] = f"zone-{int(name[-1]) % 3}"
         environment = {}
         for variable in container["env"]:
             (source,) = variable["valueFrom"].values()

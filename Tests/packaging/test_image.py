@@ -76,8 +76,9 @@ def test_six_nodes_form_a_cluster_and_find_each_other_at_new_addresses(image, en
         # Nodes that declare each other dead before they find their new addresses need three node timeouts of 15 s.
         wait_for(lambda: count(nodes, "CLUSTER INFO", "cluster_state:ok") == 6, seconds=35, what="a cluster")
         wait_for(lambda: count(nodes, "INFO", "master_link_status:up") == 3, seconds=60, what="three replicas")
-        for node, task in zip(nodes, deployment, strict=True):
-            assert task.probes and all(node.execute(*probe)[0] for probe in task.probes)
+        probes = [(node, probe) for node, task in zip(nodes, deployment, strict=True) for probe in task.probes]
+        assert len(probes) >= 6
+        wait_for(lambda: all(node.execute(*probe)[0] for node, probe in probes), seconds=20, what="all are ready")
         return nodes
 
     def count(nodes, command, text):

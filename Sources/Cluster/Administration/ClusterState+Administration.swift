@@ -81,6 +81,7 @@ extension ClusterState {
         autopilot = Autopilot()
         autopilot.record.hasLeft = hasLeft
         resetSharing()
+        (reentry.isForgotten, reentry.lacksSharedState, copyStatus) = (false, false, CopyStatus())
         withdrawOffers()
         (renewal, postponedRequest, collidingEpoch) = (Renewal(), nil, nil)
         (nodes.roll, wonEpoch) = (VoterRoll(), nil)

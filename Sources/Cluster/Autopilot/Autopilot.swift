@@ -6,6 +6,8 @@ struct Autopilot: Sendable {
         /// This replica leaves its shard when the others have all that it has confirmed, which is at most `offset`.
         case departing(to: NodeID?, since: Instant, offset: UInt64?)
         case measuring(for: NodeID, Shedding, since: Instant)
+        /// This node measures the memory of its slots, to move some that fit into their target.
+        case sizing(SlotSet, for: NodeID, room: Int, since: Instant)
         /// This node has said farewell, and resets itself when the message has left.
         case leaving(since: Instant)
     }
@@ -19,6 +21,8 @@ struct Autopilot: Sendable {
     var news: (status: AutopilotStatus, time: Instant)?
     var shedAt: Instant?
     var failedToShedAt: Instant?
+    /// The room that the smallest slot needed, when no slot fitted into the target of a move.
+    var misfit: (room: Int, time: Instant)?
     /// The number of shards at the last tick.
     var ownerCount = 0
     /// Whether this node was ordered to move slots, and has not compared the rest with its share yet.

@@ -82,6 +82,12 @@ struct Report: Equatable, Sendable {
         static let cannotShed = Flags(rawValue: 128)
         static let hasLeft = Flags(rawValue: 256)
         static let hasOpenSlots = Flags(rawValue: 512)
+        /// The node would refuse clients if it had slots.
+        static let cannotServe = Flags(rawValue: 1024)
+        /// A restarted primary that waits for a silent replica, which may have the only data of its shard.
+        static let awaitsCopy = Flags(rawValue: 2048)
+        /// A replica that has no data of its shard.
+        static let lacksCopy = Flags(rawValue: 4096)
     }
 
     var flags: Flags = .isOn
@@ -89,9 +95,11 @@ struct Report: Equatable, Sendable {
     var role = ""
     var pause = PauseSwitch()
     var usage = NodeUsage()
+    /// The room that the node's smallest slot needs, if that was too much for a recent move; else 0.
+    var leastRoom = 0
 
     fileprivate var text: String {
-        "\(flags.rawValue) \(role) \(pause.word) \(usage.dataBytes) \(usage.freeBytes ?? -1) \(usage.load)"
+        "\(flags.rawValue) \(role) \(pause.word) \(usage.dataBytes) \(usage.freeBytes ?? -1) \(usage.load) \(leastRoom)"
     }
 }
 
@@ -102,6 +110,7 @@ extension Report {
         usage.dataBytes = max(0, try words.amount())
         if case let free = try words.amount(), free >= 0 { usage.freeBytes = free }
         usage.load = max(0, try words.amount())
+        leastRoom = try words.optionalAmount() ?? 0
     }
 }
 
@@ -110,7 +119,8 @@ enum Order: Equatable, Sendable {
     /// Become a replica of this primary; with nil, an empty primary.
     case follow(NodeID?)
     case takeOver
-    case move(SlotSet, to: NodeID)
+    /// With `room`, measure the slots first, and move only those that fit into so many bytes.
+    case move(SlotSet, to: NodeID, room: Int? = nil)
     /// Measure the slots, and move so many that the weights of both shards become closer.
     case shed(to: NodeID, Shedding)
     case leave
@@ -119,8 +129,9 @@ enum Order: Equatable, Sendable {
         switch self {
         case .follow(let primary): primary.map { "follow \($0)" } ?? "release"
         case .takeOver: "takeOver"
-        case .move(let slots, let target): "move \(target) \(slots.word)"
-        case .shed(let target, let weights): "shed \(target) \(weights.memory) \(weights.load) \(weights.target)"
+        case .move(let slots, let target, let room): "move \(target) \(slots.word) \(room ?? -1)"
+        case .shed(let target, let weights):
+            "shed \(target) \(weights.memory) \(weights.load) \(weights.target) \(weights.room ?? -1)"
         case .leave: "leave"
         }
     }
@@ -132,11 +143,16 @@ enum Order: Equatable, Sendable {
         case "takeOver": self = .takeOver
         case "move":
             let target = try words.id()
-            self = .move(try words.next(SlotSet.init(word:)), to: target)
+            self = .move(try words.next(SlotSet.init(word:)), to: target, room: try words.optionalAmount())
         case "shed":
             self = .shed(
                 to: try words.id(),
-                Shedding(memory: try words.amount(), load: try words.amount(), target: try words.amount())
+                Shedding(
+                    memory: try words.amount(),
+                    load: try words.amount(),
+                    target: try words.amount(),
+                    room: try words.optionalAmount()
+                )
             )
         case "leave": self = .leave
         default: throw Words.Malformed()
@@ -161,4 +177,10 @@ private struct Words {
 
     /// The bound keeps sums over all nodes from overflowing.
     mutating func amount() throws(Malformed) -> Int { min(max(try next { Int($0) }, -1), 1 << 46) }
+
+    /// Nil if the word is negative, or if an earlier version has left it out.
+    mutating func optionalAmount() throws(Malformed) -> Int? {
+        guard !rest.isEmpty, case let amount = try amount(), amount >= 0 else { return nil }
+        return amount
+    }
 }

@@ -25,6 +25,8 @@ public struct NodeUsage: Equatable, Sendable {
     public var load = 0
     /// Whether slots move atomically from or to this node.
     public var isMigrating = false
+    /// Whether the node refuses writes, because of its disk or a lack of replicas.
+    public var refusesWrites = false
 
     public init() {}
 }

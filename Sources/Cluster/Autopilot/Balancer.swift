@@ -74,10 +74,15 @@ struct Balancer {
         let percents = [heavy, light].map { Int(100 * Double(amounts[$0]) / mean) }
         let reason =
             "\(source.name) has \(percents[0]) % of the mean \(measure), and \(target.name) has \(percents[1]) %."
-        let shedding = Shedding(memory: weights[heavy].memory, load: weights[heavy].load, target: amounts[light])
+        let shedding = Shedding(
+            memory: weights[heavy].memory,
+            load: weights[heavy].load,
+            target: amounts[light],
+            room: target.usage.freeBytes.map { $0 / 2 }
+        )
         var decision: Decision =
             if isWeighed {
-                .lackOfRoom(on: target, for: min(Policy.moveLimits.bytes, source.usage.dataBytes / 2))
+                .obstacle(on: target, for: min(Policy.moveLimits.bytes, source.usage.dataBytes / 2))
                     ?? .order(
                         .shed(to: target.id, shedding),
                         source,
@@ -102,6 +107,8 @@ struct Shedding: Equatable, Sendable {
     let memory: Int
     let load: Int
     let target: Int
+    /// The bytes that the target may get; nil if it has no limit.
+    var room: Int?
 
     /// Returns the slots whose move brings both weights closer; none if no move does.
     func choose(among owned: SlotSet, by costs: SlotCosts) -> SlotSet {
@@ -121,19 +128,11 @@ struct Shedding: Equatable, Sendable {
         for slot in chosen.sorted(by: { (weights[$0], $0) > (weights[$1], $1) }).prefix(
             min(Policy.moveLimits.slots, owned.count - 1)
         ) {
+            guard SlotCosts.room(for: byteCount + costs.bytes[slot]) <= room ?? .max else { continue }
             byteCount += costs.bytes[slot]
             guard batch.isEmpty || byteCount <= Double(Policy.moveLimits.bytes) else { break }
             batch.insert(slot)
         }
         return batch
     }
-}
-
-/// The memory and CPU time of each slot on this node.
-public struct SlotCosts: Sendable {
-    public var bytes = [Double](repeating: 0, count: slotCount)
-    /// The CPU time during the measurement, in any unit.
-    public var time = [Double](repeating: 0, count: slotCount)
-
-    public init() {}
 }

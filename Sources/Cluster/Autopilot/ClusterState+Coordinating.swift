@@ -95,6 +95,9 @@ extension ClusterState {
             if report.flags.contains(.hasOpenSlots) {
                 return ("\(address(of: index)) has a slot that moves key by key.", false)
             }
+            if report.flags.isSuperset(of: [.isBusy, .awaitsCopy]) {
+                return (Decision.awaitedCopy(of: address(of: index)).reason, false)
+            }
             if report.flags.contains(.isBusy) {
                 return ("\(address(of: index)) is changing its slots or its role.", true)
             }
@@ -112,7 +115,8 @@ extension ClusterState {
                 place: place(of: index),
                 shard: node.shard,
                 report: node.isFailed ? nil : reports[node.id],
-                isExpired: isExpired
+                isExpired: isExpired || node.isFailed && node.isReplaced,
+                successor: node.succession.successor
             )
         }
         return Fleet(members.sorted { $0.id < $1.id })

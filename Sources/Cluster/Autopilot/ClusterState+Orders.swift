@@ -3,14 +3,13 @@
 extension ClusterState {
     var report: Report {
         let record = autopilot.record
-        let isInStep =
-            myself.isReplica && replication.isSynchronized
-            && replication.upToDateAt.isAfter(now - configuration.replicaPingPeriod - .seconds(3))
         let facts: [(Report.Flags, Bool)] = [
             (.isOn, configuration.autopilot.isOn), (.isBusy, isBusy), (.isDraining, record.isDraining),
             (.isGrowing, record.isGrowing),
             (.isInStep, isInStep), (.holdsKeys, keyReport.holdsKeys), (.hasLeft, record.hasLeft),
-            (.hasShed, autopilot.hasShed(at: now)),
+            (.cannotServe, health != .ok || autopilot.usage.refusesWrites),
+            (.awaitsCopy, !lateCopies.isEmpty || isYielding && obstacle != nil),
+            (.lacksCopy, myself.isReplica && !position.hasData), (.hasShed, autopilot.hasShed(at: now)),
             (.cannotShed, autopilot.failedToShedAt.isAfter(now - .seconds(3600))),
             (.hasOpenSlots, myself.isPrimary && !(slots.migrating.isEmpty && slots.importing.isEmpty)),
         ]
@@ -18,7 +17,8 @@ extension ClusterState {
             flags: Report.Flags(facts.filter(\.1).map(\.0)),
             role: role(of: .myself),
             pause: record.pause,
-            usage: autopilot.usage
+            usage: autopilot.usage,
+            leastRoom: autopilot.misfit.flatMap { now - $0.time < .seconds(30) ? $0.room : nil } ?? 0
         )
     }
 
@@ -29,7 +29,7 @@ extension ClusterState {
 
     /// - Parameter link: the link of the coordinator; nil if that is this node.
     mutating func carryOut(_ order: Order, on link: LinkID?) {
-        guard !isBusy, !autopilot.record.pause.isPaused else { return }
+        guard !isBusy, !autopilot.record.pause.isPaused, lateCopies.isEmpty else { return }
         switch order {
         case .follow(let primary):
             guard let own = myself.replicaOf, !nodes[own].slots.isEmpty else { return changePrimary(to: primary) }
@@ -38,9 +38,11 @@ extension ClusterState {
         case .takeOver:
             guard myself.isReplica, let primary = myself.replicaOf, nodes[primary].outbound != nil else { return }
             startAgreedFailover(from: primary, startedBy: "The autopilot")
-        case .move(let moved, let target):
+        case .move(let moved, let target, let room):
             autopilot.hasGivenSlots = true
-            export(moved, to: target)
+            guard let room else { return export(moved, to: target) }
+            autopilot.task = .sizing(moved, for: target, room: room, since: now)
+            add(.sizeSlots)
         case .shed(let target, let shedding):
             autopilot.task = .measuring(for: target, shedding, since: now)
             add(.measureSlots)
@@ -63,16 +65,28 @@ extension ClusterState {
             try? reset(hard: true, hasKeys: keyReport.holdsKeys || !myself.slots.isEmpty, at: now)
             autopilot.task = nil
             changeRecord { ($0.hasLeft, $0.isDraining) = (true, false) }
-        case .measuring(_, _, let start): if now - start > .seconds(120) { autopilot.task = nil }
+        case .measuring(_, _, let start), .sizing(_, _, _, let start):
+            if now - start > .seconds(120) { autopilot.task = nil }
         case .departing(let target, let start, let offset): advanceDeparture(to: target, since: start, offset: offset)
         }
     }
 
-    /// Applies the result of `measureSlots`.
-    mutating func shed(by costs: SlotCosts) {
-        guard case .measuring(let target, let shedding, _) = autopilot.task else { return }
-        autopilot.task = nil
+    /// Applies the result of `measureSlots` or `sizeSlots`.
+    mutating func continueMove(with costs: SlotCosts) {
+        let task = autopilot.task
+        switch task {
+        case .measuring, .sizing: autopilot.task = nil
+        default: return
+        }
         guard !isBusy, !autopilot.record.pause.isPaused, !myself.slots.isEmpty else { return }
+        if case .measuring(let target, let shedding, _) = task { shed(shedding, to: target, by: costs) }
+        guard case .sizing(let planned, let target, let room, _) = task else { return }
+        let fitting = costs.slots(fitting: room, preferring: planned, among: myself.slots)
+        autopilot.misfit = fitting.isEmpty ? (costs.leastRoom(among: myself.slots), now) : nil
+        if !fitting.isEmpty { export(fitting, to: target) }
+    }
+
+    private mutating func shed(_ shedding: Shedding, to target: NodeID, by costs: SlotCosts) {
         let chosen = shedding.choose(among: myself.slots, by: costs)
         guard !chosen.isEmpty else {
             autopilot.failedToShedAt = now

@@ -54,7 +54,8 @@ struct Coordinator: Sendable {
         )
         let needed = policy.next()
         let absent = fleet.shards.lazy.flatMap(\.others).first { $0.stays && !$0.has(.isInStep) }
-        guard needed?.step == nil, absent == nil, fleet.shards.allSatisfy({ $0.primary.isUp && $0.primary.stays })
+        guard needed?.step == nil, absent == nil,
+            fleet.shards.allSatisfy({ $0.primary.isUp && $0.primary.stays && !$0.awaitsCopy })
         else {
             (calmSince, unevenSince) = (nil, nil)
             return needed.map { paced($0, at: now) }

@@ -8,6 +8,8 @@ struct Fleet {
         var report: Report?
         /// Whether the node has been dead for so long that it is replaced.
         var isExpired = false
+        /// The new node at the address of this dead one.
+        var successor: NodeID?
 
         var id: NodeID { place.id }
         var name: String { place.name }
@@ -32,6 +34,8 @@ struct Fleet {
         var slots: SlotSet { primary.place.slots }
         var members: [Member] { [primary] + others }
         var stayingCount: Int { others.count(where: \.stays) + (primary.stays ? 1 : 0) }
+        /// Whether a silent replica may have the only data. Such a shard keeps its slots and its members.
+        var awaitsCopy: Bool { primary.has(.awaitsCopy) }
         /// The replicas that stay, and have the data.
         var copies: [Member] { others.filter { $0.stays && $0.has(.isInStep) && $0.place.primary == primary.id } }
     }
@@ -47,6 +51,8 @@ struct Fleet {
         let byShard = Dictionary(shards.indices.map { (shards[$0].primary.shard, $0) }) { first, _ in first }
         for member in members where member.place.slots.isEmpty {
             if let index = member.place.primary.flatMap({ byPrimary[$0] }) ?? byShard[member.shard] {
+                var member = member
+                if shards[index].awaitsCopy, member.successor == nil { member.isExpired = false }
                 shards[index].others.append(member)
             } else {
                 loose.append(member)
@@ -56,24 +62,4 @@ struct Fleet {
 
     /// The nodes outside the shards that copy `primary`.
     func followers(of primary: Member) -> [Member] { loose.filter { $0.place.primary == primary.id } }
-}
-
-/// The next step of the autopilot with its reason, or the reason why there is none.
-struct Decision {
-    enum Step: Equatable {
-        case order(Order, to: NodeID)
-        case forget(NodeID)
-    }
-
-    var step: Step?
-    var sentence = ""
-    let reason: String
-    /// Whether the step only evens out the shards. Such steps are taken at a limited rate.
-    var isBalancing = false
-
-    static func wait(_ reason: String) -> Decision { Decision(reason: reason) }
-
-    static func order(_ order: Order, _ member: Fleet.Member, _ sentence: String, because reason: String) -> Decision {
-        Decision(step: .order(order, to: member.id), sentence: sentence, reason: reason)
-    }
 }

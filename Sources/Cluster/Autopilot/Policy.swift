@@ -28,21 +28,25 @@ struct Policy {
         let count = fleet.shards.count
         let nodeCount = fleet.shards.reduce(0) { $0 + $1.stayingCount } + fleet.loose.count(where: \.isAvailable)
         // A shard that has begun to shrink stays the least one.
-        let least = fleet.shards.min { ($0.stayingCount, $0.slots.count) < ($1.stayingCount, $1.slots.count) }
-        let fewest = least?.stayingCount == 0 ? 1 : 3
-        let dissolving = count > max(nodeCount / (replicaCount + 1), fewest) ? least : nil
+        func rank(_ shard: Shard) -> (Int, Int, Int) {
+            (shard.stayingCount, shard.members.allSatisfy(\.isDraining) ? 0 : 1, shard.slots.count)
+        }
+        let least = fleet.shards.min { rank($0) < rank($1) }
+        // Only an administrator who drains a whole shard asks for fewer than three.
+        let fewest = least?.members.allSatisfy(\.isDraining) == true ? 1 : max(1, min(3, nodeCount))
+        let isSettled = !fleet.shards.contains(where: \.awaitsCopy)
+        let dissolving = isSettled && count > max(nodeCount / (replicaCount + 1), fewest) ? least : nil
         (self.dissolving, lasting) = (dissolving, fleet.shards.filter { $0.primary.id != dissolving?.primary.id })
     }
 
     /// Returns the first step that is possible, else the first reason to wait; nil if the roles are as they should be.
     func next() -> Decision? {
-        if let shard = fleet.shards.first(where: { !$0.primary.isUp }) {
-            return .wait(
-                "\(shard.primary.name) owns slots and is dead. Only a failover or an administrator replaces it."
-            )
-        }
-        var reasonToWait: Decision?
-        for rule in [fillShard, handOver, dissolve, dismiss, forgetExpired, grow] {
+        if let shard = fleet.shards.first(where: { !$0.primary.isUp }) { return .deadOwner(of: shard) }
+        var reasonToWait = fleet.shards.first(where: \.awaitsCopy).map { Decision.awaitedCopy(of: $0.primary.name) }
+        let rules =
+            reasonToWait == nil
+            ? [fillShard, handOver, dissolve, dismiss, forgetExpired, grow] : [fillShard, forgetExpired]
+        for rule in rules {
             guard let decision = rule() else { continue }
             if decision.step != nil { return decision }
             reasonToWait = reasonToWait ?? decision
@@ -53,8 +57,15 @@ struct Policy {
     // MARK: Replicas
 
     private func fillShard() -> Decision? {
-        let lacking = lasting.filter { $0.stayingCount <= replicaCount }
+        let lacking = lasting.filter { $0.stayingCount <= replicaCount && !$0.awaitsCopy }
         guard let fewest = lacking.map(\.stayingCount).min() else { return nil }
+        let spares = spares
+        for shard in lacking {
+            for old in shard.others where old.successor != nil {
+                guard let new = spares.first(where: { $0.id == old.successor }) else { continue }
+                return replicate(new, shard.primary, because: "It has the address of the dead node \(old.id).")
+            }
+        }
         let free = spares.isEmpty ? surplus(keeping: min(replicaCount, fewest) + 1) : spares
         // Few nodes and shards are compared, so that a large cluster plans as fast as a small one.
         let pairs = lacking.filter { $0.stayingCount == fewest }.prefix(32).flatMap { shard in
@@ -80,7 +91,7 @@ struct Policy {
 
     /// The replicas that can leave, because their shard keeps `count` nodes with the data, and its write quorum.
     private func surplus(keeping count: Int) -> [Member] {
-        lasting.flatMap { shard -> [Member] in
+        lasting.filter { !$0.awaitsCopy }.flatMap { shard -> [Member] in
             let copies = shard.copies
             let excess = copies.count + (shard.primary.stays ? 1 : 0) - max(count, writeQuorum + 1)
             guard excess > 0 else { return [] }
@@ -114,14 +125,20 @@ struct Policy {
 
     private func dissolve() -> Decision? {
         guard let source = dissolving else { return nil }
-        guard
-            let target = lasting.filter({ $0.copies.count >= writeQuorum }).min(by: { $0.slots.count < $1.slots.count })
-        else {
+        let targets = lasting.filter { $0.copies.count >= writeQuorum }.sorted { $0.slots.count < $1.slots.count }
+        guard !targets.isEmpty else {
             return .wait("No shard has its write quorum, so none can take the slots of \(source.primary.name).")
         }
-        let lack = (slotCount + lasting.count - 1) / lasting.count - target.slots.count
         let reason = "The nodes that stay are too few for \(fleet.shards.count) shards."
-        return .move(lack > 0 ? lack : slotCount, from: source.primary, to: target.primary, because: reason)
+        func move(to target: Shard, mayFill: Bool) -> Decision {
+            let lack = (slotCount + lasting.count - 1) / lasting.count - target.slots.count
+            let count = lack > 0 ? lack : slotCount
+            return .move(count, from: source.primary, to: target.primary, mayFill: mayFill, because: reason)
+        }
+        // A target is filled up to its limit only if no other one has room for a whole move.
+        let roomiest = targets.sorted { $0.primary.usage.freeBytes ?? .max > $1.primary.usage.freeBytes ?? .max }
+        return targets.lazy.map { move(to: $0, mayFill: false) }.first { $0.step != nil }
+            ?? move(to: roomiest[0], mayFill: true)
     }
 
     private func dismiss() -> Decision? {
@@ -162,12 +179,20 @@ struct Policy {
     private func grow() -> Decision? {
         guard mayAddShards, dissolving == nil else { return nil }
         let fair = slotCount / fleet.shards.count
-        if let shard = lasting.first(where: { $0.primary.has(.isGrowing) && $0.slots.count < fair }) {
+        var reasonToWait: Decision?
+        for shard in lasting where shard.primary.has(.isGrowing) && shard.slots.count < fair {
             guard shard.copies.count >= writeQuorum else {
                 return .wait("\(shard.primary.name) should get slots, but lacks its write quorum.")
             }
-            return feed(shard.primary, upTo: fair)
+            let decision = feed(shard.primary, upTo: fair)
+            // A full shard does not hold up the others.
+            guard decision?.step == nil, !shard.primary.has(.cannotServe) else { return decision }
+            reasonToWait = reasonToWait ?? decision
         }
+        return addShard() ?? reasonToWait
+    }
+
+    private func addShard() -> Decision? {
         let free = fleet.loose.filter(\.isAvailable) + surplus(keeping: replicaCount + 1)
         guard free.count > replicaCount, lasting.allSatisfy({ $0.stayingCount > replicaCount }),
             lasting.count < slotCount
@@ -201,33 +226,5 @@ struct Policy {
         guard let source = lasting.max(by: { $0.slots.count < $1.slots.count }) else { return nil }
         let count = min(fair - target.place.slots.count, source.slots.count - fair)
         return .move(count, from: source.primary, to: target, because: "The shard has fewer than its \(fair) slots.")
-    }
-}
-
-extension Decision {
-    static func failOver(to replica: Fleet.Member, from primary: Fleet.Member, because reason: String) -> Decision {
-        .order(.takeOver, replica, "Make \(replica.name) the primary in place of \(primary.name).", because: reason)
-    }
-
-    /// Moves up to `count` of the last slots of `source`.
-    static func move(_ count: Int, from source: Fleet.Member, to target: Fleet.Member, because reason: String)
-        -> Decision
-    {
-        let bytesPerSlot = source.usage.dataBytes / source.place.slots.count + 1
-        let count = max(1, min(count, Policy.moveLimits.slots, Policy.moveLimits.bytes / bytesPerSlot))
-        let slots = SlotSet(Array(source.place.slots).suffix(count))
-        if let obstacle = lackOfRoom(on: target, for: slots.count * bytesPerSlot) { return obstacle }
-        return .order(
-            .move(slots, to: target.id),
-            source,
-            "Move \(slots.summary) from \(source.name) to \(target.name).",
-            because: reason
-        )
-    }
-
-    /// A target that reaches `maxmemory` would evict keys. The size of the slots is an estimate, so it needs twice the room.
-    static func lackOfRoom(on target: Fleet.Member, for byteCount: Int) -> Decision? {
-        guard let free = target.usage.freeBytes, free < 2 * byteCount else { return nil }
-        return .wait("\(target.name) should get slots, but has too little memory below its maxmemory.")
     }
 }

@@ -37,10 +37,12 @@ enum BusLayout {
         static let ip = 2168
         static let extensionCount = 2214
         /// `MembershipMark` lies in the bytes 2216 to 2245, which Redis and Valkey reserve.
+        static let run = 2216
         static let cluster = 2218
         static let addressee = 2234
         static let membershipFlags = 2242
         static let membershipSign = 2243
+        static let membershipStatus = 2244
         static let otherPort = 2246
         static let busPort = 2248
         static let flags = 2250
@@ -81,6 +83,13 @@ extension BusMessage {
     /// all other extensions.
     public static func longestHeartbeat(_ nodeCount: Int) -> Int {
         BusLayout.fullHeaderLength + nodeCount * (BusLayout.gossipEntryLength + 56) + 8 * (256 + 16)
+    }
+
+    /// Sets a flag of `MembershipMark.Status` in an encoded packet, if that has a mark. A broadcast is encoded only once.
+    static func insert(_ status: MembershipMark.Status, into packet: inout [UInt8]) {
+        guard claimedEpoch(in: packet) != nil, packet[BusLayout.Header.membershipSign] == BusLayout.membershipSign
+        else { return }
+        packet[BusLayout.Header.membershipStatus] |= status.rawValue
     }
 
     /// The `configEpoch` in a packet's header; nil if the packet has no full header.

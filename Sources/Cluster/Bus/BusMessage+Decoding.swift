@@ -64,7 +64,9 @@ extension BusHeader {
         membership = MembershipMark(
             cluster: ClusterID(high: packet.uint64(at: Header.cluster), low: packet.uint64(at: Header.cluster + 8)),
             addressee: packet.uint64(at: Header.addressee),
-            flags: MembershipMark.Flags(rawValue: packet[Header.membershipFlags])
+            flags: MembershipMark.Flags(rawValue: packet[Header.membershipFlags]),
+            run: RunID(rawValue: packet.uint16(at: Header.run)),
+            status: MembershipMark.Status(rawValue: packet[Header.membershipStatus])
         )
     }
 }

@@ -47,11 +47,11 @@ extension BusHeader {
         packet.append(text: ip, paddedTo: BusLayout.ipLength)
         packet.append(bigEndian: UInt16(body.heartbeat?.extensions.count ?? 0))
         if let membership {
-            packet.appendZeros(BusLayout.Header.cluster - packet.count)
+            packet.append(bigEndian: membership.run?.rawValue ?? 0)
             packet.append(bigEndian: membership.cluster?.high ?? 0)
             packet.append(bigEndian: membership.cluster?.low ?? 0)
             packet.append(bigEndian: membership.addressee)
-            packet += [membership.flags.rawValue, BusLayout.membershipSign]
+            packet += [membership.flags.rawValue, BusLayout.membershipSign, membership.status.rawValue]
         }
         packet.appendZeros(BusLayout.Header.otherPort - packet.count)
         packet.append(bigEndian: otherPort)

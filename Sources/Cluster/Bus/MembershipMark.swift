@@ -21,10 +21,24 @@ struct MembershipMark: Equatable, Sendable {
         static let sharesState = Flags(rawValue: 0x80)
     }
 
+    struct Status: OptionSet, Equatable, Sendable {
+        let rawValue: UInt8
+
+        /// The sender is a replica that follows the changes of its primary.
+        static let isInStep = Status(rawValue: 0x01)
+        /// The sender's process has started without nodes.conf.
+        static let isNew = Status(rawValue: 0x02)
+        /// The sender's files may be old, and it has not got the receiver's `Recollection`.
+        static let asksForRecollection = Status(rawValue: 0x04)
+    }
+
     var cluster: ClusterID?
     /// In a heartbeat for a member of the sender's cluster, `NodeID.prefix` of that member; else 0.
     var addressee: UInt64 = 0
     var flags: Flags = []
+    /// Nil for a version that has neither a run nor a status.
+    var run: RunID?
+    var status: Status = []
 }
 
 /// The slots of a cluster, as an extension of a MEET. The receiver compares them with those of its own cluster.

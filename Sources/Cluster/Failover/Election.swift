@@ -107,10 +107,12 @@ extension Election {
             switch self {
             case .noFailover: "The primary is dead. This node does not replace it (cluster-replica-no-failover)"
             case .noData:
-                "The primary is dead. This node does not replace it, because it has no complete copy of the data"
+                "The primary is dead. This node does not replace it, because it has no complete copy of the data. "
+                    + "Start the primary again with its files. If they are lost, CLUSTER FAILOVER FORCE on this node "
+                    + "lets the shard go on without them"
             case .staleData:
                 "The primary is dead. This node does not replace it, because its copy of the data is too old "
-                    + "(cluster-replica-validity-factor)"
+                    + "(cluster-replica-validity-factor). CLUSTER FAILOVER FORCE on this node accepts that copy"
             case .missingChanges:
                 "The primary has failed. This node does not replace it yet, because other replicas may have changes that "
                     + "clients know of (replica-write-quorum). If they are gone for good, send CLUSTER FAILOVER FORCE to "

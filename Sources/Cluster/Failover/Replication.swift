@@ -89,6 +89,9 @@ struct Replication: Sendable {
         if last.standing == .loading { last = DataPosition(standing: .restarted, history: history, offset: offset) }
     }
 
+    /// Records that the loaded files are an old copy, which any other data of the shard outrank.
+    mutating func noteOutdatedFiles() { (last, upToDateAt) = (DataPosition(standing: .restarted), nil) }
+
     /// Records that this node has got another primary.
     ///
     /// - Parameter position: its position in the data of that primary's shard.

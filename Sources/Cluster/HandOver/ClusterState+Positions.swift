@@ -6,7 +6,7 @@
 extension ClusterState {
     /// This node's position in the data of its shard.
     var position: DataPosition {
-        guard myself.isPrimary, !isYielding else { return replication.position(at: replicationOffset) }
+        guard hasCurrentData else { return replication.position(at: replicationOffset) }
         return DataPosition(
             standing: .intact,
             history: replication.history,
@@ -14,6 +14,9 @@ extension ClusterState {
             offset: replicationOffset
         )
     }
+
+    /// Whether this node is a primary whose data are the newest of its shard.
+    var hasCurrentData: Bool { myself.isPrimary && !isYielding && !reentry.isUnproven }
 
     /// The config epoch of this node, or of its primary.
     public var shardEpoch: UInt64 { nodes[myself.replicaOf ?? .myself].configEpoch }
@@ -29,6 +32,9 @@ extension ClusterState {
         }
     }
 
+    /// The `shardMembers` whose files may still exist.
+    var possibleCopies: [NodeIndex] { shardMembers.filter { !nodes[$0].isReplaced } }
+
     /// Sends the question of the survey, if it is due.
     mutating func ask(_ members: [NodeIndex]) {
         if !survey.isRunning { survey.begin() }
@@ -40,22 +46,23 @@ extension ClusterState {
 
     /// Whether this replica has all writes that its dead or yielding primary has acknowledged. Asks the other nodes.
     mutating func hasAllAcknowledgedWrites(of primary: NodeIndex) -> Bool {
-        let (own, members, yields) = (position, shardMembers, nodes[primary].yields)
+        let (own, yields) = (position, nodes[primary].yields && !nodes[primary].isReplaced)
         guard configuration.replicaWriteQuorum > 0 else {
             return !yields || hasBestCopy(replacing: primary)
         }
-        let names = members.map { nodes[$0].id }
+        let witnesses = shardMembers.filter { nodes[$0].succession.coverage != .complete }
         if own.standing == .intact,
-            survey.doubts(among: names, about: own).count < configuration.replicaWriteQuorum
+            survey.doubts(among: witnesses.map { nodes[$0].id }, about: own).count < configuration.replicaWriteQuorum
         {
             return true
         }
-        ask(yields ? members + [primary] : members)
-        // More nodes have failed than the quorum allows. If all have answered, no better copy can appear.
-        guard yields, own.hasData, let primarysPosition = survey.position(of: nodes[primary].id),
-            survey.superiors(among: names + [nodes[primary].id], to: own).isEmpty
+        let others = witnesses.filter { !nodes[$0].isReplaced } + (yields ? [primary] : [])
+        ask(others)
+        // More nodes have failed than the quorum allows. If all that exist have answered, no better copy can appear.
+        guard yields || nodes[primary].isReplaced, own.hasData,
+            survey.superiors(among: others.map { nodes[$0].id }, to: own).isEmpty
         else { return false }
-        return own.standing == .intact || own.isAhead(of: primarysPosition)
+        return own.standing == .intact || survey.position(of: nodes[primary].id).map(own.isAhead(of:)) ?? !yields
     }
 
     // MARK: On a primary that has restarted
@@ -64,7 +71,7 @@ extension ClusterState {
     /// data. A replica that has kept running has until the deadline to take over, unless the files here are trusted.
     mutating func resumeIfBest(_ wait: RestartWait) {
         let (deadline, trustsFiles) = (wait.deadline(configuration), wait.rule == .comparesFiles)
-        let (own, members) = (position, shardMembers)
+        let (own, members) = (position, possibleCopies)
         ask(members)
         guard own.hasData || !trustsFiles else { return }
         let names = members.map { nodes[$0].id }
@@ -78,14 +85,18 @@ extension ClusterState {
         guard own.hasData, !prefersReplica else { return }
         // With trusted files, a silent replica is the only node of the shard that has failed.
         if let other = survey.superiors(among: names, to: own).first, isBehind || !trustsFiles || now < deadline {
-            guard now >= deadline else { return }
-            return report(
-                obstacle:
-                    "This node may have lost changes in its restart, and node \(other) may have them. To choose the "
-                    + "data, send CLUSTER FAILOVER FORCE to a replica, or CLUSTER BUMPEPOCH to this node"
-            )
+            if now >= deadline { reportMissingChanges(on: other) }
+            return
         }
         log(.notice, "No replica has more data than this node, which goes on with the data that it has loaded")
         stopYielding()
+    }
+
+    mutating func reportMissingChanges(on other: NodeID) {
+        report(
+            obstacle:
+                "This node may have lost changes in its restart, and node \(other) may have them. To choose the "
+                + "data, send CLUSTER FAILOVER FORCE to a replica, or CLUSTER BUMPEPOCH to this node"
+        )
     }
 }

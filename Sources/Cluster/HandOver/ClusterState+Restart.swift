@@ -13,12 +13,28 @@ extension ClusterState {
     /// - Parameter trustsFiles: whether the files should have all changes. They are still compared with the replicas,
     ///   because they may be those of a backup.
     public mutating func yieldAfterRestart(trustsFiles: Bool = false) {
-        let hasQuorum = configuration.replicaWriteQuorum > 0
-        guard !isYielding, hasQuorum || !configuration.usesClassicMembership, myself.isVotingPrimary,
-            !shardMembers.isEmpty
-        else { return }
+        reentry.start?.trustsFiles = trustsFiles
+        if !isYielding { waitForReplicas() }
+    }
+
+    /// Begins the wait, or begins it again because there are further replicas.
+    ///
+    /// - Parameter hasGoneBack: whether the files are known to be an old copy.
+    mutating func waitForReplicas(hasGoneBack: Bool = false) {
+        let (hasQuorum, start) = (configuration.replicaWriteQuorum > 0, reentry.start)
+        guard hasQuorum || !configuration.usesClassicMembership, myself.isVotingPrimary, !shardMembers.isEmpty else {
+            return
+        }
+        let hasGoneBack = hasGoneBack || restartWait?.hasGoneBack == true
+        let trustsFiles = start?.trustsFiles == true && !hasGoneBack && restartWait?.rule != .prefersReplica
         let rule: RestartWait.Rule = !hasQuorum ? .protectsCopies : trustsFiles ? .comparesFiles : .prefersReplica
-        restartWait = RestartWait(rule: rule, start: now)
+        var wait = RestartWait(rule: rule, start: now, hasLoadedKeys: start?.hasLoadedKeys == true)
+        (wait.hasGoneBack, wait.isBlank) = (
+            hasGoneBack, hasGoneBack || start?.loaded?.history == 0 && !wait.hasLoadedKeys
+        )
+        restartWait = wait
+        reentry.start?.hasCompared = true
+        for index in shardMembers { nodes[index].isCompared = true }
         (deferred.healthCheck, deferred.durableSave) = (true, true)
         guard rule == .prefersReplica else { return }
         log(
@@ -31,7 +47,11 @@ extension ClusterState {
     /// Applies the event `loaded`.
     mutating func noteLoaded(history: UInt64, offset: UInt64) {
         replication.noteLoaded(history: history, offset: offset)
-        if let wait = restartWait { restartWait?.isBlank = history == 0 && !wait.hasLoadedKeys }
+        reentry.start?.loaded = (history, offset)
+        guard let wait = restartWait else { return }
+        if wait.hasGoneBack { replication.noteOutdatedFiles() }
+        // A node that has served without data since an earlier restart has files, but they prove nothing.
+        restartWait?.isBlank = wait.hasGoneBack || (history == 0 || !lateCopies.isEmpty) && !wait.hasLoadedKeys
     }
 
     /// Ends the wait for a replacement if this node has the best data. Called at every tick.
@@ -43,7 +63,7 @@ extension ClusterState {
     }
 
     mutating func stopYielding() {
-        lateCopies = []
+        if !lateCopies.isEmpty { (lateCopies, deferred.save) = ([], true) }
         guard isYielding else { return }
         let wasSilent = !takesPart
         restartWait = nil
@@ -84,17 +104,23 @@ extension ClusterState {
 
     /// Offers the role if a replica has more data. Otherwise goes on when the replicas have answered, or are late.
     private mutating func resumeUnlessBehind(_ wait: RestartWait) {
-        let (own, members) = (position, shardMembers)
+        let (own, members) = (position, possibleCopies)
         ask(members)
         guard own.hasData else { return }
         let isLate = now >= wait.deadline(configuration)
         let better = members.first { index in
             guard let other = survey.position(of: nodes[index].id), other.hasData else { return false }
-            guard wait.hasLoadedKeys || nodes[index].holdsKeys != false else { return false }
+            guard wait.hasLoadedKeys && !wait.hasGoneBack || nodes[index].holdsKeys != false else { return false }
             return wait.isBlank || other.hasMore(than: own)
         }
-        if let better, !isLate || !wait.hasLoadedKeys { return offerRole(to: better, isOverdue: isLate) }
+        if let better, !isLate || !wait.hasLoadedKeys || wait.hasGoneBack {
+            return offerRole(to: better, isOverdue: isLate)
+        }
         let silent = members.filter { survey.position(of: nodes[$0].id).map { $0.standing == .loading } ?? true }
+        if wait.hasGoneBack, let other = silent.first {
+            if isLate { reportMissingChanges(on: nodes[other].id) }
+            return
+        }
         // A replica that is loading will answer. One that is dead may never.
         let isAnyLoading = silent.contains { survey.position(of: nodes[$0].id) != nil && !nodes[$0].isFailed }
         guard !(isAnyLoading && wait.isBlank), isLate || silent.allSatisfy({ nodes[$0].isFailed }) else { return }
@@ -118,7 +144,7 @@ extension ClusterState {
     /// Asks the replicas that were silent after a restart without data, as long as this node has no keys to lose.
     private mutating func awaitLateCopies() {
         guard !lateCopies.isEmpty else { return }
-        let members = myself.isVotingPrimary && !keyReport.holdsKeys ? shardMembers : []
+        let members = myself.isVotingPrimary && !keyReport.holdsKeys ? possibleCopies : []
         let late = members.filter { lateCopies.contains(nodes[$0].id) }
         if decidesByMajority { ask(late) }
         let answered = late.filter { index in
@@ -130,13 +156,13 @@ extension ClusterState {
             deferred.healthCheck = true
         } else if late.count - answered.count < lateCopies.count {
             lateCopies = late.filter { !answered.contains($0) }.map { nodes[$0].id }
-            deferred.slotMap = true
+            deferred.save = true
         }
     }
 
     /// Whether this replica should take the role that its primary offers after a restart.
     mutating func hasBestCopy(replacing primary: NodeIndex) -> Bool {
-        let (own, others) = (position, shardMembers + [primary])
+        let (own, others) = (position, possibleCopies + [primary])
         ask(others)
         let areKeysLoaded = nodes[primary].holdsKeys != false
         // Without keys, a replica is better only if it has seen the deletion of those that the primary has loaded.

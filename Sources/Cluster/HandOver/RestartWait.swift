@@ -16,6 +16,8 @@ struct RestartWait: Sendable {
     var hasLoadedKeys = false
     /// Whether the loading has ended without keys and without a replication ID.
     var isBlank = false
+    /// Whether the members have shown that the files are an old copy. A silent replica is then awaited without a limit.
+    var hasGoneBack = false
 
     /// Whether only a replica is sure to have the data of the shard.
     var needsReplica: Bool { rule == .prefersReplica || rule == .protectsCopies && isBlank }

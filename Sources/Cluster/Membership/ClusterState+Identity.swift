@@ -13,7 +13,9 @@ extension ClusterState {
     /// The mark for the headers of this node.
     var membershipMark: MembershipMark? {
         guard !configuration.usesClassicMembership else { return nil }
-        var mark = MembershipMark(cluster: identity.cluster)
+        var mark = MembershipMark(cluster: identity.cluster, run: reentry.run)
+        if isInStep { mark.status.insert(.isInStep) }
+        if reentry.start == nil { mark.status.insert(.isNew) }
         if isFree { mark.flags.insert(.isFree) }
         if mayHoldKeys { mark.flags.insert(.holdsKeys) }
         if configuration.isBusAuthenticated { mark.flags.insert(.sharesState) }

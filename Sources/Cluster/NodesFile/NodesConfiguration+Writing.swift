@@ -13,6 +13,7 @@ extension NodesConfiguration {
         if identity != Identity() { text += "vars\(identity.text)\n" }
         if autopilot != AutopilotRecord() { text += "vars\(autopilot.text)\n" }
         if roll != VoterRoll() { text += "vars voters \(roll.word)\n" }
+        if copies != CopyRecord() { text += "vars\(copies.text)\n" }
         return text + "vars currentEpoch \(currentEpoch) lastVoteEpoch \(lastVoteEpoch)\(handOvers.text)\n"
     }
 }

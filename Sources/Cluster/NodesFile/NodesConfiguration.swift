@@ -38,6 +38,7 @@ public struct NodesConfiguration: Equatable, Sendable {
     var handOvers = HandOverRecord()
     var autopilot = AutopilotRecord()
     var roll = VoterRoll()
+    var copies = CopyRecord()
     /// The version of Apus that wrote the file; nil for a file without the pairs `apusFormat` and `apusVersion`.
     var serverVersion: String?
 

@@ -38,8 +38,8 @@ public final class SlotMap: Sendable {
     /// A hash that is equal on all nodes that agree about slot owners, their replicas and their addresses.
     public let topologyHash: UInt64
     public let singleShard: SingleShard
-    /// The nodes that must not copy this one, because they may have the only data of their shard.
-    private let barredReplicas: [NodeID]
+    /// Whether the members have removed this node. It then shows no data, because its users may be outdated.
+    public let isForgotten: Bool
 
     init(_ state: ClusterState) {
         let places = Int(state.nodes.indices.max()?.rawValue ?? 0) + 1
@@ -54,7 +54,7 @@ public final class SlotMap: Sendable {
         preferredEndpoint = state.configuration.preferredEndpoint
         topologyHash = state.topologyHash
         singleShard = SingleShard(state)
-        barredReplicas = state.identity.formerMembers + state.lateCopies
+        isForgotten = state.isForgotten
         owners = state.slots.owners
         migrating = state.slots.migrating.mapValues(\.rawValue)
         importing = state.slots.importing.mapValues(\.rawValue)
@@ -84,7 +84,7 @@ public final class SlotMap: Sendable {
         preferredEndpoint = map.preferredEndpoint
         topologyHash = map.topologyHash
         singleShard = map.singleShard.withoutLease
-        barredReplicas = map.barredReplicas
+        isForgotten = map.isForgotten
         owners = map.owners
         migrating = map.migrating
         importing = map.importing
@@ -98,7 +98,7 @@ public final class SlotMap: Sendable {
         owners = (0..<slotCount).map { slots.contains($0) ? NodeIndex.myself.rawValue : .max }
         (isPrimary, primary, health) = (true, nil, .ok)
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
-        (preferredEndpoint, topologyHash, barredReplicas, singleShard) = (.ip, 0, [], SingleShard())
+        (preferredEndpoint, topologyHash, isForgotten, singleShard) = (.ip, 0, false, SingleShard())
         (undecided, readable) = ((SlotSet(), SlotSet()), SlotSet())
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
@@ -140,9 +140,6 @@ public final class SlotMap: Sendable {
 
     /// The id of this node. Nil in a map that only allows an import.
     public var ownID: NodeID? { endpoint(of: .myself)?.id }
-
-    /// Whether the node `id` may synchronize from this one.
-    public func admitsReplica(_ id: NodeID) -> Bool { !barredReplicas.contains(id) }
 
     public var openSlots: OpenSlots {
         var slots = OpenSlots()

@@ -11,6 +11,7 @@ extension ClusterState {
         guard configuration.isBusAuthenticated else {
             throw SharingRefusal(reason: "CLUSTER EVERYWHERE needs cluster-secret or tls-cluster.")
         }
+        guard !isForgotten else { throw SharingRefusal(reason: "The cluster has forgotten this node.") }
         guard let other = nodes.indices.first(where: { nodes[$0].sharesState == false }) else { return }
         throw SharingRefusal(
             reason: "CLUSTER EVERYWHERE needs members that all understand it, and \(address(of: other)) is another "

@@ -25,14 +25,20 @@ extension ClusterState {
             if link == nodes[sender].outbound { noteAnswer(to: number, from: id, failure: failure) }
         case .digest(let digest):
             sharing.sources.removeAll { $0.node == id }
-            if digest != sharing.table.digest { sharing.sources.append((id, digest)) }
+            if digest != sharing.table.digest {
+                sharing.sources.append((id, digest))
+            } else {
+                noteSharedStateIsCurrent()
+            }
             requestEntries()
         case .request(let versions): sendEntries(newerThan: versions, on: link)
         case .entries(let entries, let hasMore):
             if sharing.table.merge(entries) { sharing.hasChanged = true }
             guard sharing.request?.link == link else { return }
             sharing.request = nil
-            if hasMore { requestEntries(on: link) } else { requestEntries() }
+            guard !hasMore else { return requestEntries(on: link) }
+            noteSharedStateIsCurrent()
+            requestEntries()
         }
     }
 

@@ -39,7 +39,7 @@ public enum ClusterEvent: Sendable {
     case writesPaused(at: UInt64)
     /// Reported at every tick while the autopilot is on.
     case usage(NodeUsage)
-    /// The result of `measureSlots`.
+    /// The result of `measureSlots` or `sizeSlots`.
     case measured(SlotCosts)
 }
 
@@ -90,6 +90,8 @@ public enum ClusterEffect: Equatable, Sendable {
     case export(SlotExportRequest)
     /// Measure the memory and the CPU time of each slot for some seconds, and report `measured`.
     case measureSlots
+    /// Measure only the memory of each slot, and report `measured`.
+    case sizeSlots
     /// Confirm no greater offset than this to the primary; nil ends the limit.
     case limitConfirmations(to: UInt64?)
     /// Save `sharedTable`, put its new entries into force, and call `noteApplied`.

@@ -20,6 +20,10 @@ extension ClusterState {
         repeatRemovals()
         meetSeeds()
         announceKeys()
+        askForRecollections()
+        watchMembership()
+        findSuccessors()
+        announceCopy()
         advanceManualFailover()
         followSuccessor()
         tickHandOvers()
@@ -27,6 +31,7 @@ extension ClusterState {
         tickSharing()
         if myself.isReplica {
             leaveReplicaChain()
+            coverFormerWitnesses()
             advanceElection()
             migrateToOrphanedPrimary()
         }

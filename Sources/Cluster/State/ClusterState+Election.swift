@@ -90,7 +90,10 @@ extension ClusterState {
             return hasAllConfirmedChanges(of: primary) ? nil : .missingChanges
         }
         // Old data are better than those of a primary that has lost them.
-        let upToDateAt = nodes[primary].yields && position.hasData ? now : replication.upToDateAt
+        let isLastCopy = nodes[primary].yields || nodes[primary].isReplaced && keyReport.holdsKeys
+        // With a write quorum, the positions tell whether a write is missing, and the age of the data does not.
+        let isTimeless = configuration.replicaWriteQuorum > 0 && replication.upToDateAt != nil
+        let upToDateAt = isLastCopy && position.hasData || isTimeless ? now : replication.upToDateAt
         if let obstacle = Election.Obstacle(dataOf: upToDateAt, at: now, configuration) { return obstacle }
         return hasAllAcknowledgedWrites(of: primary) ? nil : .missingChanges
     }

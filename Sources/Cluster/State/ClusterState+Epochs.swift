@@ -29,7 +29,7 @@ extension ClusterState {
     /// disagree on the owner. So this case needs no votes either.
     mutating func resolveEpochCollision(with index: NodeIndex, claiming claim: SlotSet) {
         guard nodes[index].isPrimary, myself.isPrimary, nodes[index].configEpoch == myself.configEpoch,
-            myself.id < nodes[index].id
+            myself.id < nodes[index].id, !awaitsRecollection(of: index)
         else { return }
         let mayBeReplaced = myself.isVotingPrimary && (!shardMembers.isEmpty || !offers.isEmpty)
         if mayBeReplaced, !claim.overlaps(myself.slots), decidesByMajority {

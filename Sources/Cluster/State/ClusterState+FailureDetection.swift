@@ -7,6 +7,8 @@ extension ClusterState {
         if !links[link].unansweredSince.isEmpty {
             let sent = links[link].unansweredSince.removeFirst()
             let flags = header.handOver.contains(.isCapable) ? header.handOver : []
+            if let run = header.membership?.run { nodes[index].presence.noteAnswer(of: run, toPingAt: sent) }
+            if index == myself.replicaOf { noteOffsetOfPrimary(header, pingSent: sent) }
             if !flags.contains(.withholdsLease) { noteContact(with: index, at: sent) }
             nodes[index].knowsRivalSince = flags.contains(.knowsRival) ? nodes[index].knowsRivalSince ?? now : nil
         }

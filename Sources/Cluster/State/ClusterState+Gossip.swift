@@ -19,18 +19,26 @@ extension ClusterState {
         send(type, with: withGossip ? nextGossip(for: receiver) : [], on: id, to: receiver, flags, mark: mark)
     }
 
+    /// Sends a PING without gossip, unless the member owes an answer already.
+    mutating func ping(_ index: NodeIndex) {
+        guard nodes[index].pingSent == nil, let link = nodes[index].outbound, links[link].isConnected else { return }
+        sendHeartbeat(.ping, on: link, withGossip: false)
+    }
+
     mutating func send(
         _ type: BusMessageType,
         with entries: [GossipEntry],
         on id: LinkID,
         to receiver: NodeIndex?,
         _ flags: HandOverFlags = [],
-        mark: MembershipMark.Flags = []
+        mark: MembershipMark.Flags = [],
+        adding extra: PingExtension? = nil
     ) {
         if type != .pong { links[id].unansweredSince.append(now) }
         var heartbeat = Heartbeat(gossip: entries)
         let isCapable = receiver.map { nodes[$0].flags.contains(.understandsExtensions) } ?? false
         if isCapable || links[id].carriesExtensions { heartbeat.extensions = extensions(for: receiver) }
+        if let extra { heartbeat.extensions.append(extra) }
         var header = header(.extensions, flags)
         header.membership?.flags.formUnion(mark)
         if let receiver, !nodes[receiver].isInHandshake {

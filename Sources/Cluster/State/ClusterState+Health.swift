@@ -22,9 +22,11 @@ extension ClusterState {
             isPrimary: myself.isPrimary,
             isCovered: !configuration.requiresFullCoverage || areAllSlotsServed,
             reachesMajority: reachable >= nodes.quorum && !hasLapsed,
-            holdsLease: holdsLease && !isYielding
+            holdsLease: holdsLease && !isYielding && !reentry.lacksSharedState
         )
-        guard healthCheck.update(findings, nodeTimeout: configuration.nodeTimeout, at: now) else { return }
+        let hasChanged = healthCheck.update(findings, nodeTimeout: configuration.nodeTimeout, at: now)
+        if health == .ok, myself.isVotingPrimary { reentry.start?.hasServed = true }
+        guard hasChanged else { return }
         log(.warning, "Cluster state changed: \(health == .ok ? "ok" : "fail")")
         record(health == .ok ? .up : .down, .myself)
         deferred.slotMap = true

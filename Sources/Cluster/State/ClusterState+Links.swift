@@ -7,7 +7,7 @@ extension ClusterState {
         guard let link = nodes[index].outbound else { return nil }
         if links[link].hasAnswered { return link }
         // The link of a handshake needs one more PONG, and gossip can make PINGs unnecessary for a long time.
-        if nodes[index].pingSent == nil, links[link].isConnected { sendHeartbeat(.ping, on: link, withGossip: false) }
+        ping(index)
         return nil
     }
 
@@ -113,6 +113,8 @@ extension ClusterState {
         // A node that wants to be replaced (see `takesPart`) sends nothing, because any packet proves that it is alive.
         guard takesPart, links[id].isConnected else { return }
         statistics.noteSent(type, byteCount: packet.count)
+        var packet = packet
+        if asksForRecollection(on: id) { BusMessage.insert(.asksForRecollection, into: &packet) }
         add(.send(packet, on: id))
     }
 

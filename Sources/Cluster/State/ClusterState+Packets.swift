@@ -76,10 +76,15 @@ extension ClusterState {
     private mutating func receive(_ body: BusBody, from header: BusHeader, on id: LinkID) {
         let sender = recognize(header, on: id)
         guard checkSecret(of: id, for: sender) else { return }
+        if let sender, !checkRun(header, of: sender, on: id) { return }
         if header.traits.contains(.extensions) { links[id].carriesExtensions = true }
         if let sender {
             if !links[id].hasFormerSecret { noteSecret(of: sender) }
             if links[id].direction == .inbound { bind(id, to: sender) }
+            if case .pong(let heartbeat) = body, let recollection = Recollection(in: heartbeat) {
+                receive(recollection, with: heartbeat.gossip, from: sender)
+            }
+            guard !isDoubtful(header, from: sender) else { return receiveDoubtful(body, header, from: sender, on: id) }
             adopt(header, from: sender)
             // Voters rely on having an epoch together with its slots. A heartbeat applies the claim after its checks.
             if body.heartbeat == nil, nodes[sender].hasMajorityRules, adoptRole(of: sender, from: header) {
@@ -107,9 +112,27 @@ extension ClusterState {
         }
     }
 
+    /// Handles a packet of a member that may have gone back in time. It is no sign of life, so that a replica replaces a
+    /// node that never accepts the recollection.
+    private mutating func receiveDoubtful(_ body: BusBody, _ header: BusHeader, from index: NodeIndex, on id: LinkID) {
+        switch body {
+        case .ping, .meet: sendRecollection(of: index, on: id, .withholdsLease)
+        case .pong where nodes[index].outbound == id:
+            receiveAnswer(header, from: index, isMember: false, wasKnown: true, on: id)
+        default: break
+        }
+    }
+
     /// Applies what a member's header says, for every message with a full header.
     mutating func adopt(_ header: BusHeader, from index: NodeIndex) {
+        // The `ReplicaRoster` depends on these.
+        if nodes[index].bytesReceived == nil || nodes[index].presence.run != header.membership?.run {
+            deferred.view = true
+        }
         nodes[index].bytesReceived = now
+        nodes[index].presence.adopt(header.membership, at: now)
+        if nodes[index].isReplaced { deferred.save = true }
+        (nodes[index].succession.occupant, nodes[index].succession.successor) = (nil, nil)
         nodes[index].holdsKeys = header.membership?.flags.contains(.holdsKeys)
         nodes[index].sharesState = header.membership?.flags.contains(.sharesState) ?? false
         noteOffset(header.replicationOffset, of: index)
@@ -157,6 +180,7 @@ extension ClusterState {
                 guard advanceHandshake(of: index, with: heartbeat, from: header, on: id) else { return }
                 sender = index
             } else if nodes[index].id != header.sender {
+                noteOccupant(header, at: index)
                 return loseAddress(of: index, answeredBy: header.sender)
             }
             if type == .pong { receiveAnswer(header, from: index, isMember: sender != nil, wasKnown: isKnown, on: id) }
@@ -200,7 +224,9 @@ extension ClusterState {
             }
         }
         if verdict != .refusesMeet { learnOwnAddress(from: id, type: type) }
-        sendHeartbeat(.pong, on: id, leaseFlags(for: header, from: member), mark: verdict)
+        let flags = leaseFlags(for: header, from: member)
+        guard let member, header.asksForRecollection else { return sendHeartbeat(.pong, on: id, flags, mark: verdict) }
+        sendRecollection(of: member, on: id, flags, mark: verdict)
     }
 
     /// Applies a PONG of the node `index` on the link to it.
@@ -224,6 +250,8 @@ extension ClusterState {
             return links[id].awaitsRecognition = true
         }
         if wasKnown, header.membership?.addressee != 0 { links[id].hasAnswered = true }
+        if header.membership?.addressee == myself.id.prefix { nodes[index].hasKnownThisNode = true }
+        if wasKnown { noteRegard(of: index, in: header, on: id) }
         if let ping = nodes[index].pingSent { removedNodes.confirm(by: index, pingSent: ping) }
         receivePong(from: index, header, on: id)
     }

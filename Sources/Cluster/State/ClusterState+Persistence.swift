@@ -11,6 +11,7 @@ extension ClusterState {
             handOvers: handOverRecord,
             autopilot: autopilot.record,
             roll: nodes.roll,
+            copies: copyRecord,
             serverVersion: configuration.serverVersion
         ).text(busUsesTLS: configuration.usesTLS)
     }
@@ -90,6 +91,9 @@ extension ClusterState {
         lastVoteEpoch = saved.lastVoteEpoch
         currentEpoch = nodes.indices.reduce(saved.currentEpoch) { max($0, nodes[$1].configEpoch) }
         replication.noteStart()
+        reentry.start = Reentry.Start(epoch: currentEpoch)
+        reentry.lacksSharedState = configuration.isBusAuthenticated && hasOtherMembers
+        restore(saved.copies)
         restore(saved.handOvers)
     }
 }
@@ -111,7 +115,7 @@ extension ClusterNode {
             createdAt: now
         )
         if ip.isEmpty { flags.insert(.withoutAddress) }
-        announcement = entry.announcement
+        (announcement, hasKnownThisNode) = (entry.announcement, true)
         if !entry.flags.contains(.replica) { configEpoch = entry.configEpoch }
         if flags.contains(.withoutAddress) { flags.insert(.failed) }
         if flags.contains(.myself) { flags.subtract([.suspected, .failed, .withoutAddress, .handshake]) }

@@ -99,7 +99,7 @@ extension ClusterState {
             nodes[primary].shard == myself.shard && nodes[primary].flags.contains(.understandsLightPublish)
         if !keepsOpenSlots { slots.closeAll() }
         if nodes[primary].shard == myself.shard {
-            let hasAllData = myself.isPrimary && !isYielding && configuration.replicaWriteQuorum > 0
+            let hasAllData = hasCurrentData && configuration.replicaWriteQuorum > 0
             replication.noteNewPrimary(at: position, upToDateAt: hasAllData ? now : replication.upToDateAt)
         } else {
             // This node's data belongs to its old shard, so it cannot be elected until it has copied the new primary.

@@ -29,7 +29,10 @@ extension ClusterState {
     ///   elected, unless that is too long ago.
     public mutating func keysWereLoaded(of loaded: SlotSet, savedAt: Instant? = nil, at now: Instant) {
         self.now = now
-        if !loaded.isEmpty { keyReport.holdsKeys = true }
+        if !loaded.isEmpty {
+            keyReport.holdsKeys = true
+            reentry.start?.hasLoadedKeys = true
+        }
         if let primary = myself.replicaOf, loaded.overlaps(nodes[primary].slots), configuration.replicaWriteQuorum == 0
         {
             replication.noteFiles(savedAt: savedAt.map { min($0, now) })

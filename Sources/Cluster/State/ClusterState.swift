@@ -67,6 +67,8 @@ public struct ClusterState: Sendable {
     var restartWait: RestartWait?
     /// The replicas that may have the only data of this shard, and have not answered since this primary restarted.
     var lateCopies: [NodeID] = []
+    var reentry: Reentry
+    var copyStatus = CopyStatus()
     /// The received packets that this node ignores, for tests; nil for none.
     public var droppedPackets: PacketFilter?
     /// Whether such a packet closes its link.
@@ -119,7 +121,7 @@ public struct ClusterState: Sendable {
     init(myself: ClusterNode, configuration: ClusterConfiguration, random: SeededGenerator, at now: Instant) {
         (self.configuration, self.random, self.now) = (configuration.bounded(), random, now)
         nodes = NodeTable(myself: myself)
-        votesSince = now
+        (votesSince, reentry) = (now, Reentry(run: RunID(using: random)))
         replication = Replication(role: myself.isPrimary ? .primary : .replica(of: nil))
         deferred.healthCheck = true
         deferred.slotMap = true
@@ -161,7 +163,7 @@ public struct ClusterState: Sendable {
         case .loaded(let history, let offset): noteLoaded(history: history, offset: offset)
         case .writesPaused(let offset): writesPaused(at: offset)
         case .usage(let usage): autopilot.usage = usage
-        case .measured(let costs): shed(by: costs)
+        case .measured(let costs): continueMove(with: costs)
         }
     }
 

@@ -88,6 +88,14 @@ public struct ClusterNode: Sendable {
     var knowsSecret = false
     /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.
     var sharesState: Bool?
+    var presence = Presence()
+    var succession = Succession()
+    /// Whether the node has taken this one for a member, in this run or by nodes.conf.
+    var hasKnownThisNode = false
+    /// Whether the node has sent its `Recollection`.
+    var hasRecollected = false
+    /// Whether this primary has waited for the node's position since its start.
+    var isCompared = false
 
     init(
         id: NodeID,
@@ -116,6 +124,9 @@ public struct ClusterNode: Sendable {
     public var isFailed: Bool { flags.contains(.failed) }
     public var isSuspected: Bool { flags.contains(.suspected) }
     public var isInHandshake: Bool { flags.contains(.handshake) }
+    /// Whether a new, empty member has taken the node's place.
+    var isReplaced: Bool { succession.successor != nil }
+
     /// Whether the node is known to follow the rules of docs/internals/membership.md.
     var hasIdentity: Bool { holdsKeys != nil }
     /// Whether the node is known to follow the rules of docs/internals/hand-over.md.

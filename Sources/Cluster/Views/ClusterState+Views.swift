@@ -165,7 +165,7 @@ extension ClusterState {
         for (name, value) in membershipFields { add(name, value) }
         add("cluster_secret_refusals", statistics.refusedLinks)
         for (name, value) in trafficFields { add(name, value) }
-        for (name, value) in voterFields + handOverFields { add(name, value) }
+        for (name, value) in copyFields + voterFields + handOverFields { add(name, value) }
         return text
     }
 }

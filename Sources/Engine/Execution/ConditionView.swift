@@ -55,7 +55,7 @@ struct ConditionView {
 
         if writeRefusal != nil || isUnfitPrimary { obstacles.insert(.refusesWrites) }
         if conditions.isReadOnly, !isBeingPromoted { obstacles.insert(.readOnly) }
-        if conditions.isStale, !isBeingPromoted { obstacles.insert(.stale) }
+        if conditions.isStale && !isBeingPromoted || slotMap?.isForgotten == true { obstacles.insert(.stale) }
         if primaryAddress != nil, origin.isClient { obstacles.insert(.redirects) }
         if conditions.isLoading { obstacles.insert(.loading) }
         if conditions.isStaging { obstacles.insert(.staging) }
@@ -100,6 +100,7 @@ struct ConditionView {
     }
 
     static let staleText = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
+    private static let forgottenText = "CLUSTERDOWN The cluster has forgotten this node"
     static let loadingText = "LOADING Redis is loading the dataset in memory"
 
     /// Decides whether the state of the node lets a command run. The first rule that applies decides, in the order of
@@ -159,6 +160,10 @@ struct ConditionView {
         }
         if writes, obstacles.contains(.readOnly) || isUnfitPrimary && !session.isReadOnly {
             return "READONLY You can't write against a read only replica."
+        }
+        // An administrator must still be able to empty and reset a forgotten node.
+        guard slotMap?.isForgotten != true else {
+            return session.flags(of: command).contains(.readonly) ? Self.forgottenText : nil
         }
         let needsFreshData = obstacles.contains(.stale) && session.runs(command) { !$0.flags.contains(.stale) }
         return needsFreshData ? Self.staleText : nil

@@ -1,7 +1,6 @@
 // A seeded simulation of the autopilot: nodes start, join, drain and die, while faults strike and clients write.
 
 internal import ApusCluster
-internal import ApusProtocol
 public import ApusSimulator
 
 /// The cluster forms once. No key ever has two nodes that accept writes, and no step loses an acknowledged write. Within
@@ -184,35 +183,7 @@ public struct AutopilotRun {
 
     private var members: [Int] { piloted.present.filter { !draining.contains($0) } }
 
-    /// The first difference from the goal; nil if it has reached its goal.
-    private var distanceToGoal: String? {
-        let (members, cluster) = (members, cluster)
-        if let number = draining.first(where: { cluster[$0].nodes.count > 1 }) { return "node \(number) has not left" }
-        let owners = members.filter { !cluster[$0].myself.slots.isEmpty }
-        guard owners.count == members.count / shardSize, !piloted.isMigrating else {
-            return "\(members.count) nodes have \(owners.count) shards"
-        }
-        for number in members {
-            let (state, status) = (cluster[number], cluster[number].autopilotStatus(at: cluster.time(of: number)))
-            guard state.nodes.count == members.count, state.health == .ok, !state.hasUndecidedHandOvers,
-                status.state == .idle
-            else {
-                return
-                    "node \(number) knows \(state.nodes.count) nodes, is \(status), and has \(state.infoText.split(separator: "\r\n").filter { $0.hasPrefix("cluster_handover") || $0.hasPrefix("cluster_state") })"
-            }
-        }
-        for owner in owners {
-            let copies = data.replicas(of: owner).filter {
-                data.processes[$0].confirmedCount >= data.processes[$0].catchUpCount
-            }
-            guard copies.count >= replicaCount else { return "node \(owner) has \(copies.count) replicas" }
-            let share = Double(cluster[owner].myself.slots.count * owners.count) / Double(slotCount)
-            guard piloted.heavySlotCount > 0 || abs(share - 1) <= 0.2 else {
-                return "node \(owner) has \(share) of its share"
-            }
-        }
-        return nil
-    }
+    private var distanceToGoal: String? { piloted.distanceToGoal(replicaCount: replicaCount, draining: draining) }
 
     private func check(faultsSince start: Moment) -> String? {
         if let violation = cluster.violation { return violation.description }

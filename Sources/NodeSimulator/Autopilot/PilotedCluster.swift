@@ -13,6 +13,10 @@ final class PilotedCluster {
     private(set) var steps: [String] = []
     /// The slots below this one have ten times the memory of the others; 0 if no slot has any.
     var heavySlotCount = 0
+    /// The `maxmemory` of the nodes that have one.
+    var memoryLimits: [Int: Int] = [:]
+    /// The first move whose slots did not fit into its target.
+    private(set) var overflow: String?
     private var migrations: [SimulatedMigration] = []
     /// For each node, the length of its log when its keys were counted, and whether it had any.
     private var keyReports: [Int: (incarnation: Int, logCount: Int, holdsKeys: Bool)] = [:]
@@ -62,8 +66,12 @@ final class PilotedCluster {
             guard let target = data.awake.first(where: { data.simulation[$0].myself.id == request.target }) else {
                 return
             }
+            let size = request.ranges.slots.ranges.reduce(0) { $0 + byteCount(of: $1) }
+            if let room = freeBytes(on: target), size > room {
+                overflow = overflow ?? "node \(target) gets \(size) bytes, but has room for \(room)"
+            }
             migrations.append(SimulatedMigration(request.ranges.slots, from: number, to: target, in: data))
-        case .measureSlots:
+        case .measureSlots, .sizeSlots:
             var costs = SlotCosts()
             costs.bytes = (0..<slotCount).map { Double(byteCount(of: $0..<$0 + 1)) }
             data.simulation.handle(.measured(costs), on: number)
@@ -75,6 +83,8 @@ final class PilotedCluster {
         data.simulation[number].myself.slots.ranges.reduce(0) { $0 + byteCount(of: $1) }
     }
 
+    private func freeBytes(on number: Int) -> Int? { memoryLimits[number].map { max(0, $0 - byteCount(on: number)) } }
+
     private func byteCount(of slots: Range<Int>) -> Int {
         heavySlotCount == 0 ? 0 : (slots.count + 9 * slots.clamped(to: 0..<heavySlotCount).count) << 13
     }
@@ -84,6 +94,7 @@ final class PilotedCluster {
         (usage.dataBytes, usage.isMigrating) = (
             byteCount(on: number), migrations.contains { $0.occupies(number, in: data) }
         )
+        usage.freeBytes = freeBytes(on: number)
         let (incarnation, logCount) = (data.processes[number].incarnation, data[number].log.count)
         if keyReports[number].map({ ($0.incarnation, $0.logCount) != (incarnation, logCount) }) ?? true {
             keyReports[number] = (incarnation, logCount, data.keys.contains { data[number].has($0) })

@@ -30,6 +30,12 @@ extension DataCluster {
         } ?? false
     }
 
+    /// The answer of `/readyz`.
+    func isReady(_ number: Int) -> Bool {
+        simulation[number].obstacleToReadiness == nil
+            && (simulation[number].myself.isPrimary || processes[number].source != nil)
+    }
+
     private func checkWrites(to key: ListKey, on owner: Int, since start: Moment) -> [String] {
         let numbers = Set(self[owner].list(key))
         let isLost = { (write: Write) in write.key == key && !numbers.contains(write.number) }

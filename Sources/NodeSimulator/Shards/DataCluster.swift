@@ -56,6 +56,8 @@ final class DataCluster {
     private(set) var doubleOwnership: String?
     /// The effects of the autopilot, which the owner of this cluster takes and carries out.
     var requests: [(node: Int, effect: ClusterEffect)] = []
+    /// Whether clients write.
+    var hasWriters = true
     private var writeCount = 0
 
     init(_ simulation: Simulation, keys: [ListKey], quorum: Int, nodeTimeout: Duration, random: SeededGenerator) {
@@ -85,7 +87,7 @@ final class DataCluster {
         checkOwnership(among: awake)
         for number in awake { replicate(number, among: awake) }
         for number in awake { release(number) }
-        write(to: awake)
+        if hasWriters { write(to: awake) }
     }
 
     // MARK: Processes
@@ -94,6 +96,20 @@ final class DataCluster {
         if Bool.random(using: &random) { simulation.crash(number) } else { simulation.losePower(number) }
         processes[number] = Process(data: self[number], incarnation: processes[number].incarnation + 1)
         for replica in replicas(of: number) { processes[replica].source = nil }
+    }
+
+    /// The files of a node: nodes.conf, and the log of its changes.
+    struct Folder {
+        var disk = Simulation.Disk()
+        var log: [DataNode.Change] = []
+    }
+
+    func folder(of number: Int) -> Folder { Folder(disk: simulation.disk(of: number), log: self[number].log) }
+
+    /// Replaces the files of a process that has ended.
+    func replaceFolder(of number: Int, with folder: Folder, isClone: Bool = false) {
+        simulation.replaceDisk(of: number, with: folder.disk, isClone: isClone)
+        processes[number].data = DataNode(keys: keys, history: 0, log: folder.log)
     }
 
     /// Starts a process again, with all of its log as with `appendfsync always`, or else with a random prefix.
@@ -133,7 +149,7 @@ final class DataCluster {
                 case .pauseWrites: simulation.handle(.writesPaused(at: UInt64(data.log.count)), on: number)
                 case .forgetConfirmations: for replica in replicas(of: number) { processes[replica].source = nil }
                 case .limitConfirmations(let offset): processes[number].confirmationLimit = offset.map(Int.init) ?? .max
-                case .export, .measureSlots: requests.append((number, effect))
+                case .export, .measureSlots, .sizeSlots: requests.append((number, effect))
                 case .log(let level, let text):
                     logLineCount += 1
                     if level == .notice, text.hasPrefix("Autopilot:") { requests.append((number, effect)) }
@@ -164,6 +180,7 @@ final class DataCluster {
             processes[number].source = nil
             let knowsEpoch = simulation[number].shardEpoch >= simulation[source].shardEpoch
             guard knowsEpoch || quorum == 0 || !simulation[number].decidesByMajority,
+                simulation[source].replicaRoster.admits(simulation.claim(of: number)),
                 hasConnected(number, needsSnapshot: !continues)
             else { return }
             connect(number, to: source, needsSnapshot: !continues)
@@ -216,17 +233,22 @@ final class DataCluster {
     /// Returns the primary that a replica can copy from.
     private func primary(of number: Int, among awake: [Int]) -> Int? {
         guard let index = simulation[number].myself.replicaOf else { return nil }
-        let id = simulation[number].nodes[index].id
-        guard let source = awake.first(where: { simulation[$0].myself.id == id }), simulation[source].myself.isPrimary,
+        let (id, ip) = (simulation[number].nodes[index].id, simulation[number].nodes[index].ip)
+        guard let source = simulation.number(at: ip), awake.contains(source), simulation[source].myself.id == id,
+            simulation[source].myself.isPrimary,
             !simulation[source].isYielding, canExchangeData(source, number)
         else { return nil }
         return source
     }
 
-    /// The number of changes that each connected replica has confirmed, greatest first.
+    /// The number of changes that each connected replica with a say in the quorum has confirmed, greatest first.
     func confirmations(to primary: Int) -> [Int] {
-        replicas(of: primary).map { processes[$0] }
-            .map { $0.confirmedCount >= $0.catchUpCount ? $0.confirmedCount : 0 }.sorted(by: >)
+        let confirmations = replicas(of: primary).map { number in
+            let process = processes[number]
+            let count = process.confirmedCount >= process.catchUpCount ? process.confirmedCount : 0
+            return (claim: simulation.claim(of: number), offset: Int64(count))
+        }
+        return simulation[primary].replicaRoster.offsets(among: confirmations).map(Int.init)
     }
 
     // MARK: Clients

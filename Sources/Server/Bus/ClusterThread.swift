@@ -33,6 +33,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// Counts the pauses for failovers.
     private var pauseCount = 0
     private var watchdog: Watchdog
+    private var rosterVersion: ViewVersion?
     private var singleShard = SingleShardWatch()
     /// The difference between the wall clock and the time since boot, both at the start. `now` is the time since boot
     /// plus this offset. So no peer seems dead when someone sets the wall clock. The time since boot includes
@@ -132,6 +133,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         if tickCount % 10 == 0, keeper.saveFailure != nil { keeper.save(state.sharedTable, node.log) }
         if configuration.autopilot.isOn { state.handle(.usage(usageMeter.usage(of: node, at: monotonic)), at: now) }
         state.handle(.tick, at: now)
+        port.isReady.store(state.obstacleToReadiness == nil, ordering: .relaxed)
         if tickCount % 5 == 1 {
             let figures = ClusterFigures(state)
             port.figures.withLock { $0 = figures }
@@ -202,12 +204,32 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         state.settle(at: now, into: &effects)
         while !effects.isEmpty {
             node.replication.writeQuorum.shardEpoch = state.shardEpoch
+            publishRoster()
             let batch = effects
             effects.removeAll(keepingCapacity: true)
             for effect in batch where !node.lifecycle.hasEnded { carryOut(effect) }
             state.settle(at: now, into: &effects)
         }
-        node.replication.writeQuorum.isYielding = state.isYielding
+        publishRoster()
+    }
+
+    private func publishRoster() {
+        // A node that has just learned of further replicas yields before it admits one.
+        if state.isYielding { node.replication.writeQuorum.isYielding = true }
+        let version = state.viewVersion(offsets: false)
+        if exchange(&rosterVersion, with: version) != version {
+            let roster = state.replicaRoster
+            if port.roster.withLock({ exchange(&$0, with: roster) }) != roster, node.replication.writeQuorum.isOn {
+                // A replica may have confirmed changes before the bus has told its role.
+                node.core.post(
+                    .perform { [replication = node.replication] _ in
+                        replication.writeQuorum.replicaDidConfirm(replication)
+                    },
+                    to: 0
+                )
+            }
+        }
+        if effects.isEmpty { node.replication.writeQuorum.isYielding = state.isYielding }
     }
 
     private func carryOut(_ effect: ClusterEffect) {
@@ -246,8 +268,10 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .renewLease(let end): node.core.conditions.leaseEnd = end.map { $0.milliseconds - clockOffset } ?? .max
         case .export(let request):
             node.slotMigrations.export(request, from: state.myself.id, limit: configuration.slotMigrationLogLength)
-        case .measureSlots:
-            node.measureSlots { [port] costs in port.tell { $0.state.handle(.measured(costs), at: $0.now) } }
+        case .measureSlots, .sizeSlots:
+            node.measureSlots(includingLoad: effect == .measureSlots) { [port] costs in
+                port.tell { $0.state.handle(.measured(costs), at: $0.now) }
+            }
         case .limitConfirmations(let offset):
             node.replication.confirmationLimit.store(
                 offset.map(Int64.init(clamping:)) ?? .max,

@@ -13,14 +13,13 @@ extension Node {
     /// The memory of a slot with more keys is estimated from this many.
     private static let sampleCount = 100
 
-    /// Counts the CPU time of each slot for some seconds, and then samples its memory.
-    func measureSlots(then report: @escaping @Sendable (SlotCosts) -> Void) {
+    /// Samples the memory of each slot.
+    ///
+    /// - Parameter includingLoad: whether to count the CPU time of each slot for some seconds before that.
+    func measureSlots(includingLoad: Bool, then report: @escaping @Sendable (SlotCosts) -> Void) {
         _ = lifecycle.start("measuring") { [self] in
-            let before = ticksBySlot { $0.executor.setSlotStatistics(isOn: true) }
-            for _ in 0..<Self.countingSeconds * 10 where !lifecycle.hasEnded { usleep(100_000) }
-            let after = ticksBySlot { $0.executor.setSlotStatistics(isOn: $0.configuration.areSlotStatisticsOn) }
             var costs = SlotCosts()
-            costs.time = zip(before, after).map { max(0, $1 - $0) }
+            if includingLoad { costs.time = countTicks() }
             // Each turn is short, so that clients are served between two.
             costs.bytes = stride(from: 0, to: slotCount, by: 32).flatMap { first in
                 core.onFirstWorker { executor in
@@ -29,6 +28,13 @@ extension Node {
             }
             report(costs)
         }
+    }
+
+    private func countTicks() -> [Double] {
+        let before = ticksBySlot { $0.executor.setSlotStatistics(isOn: true) }
+        for _ in 0..<Self.countingSeconds * 10 where !lifecycle.hasEnded { usleep(100_000) }
+        let after = ticksBySlot { $0.executor.setSlotStatistics(isOn: $0.configuration.areSlotStatisticsOn) }
+        return zip(before, after).map { max(0, $1 - $0) }
     }
 
     /// Returns the sums of all workers' counts, which each reads before it calls `next`.

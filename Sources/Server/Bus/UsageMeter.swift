@@ -26,6 +26,7 @@ struct UsageMeter {
         usage.freeBytes = node.core.memory.room == .max ? nil : max(0, node.core.memory.room)
         usage.load = Int(load.perSecond)
         usage.isMigrating = node.slotMigrations.all.contains { $0.source != nil && !$0.current.isFinal }
+        usage.refusesWrites = node.core.conditions.current.writeRefusal != nil
         return usage
     }
 }

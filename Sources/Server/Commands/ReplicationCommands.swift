@@ -7,6 +7,7 @@ internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
+internal import Synchronization
 
 enum ReplicationCommands {
     static let all = [replicaof, slaveof, role, failover, wait, psync, sync, replconf]
@@ -231,10 +232,11 @@ enum ReplicationCommands {
     private static func becomeReplica(_ call: Call) throws(CommandError) -> Bool {
         guard let client = call.client, !client.isSynchronized, !client.sendsChanges else { return false }
         let replication = call.node.replication
+        let claim = client.replica?.claim(from: client.peer.host)
+        // The roster comes before the flag that this node yields, which is set earlier.
+        let isAdmitted = claim.flatMap { claim in replication.cluster?.roster.withLock { $0.admits(claim) } } ?? true
         if replication.primary != nil && replication.status.phase != .connected
-            || !replication.writeQuorum.admits(replicaKnowing: client.replica?.knownEpoch)
-            || client.replica?.nodeID.flatMap({ replication.core.conditions.current.slotMap?.admitsReplica($0) })
-                == false
+            || !replication.writeQuorum.admits(replicaKnowing: client.replica?.knownEpoch) || !isAdmitted
         {
             throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }
@@ -360,6 +362,9 @@ enum ReplicationCommands {
         } else if option.isWord("primary-epoch"), call.isClusterEnabled {
             guard let epoch = UInt64(value.text) else { throw .notAnInteger }
             replica().knownEpoch = epoch
+        } else if option.isWord("node-run"), call.isClusterEnabled {
+            guard let run = UInt16(value.text).flatMap(RunID.init) else { throw .notAnInteger }
+            replica().run = run
         } else if option.isWord("expected-node-id") {
             guard call.node.core.conditions.current.slotMap?.ownID?.description == value.text else {
                 throw .text("WRONGNODE This server is not that node")

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import Synchronization
 
 extension Node {
     /// Whether every worker has passed through its loop recently. Thread: any.
@@ -11,11 +12,11 @@ extension Node {
         return workers.allSatisfy { $0.pulse.last >= earliest }
     }
 
-    /// Whether the data are loaded, a replica is in step with its primary, and the cluster is up. Thread: any.
+    /// Whether the node serves clients and has taken its place, so that the next node may be stopped. Thread: any.
     package var isReady: Bool {
         let conditions = core.conditions.current
         guard workersRespond, !conditions.isLoading else { return false }
         guard !conditions.isReplica || replication.status.isUpToDate else { return false }
-        return cluster == nil || conditions.slotMap?.health == .ok
+        return cluster.map { $0.isReady.load(ordering: .relaxed) && conditions.slotMap?.health == .ok } ?? true
     }
 }

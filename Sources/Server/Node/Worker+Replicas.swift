@@ -76,12 +76,9 @@ extension Worker {
         client.replyMode = .forbidden
         client.obstacles.formUnion([.onlyListens, .repliesOff])
         replicaFeeds.add(client)
-        let host = replica.announcedHost.isEmpty ? client.peer.host : replica.announcedHost
         node.replication.note(
             ReplicaReport(
-                host: host,
-                port: replica.port,
-                nodeID: replica.nodeID,
+                claim: replica.claim(from: client.peer.host),
                 phase: replica.phase,
                 confirmedAt: executor.now,
                 catchUpOffset: replica.catchUpOffset,

@@ -235,6 +235,9 @@ final class PrimaryLink: Sendable {
         if let id = core.conditions.current.slotMap?.ownID {
             _ = try connection.ask("REPLCONF", "set-cluster-node-id", id.description)
             _ = try connection.ask("REPLCONF", "primary-epoch", "\(replication.writeQuorum.shardEpoch)")
+            if let run = replication.cluster?.roster.withLock({ $0.ownRun }) {
+                _ = try connection.ask("REPLCONF", "node-run", "\(run.rawValue)")
+            }
         }
     }
 

@@ -23,6 +23,7 @@ final class Replica {
     var announcedHost = ""
     /// The replica's id in the cluster.
     var nodeID: NodeID?
+    var run: RunID?
     /// Whether the replica recognizes the end of a snapshot whose size is unknown at the beginning.
     var understandsEndMark = false
     /// The kind of server, as far as its announced version shows it.
@@ -54,13 +55,16 @@ final class Replica {
 
     /// Whether changes are sent to the replica.
     var isOnline: Bool { phase == .online }
+
+    /// - Parameter peer: the address at the other end of the connection.
+    func claim(from peer: String) -> ReplicaClaim {
+        ReplicaClaim(id: nodeID, run: run, host: announcedHost.isEmpty ? peer : announcedHost, port: port)
+    }
 }
 
 /// The facts about a replica that other threads can read, for example for INFO and WAIT.
 struct ReplicaReport: Sendable {
-    let host: String
-    let port: Int
-    let nodeID: NodeID?
+    let claim: ReplicaClaim
     var phase: Replica.Phase
     /// The last offset that the replica has confirmed.
     var offset: Int64 = 0
@@ -71,6 +75,9 @@ struct ReplicaReport: Sendable {
     var catchUpOffset: Int64 = 0
     var followsOpenSlots = false
 
+    var host: String { claim.host }
+    var port: Int { claim.port }
+    var nodeID: NodeID? { claim.id }
     var address: SocketAddress { SocketAddress(host: host, port: port) }
 
     /// The names of the phases in INFO.

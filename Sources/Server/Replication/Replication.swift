@@ -151,11 +151,15 @@ final class Replication: Sendable {
         }
     }
 
-    /// The offset that the given number of replicas have confirmed; nil if there are too few.
+    /// The offset that the given number of replicas have confirmed; nil if there are too few. In a cluster, only members
+    /// that could be elected count. Elsewhere a server counts, but no program without a port, such as a backup tool.
     func offset(confirmedBy count: Int) -> Int64? {
-        let online = state.withLock { $0.replicas.values.filter { $0.phase == .online } }
-        let offsets = online.map { $0.offset >= $0.catchUpOffset ? $0.offset : 0 }
-        return offsets.count < count ? nil : offsets.sorted(by: >)[count - 1]
+        let confirmations = state.withLock { $0.replicas.values.filter { $0.phase == .online } }
+            .map { (claim: $0.claim, offset: $0.offset >= $0.catchUpOffset ? $0.offset : 0) }
+        let offsets =
+            cluster?.roster.withLock { $0.offsets(among: confirmations) }
+            ?? confirmations.filter { $0.claim.port != 0 }.map(\.offset).sorted(by: >)
+        return offsets.count < count ? nil : offsets[count - 1]
     }
 
     /// Whether every online replica has confirmed `offset`.

@@ -54,6 +54,9 @@ final class ClusterPort: Sendable {
     let poller: Poller
     /// Renewed twice per second; nil before the first tick.
     let figures = Mutex<ClusterFigures?>(nil)
+    let roster = Mutex(ReplicaRoster())
+    /// Whether a rolling update may stop the next node, as far as the cluster's state tells.
+    let isReady = Atomic(false)
     /// Renewed with each slot map.
     let redisMembers = Mutex(RedisMembers())
     private let links = Atomic<Int>(0)

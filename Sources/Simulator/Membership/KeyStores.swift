@@ -82,7 +82,7 @@ struct KeyStores {
             cluster.running.contains(source), cluster[source].myself.isPrimary, !cluster[source].isYielding
         else { return nil }
         guard checksIdentity, stores[source].history != stores[number].history else { return source }
-        let isAdmitted = cluster[source].slotMap.admitsReplica(cluster[number].myself.id)
+        let isAdmitted = cluster[source].replicaRoster.admits(cluster.claim(of: number))
         return cluster[source].myself.id == primary.id && isAdmitted ? source : nil
     }
 

@@ -201,7 +201,7 @@ extension Simulation {
             subject.receive(.ping(Heartbeat()), from: peer, on: subject.accept())
             #expect(subject.sent.map { $0.header.sender == subject.state.myself.id } == [isNamed])
         }
-        #expect(!subject.state.slotMap.admitsReplica(Peer("b").id))
+        #expect(!subject.state.replicaRoster.admits(ReplicaClaim(id: Peer("b").id, run: nil, host: "", port: 0)))
         #expect(subject.state.clusterID == nil)
     }
 }

@@ -61,6 +61,48 @@ import Testing
         #expect(decision?.step == nil && decision?.reason.hasSuffix("below its maxmemory.") == true)
     }
 
+    @Test mutating func `drains into the shards that have room and can serve`() {
+        var members = members([["a"], ["a"], ["a"], ["a"]])
+        members[0].report = Report(flags: .isDraining)
+        members[0].report?.usage.dataBytes = 1 << 30
+        members[1].report?.usage.freeBytes = 1 << 20
+        members[2].report?.flags = .cannotServe
+
+        let decision = Policy(Fleet(members), replicaCount: 0, writeQuorum: 0).next()
+
+        #expect(decision?.sentence.hasSuffix("from n00 to n30.") == true)
+    }
+
+    @Test func `moves the largest slots that fit, if the planned ones do not`() {
+        var costs = SlotCosts()
+        costs.bytes[0..<4] = [100, 700, 200, 5000]
+        let (owned, planned) = (SlotSet(0..<4), SlotSet(2..<4))
+
+        #expect(costs.slots(fitting: 7000, preferring: planned, among: owned) == planned)
+        #expect(costs.slots(fitting: 1000, preferring: planned, among: owned) == SlotSet([0, 1]))
+        #expect(costs.slots(fitting: 100, preferring: planned, among: owned).isEmpty)
+    }
+
+    @Test(arguments: [0, 1]) mutating func `keeps three shards after a drain and a death`(quorum: Int) {
+        var members = members([["a", "b"], ["b", "c"], ["c", "a"]])
+        members[0].report?.flags = .isDraining
+        (members[1].report, members[1].isExpired) = (nil, true)
+
+        let decision = Policy(Fleet(members), replicaCount: 1, writeQuorum: quorum).next()
+
+        #expect(quorum == 0 ? decision?.sentence.hasSuffix("a replica of n00.") == true : decision?.step == nil)
+    }
+
+    @Test mutating func `gives a shard the new node at the address of its dead replica`() {
+        var members = members([["a", "b"], ["b", "c"], ["c", "a"], ["c"], ["a"]])
+        for index in [6, 7] { members[index].place.slots = SlotSet() }
+        (members[1].report, members[1].isExpired, members[1].successor) = (nil, true, members[7].id)
+
+        #expect(
+            Policy(Fleet(members), replicaCount: 1, writeQuorum: 1).next()?.sentence == "Make n40 a replica of n00."
+        )
+    }
+
     @Test mutating func `keeps a draining replica that the write quorum needs`() {
         var members = members([["a", "b"], ["b", "c"], ["c", "a"]])
         members[1].report?.flags.insert(.isDraining)
@@ -82,7 +124,8 @@ import Testing
         let messages: [AutopilotMessage] = [
             .survey(round: 7, PauseSwitch(), AutopilotStatus(state: .working, step: "A step.", reason: "")),
             .report(round: .max, Report(flags: [.isOn, .isBusy], role: "-")), .order(round: 1, .move(slots, to: id)),
-            .order(round: 1, .follow(nil)), .order(round: 1, .shed(to: id, Shedding(memory: 1, load: 2, target: 3))),
+            .order(round: 1, .move(slots, to: id, room: 5)), .order(round: 1, .follow(nil)),
+            .order(round: 1, .shed(to: id, Shedding(memory: 1, load: 2, target: 3))),
             .proposal(Promise(name: id, founder: id, part: .primary(slots, epoch: 9))), .promise(name: id),
             .verdict(name: id, isFormed: true), .drain(false), .farewell,
         ]

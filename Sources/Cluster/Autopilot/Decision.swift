@@ -1,0 +1,84 @@
+// The result of a round of the autopilot, and the decisions that several of its rules make.
+
+/// The next step of the autopilot with its reason, or the reason why there is none.
+struct Decision {
+    enum Step: Equatable {
+        case order(Order, to: NodeID)
+        case forget(NodeID)
+    }
+
+    var step: Step?
+    var sentence = ""
+    let reason: String
+    /// Whether the step only evens out the shards. Such steps are taken at a limited rate.
+    var isBalancing = false
+
+    static func wait(_ reason: String) -> Decision { Decision(reason: reason) }
+
+    static func order(_ order: Order, _ member: Fleet.Member, _ sentence: String, because reason: String) -> Decision {
+        Decision(step: .order(order, to: member.id), sentence: sentence, reason: reason)
+    }
+}
+
+extension Decision {
+    static func failOver(to replica: Fleet.Member, from primary: Fleet.Member, because reason: String) -> Decision {
+        .order(.takeOver, replica, "Make \(replica.name) the primary in place of \(primary.name).", because: reason)
+    }
+
+    /// Moves up to `count` of the last slots of `source`. If the target has a limit, the source measures them first.
+    ///
+    /// - Parameter mayFill: whether the move may use all the room of the target, and not only half of it.
+    static func move(
+        _ count: Int,
+        from source: Fleet.Member,
+        to target: Fleet.Member,
+        mayFill: Bool = false,
+        because reason: String
+    ) -> Decision {
+        let bytesPerSlot = source.usage.dataBytes / source.place.slots.count + 1
+        let count = max(1, min(count, Policy.moveLimits.slots, Policy.moveLimits.bytes / bytesPerSlot))
+        let slots = SlotSet(Array(source.place.slots).suffix(count))
+        let least = max(source.report?.leastRoom ?? 0, Self.leastRoom)
+        let needed = mayFill ? (least + 1) / 2 : max(least, slots.count * bytesPerSlot)
+        if let obstacle = obstacle(on: target, for: needed) { return obstacle }
+        return .order(
+            .move(slots, to: target.id, room: target.usage.freeBytes.map { mayFill ? $0 : $0 / 2 }),
+            source,
+            "Move \(slots.summary) from \(source.name) to \(target.name).",
+            because: reason
+        )
+    }
+
+    /// A node with less free memory gets no slots, however small they are.
+    private static let leastRoom = 256 << 10
+
+    /// Why a node cannot get slots of this size now. It needs twice the room, so that it can go on taking writes.
+    static func obstacle(on target: Fleet.Member, for byteCount: Int) -> Decision? {
+        if target.has(.cannotServe) { return .wait("\(target.name) should get slots, but cannot serve them yet.") }
+        guard let free = target.usage.freeBytes, free < 2 * byteCount else { return nil }
+        return .wait("\(target.name) should get slots, but has too little memory below its maxmemory.")
+    }
+
+    // MARK: Shards without their data
+
+    static func deadOwner(of shard: Fleet.Shard) -> Decision {
+        let fact = "\(shard.primary.name) owns slots and is dead"
+        let replicas = shard.others.filter(\.isUp)
+        guard replicas.allSatisfy({ $0.has(.lacksCopy) }) else {
+            return .wait("\(fact). Only a failover or an administrator replaces it.")
+        }
+        let remedy =
+            replicas.first.map { "send CLUSTER FAILOVER FORCE to \($0.name)" }
+            ?? "send CLUSTER FORGET \(shard.primary.id) EVERYWHERE, and run `apus cluster check --fix`"
+        return .wait(
+            "\(fact), and no living node has a copy. Start it again with its files. To go on without its keys, \(remedy)."
+        )
+    }
+
+    static func awaitedCopy(of primary: String) -> Decision {
+        .wait(
+            "\(primary) has restarted without all data, and a replica may have the only copy. Start that replica. "
+                + "If it is gone for good, remove it with CLUSTER FORGET and EVERYWHERE."
+        )
+    }
+}

@@ -1,0 +1,77 @@
+// Tells the server which connections may copy this primary, and whose confirmations count for the write quorum.
+
+/// A replica's words about itself, before it asks for data.
+public struct ReplicaClaim: Equatable, Sendable {
+    /// Nil for Redis, and for programs that are no nodes.
+    public var id: NodeID?
+    /// Nil unless the replica is a node of Apus that has runs.
+    public var run: RunID?
+    public var host: String
+    /// The port on which it serves clients; 0 if it has named none.
+    public var port: Int
+
+    public init(id: NodeID?, run: RunID?, host: String, port: Int) {
+        (self.id, self.run, self.host, self.port) = (id, run, host, port)
+    }
+}
+
+public struct ReplicaRoster: Equatable, Sendable {
+    /// A replica that the cluster could elect.
+    fileprivate struct Witness: Equatable, Sendable {
+        let id: NodeID
+        let run: RunID?
+        /// The addresses of a replica that may not name its id; empty for Apus.
+        let hosts: [String]
+        let ports: [Int]
+
+        func matches(_ claim: ReplicaClaim) -> Bool {
+            guard let claimed = claim.id else { return hosts.contains(claim.host) && ports.contains(claim.port) }
+            return claimed == id && claim.run == run
+        }
+    }
+
+    /// The run of this node, which it names to its own primary.
+    public fileprivate(set) var ownRun: RunID?
+    /// The nodes that must not copy this one, because they may have the only data of their shard.
+    fileprivate var barred: [NodeID] = []
+    /// The members that have confirmed this node's role since its start.
+    fileprivate var acquainted: Set<NodeID> = []
+    fileprivate var witnesses: [Witness] = []
+
+    /// A roster that admits no node and counts none.
+    public init() {}
+
+    /// Whether a replica may synchronize. Any program may, but a node must be a member: it would discard its data, and a
+    /// primary that does not know it may have gone back in time.
+    public func admits(_ claim: ReplicaClaim) -> Bool {
+        guard let id = claim.id else { return true }
+        return !barred.contains(id) && (claim.run == nil || acquainted.contains(id))
+    }
+
+    /// Returns the offsets that count for the write quorum, greatest first. A member counts once.
+    public func offsets(among confirmations: [(claim: ReplicaClaim, offset: Int64)]) -> [Int64] {
+        witnesses.compactMap { witness in confirmations.lazy.filter { witness.matches($0.claim) }.map(\.offset).max() }
+            .sorted(by: >)
+    }
+}
+
+extension ClusterState {
+    public var run: RunID { reentry.run }
+
+    /// It changes only with the `viewVersion`.
+    public var replicaRoster: ReplicaRoster {
+        var roster = ReplicaRoster()
+        roster.ownRun = run
+        roster.barred = identity.formerMembers + lateCopies
+        roster.acquainted = Set(
+            nodes.indices.filter { reentry.start == nil || nodes[$0].hasRecollected }.map { nodes[$0].id }
+        )
+        roster.witnesses = witnesses(of: .myself).filter { nodes[$0].bytesReceived != nil }.map { index in
+            let node = nodes[index]
+            let hosts = node.hasIdentity ? [] : [node.ip, node.inbound.map { links[$0].peerIP } ?? node.ip]
+            let ports = [node.port, node.tlsPort].filter { $0 != 0 }.map(Int.init)
+            return ReplicaRoster.Witness(id: node.id, run: node.presence.run, hosts: hosts, ports: ports)
+        }
+        return roster
+    }
+}
