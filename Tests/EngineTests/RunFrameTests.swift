@@ -10,11 +10,11 @@ import Testing
     @Test func `forgets the facts of the previous run`() {
         var frame = RunFrame()
         frame.noteRecording()
-        frame.noteUseOfData()
+        frame.dataUse = .certain
 
         frame.beginRun(of: session)
 
-        #expect(!frame.hasRecorded && !frame.hasUsedData)
+        #expect(!frame.hasRecorded && frame.dataUse == .none)
     }
 
     @Test func `hides the reply of a transaction from its script`() {

@@ -5,8 +5,9 @@ import time
 
 import pytest
 
+from nodes import join, wait_for_cluster
 from replicas import connected_nodes
-from wire import wait_for
+from wire import command, wait_for
 
 pytestmark = pytest.mark.apus_only
 
@@ -70,3 +71,59 @@ def test_a_write_quorum_does_not_wait_for_the_sync_of_everysec(start, workers):
     assert [primary.call("INCR", "counter") for _ in range(5)] == [1, 2, 3, 4, 5]
 
     assert time.monotonic() - began < 3
+
+
+def lose_quorum(node):
+    """Leaves a primary with a change that no replica will confirm."""
+    with node.wire() as wire:
+        wire.send(command("PSYNC", "?", -1))  # The node keeps a log of its changes from now on.
+        wire.until(b"FULLRESYNC")
+    assert node.call("FUNCTION", "FLUSH") == "OK"
+    assert node.call("CONFIG", "SET", "replica-write-quorum", 1, "replica-write-quorum-timeout", 200) == "OK"
+
+
+class TestWithoutReplicas:
+    """The first of two primaries owns the tag {b}, and the second {a}. The third has no slots. No quorum can come."""
+
+    @pytest.fixture
+    def nodes(self, start, workers):
+        nodes = [start("apus", cluster=True, workers=workers) for _ in range(3)]
+        join(nodes[:2])
+        nodes[0].meet(nodes[2])
+        wait_for_cluster(nodes)
+        for node in nodes:
+            lose_quorum(node)
+        return nodes
+
+    def test_replies_that_show_no_data_leave_at_once(self, nodes):
+        requests = [("GET", "{a}"), ("MGET", "{a}", "{b}"), ("GET",), ("MULTI",), ("SET", "{a}", 1), ("EXEC",)]
+        for node in (nodes[0], nodes[2]):
+            with node.wire() as wire:
+                words = [reply.split()[0] for reply in wire.pipeline(requests)]
+            assert words == ["MOVED", "CROSSSLOT", "ERR", "OK", "MOVED", "EXECABORT"]
+        assert nodes[2].call("DBSIZE") == 0
+
+    def test_replies_that_show_data_still_wait(self, nodes):
+        owner, _, spare = nodes
+        for before, after in ((1, 0), (0, 1), (40, 40)):
+            with owner.wire() as wire:
+                wire.send(command("GET", "{a}") * before + command("GET", "{b}") + command("GET", "{a}") * after)
+                assert b"NOQUORUM" in wire.until_closed()
+        owner.call("CLUSTER", "SETSLOT", 3300, "MIGRATING", spare.id)
+        spare.call("CLUSTER", "SETSLOT", 3300, "IMPORTING", owner.id)
+        assert owner.call("GET", "{b}").startswith("NOQUORUM")  # ASK would show that the key is gone.
+        with spare.wire() as wire:
+            assert wire.call("ASKING") == "OK"
+            assert wire.call("GET", "{b}").startswith("NOQUORUM")
+
+    def test_a_blocked_client_is_redirected_at_once(self, start, workers):
+        owner, other = nodes = [start("apus", cluster=True, workers=workers) for _ in range(2)]
+        join(nodes)
+        with owner.wire() as wire:
+            wire.send(command("BLPOP", "{b}list", 0))
+            wait_for(lambda: b"blocked_clients:1" in owner.call("INFO", "clients"))
+            lose_quorum(owner)
+
+            owner.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 3300, 3300, "NODE", other.id)
+
+            assert wire.read().startswith("MOVED")

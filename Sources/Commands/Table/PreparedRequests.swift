@@ -39,6 +39,11 @@ public final class PreparedRequests {
         (0..<count).contains { unsafe self[$0].command?._withUnsafeGuaranteedRef(\.usesData) ?? false }
     }
 
+    /// The number of commands for which `Command.usesData` is true.
+    public var dataUseCount: Int {
+        (0..<count).count { unsafe self[$0].command?._withUnsafeGuaranteedRef(\.usesData) ?? false }
+    }
+
     /// Finds the commands of `requests`. For prefetching, fills `keys` with the arguments at `Command.prefetchedKey`
     /// and `Command.element`, for the requests that have them.
     public func prepare(_ requests: RequestBatch, by table: CommandTable, _ keys: KeyBatch) {

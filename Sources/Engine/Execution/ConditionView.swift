@@ -13,6 +13,8 @@ struct ConditionView {
     private(set) var slotMap: SlotMap?
     /// The slot map on the board, whatever the origin of the commands.
     private(set) var publishedSlotMap: SlotMap?
+    /// Whether this node is a primary of a cluster that owns no slot, and has none that is IMPORTING.
+    private(set) var isWithoutSlots = false
     private(set) var monitors: [SessionAddress] = []
     /// Whether clients want to be told about changes of keys with certain prefixes.
     private(set) var isBroadcasting = false
@@ -68,6 +70,13 @@ struct ConditionView {
 
     /// Whether this primary sends Sentinel's clients away. Routing alone would let writes without keys through.
     private var isUnfitPrimary: Bool { slotMap.map { $0.isPrimary && $0.refusesAsReadOnly(.write) } ?? false }
+
+    /// Sets `isWithoutSlots`. The slots are examined only if the map is not that of `former`.
+    mutating func examineSlots(after former: (map: SlotMap?, isWithoutSlots: Bool)) {
+        guard let map = publishedSlotMap else { return }
+        isWithoutSlots =
+            map === former.map ? former.isWithoutSlots : map.isPrimary && !map.hasSlots && map.openSlots == OpenSlots()
+    }
 
     mutating func invalidate() { version = -1 }
 

@@ -36,6 +36,7 @@ extension Executor {
         let isQueued = obstacles.contains(.transaction) && !command.flags.contains(.transactional)
         if isQueued {
             if let slotMap, let refusal = redirection(of: command, arguments, session, by: slotMap)?.text {
+                noteReplyWithoutData(to: command)
                 redirect(command, session, refusal)
                 mute(session, since: mark)
                 return nil
@@ -66,6 +67,7 @@ extension Executor {
         if self.obstacles.contains(.congested), waitsForSubscribers(command, session) { return .postponed(.busy) }
         if isQueued {
             noteRequest(command, arguments, session)
+            noteReplyWithoutData(to: command)
             _ = countingForSlot(command, arguments, session) {
                 // An aborted transaction does not need the command, and must not be redirected because of its keys.
                 if session.transaction?.isAborted == false {
@@ -179,6 +181,7 @@ extension Executor {
     /// EXEC itself, the transaction ends.
     func refuse(_ command: Command, _ session: Session, _ text: String) -> Interruption? {
         meter.countRefusal(of: command.index)
+        noteReplyWithoutData(to: command)
         if session.replyMode == .forbidden {
             session.lastCommand = command
             host.log("== CRITICAL == This master is sending an error to its replica: '\(text)'", isWarning: true)

@@ -88,8 +88,9 @@ extension Executor {
         {
             return .busy
         }
-        guard let refusal = redirection(of: command, arguments, session, by: slotMap)?.text else { return .taken }
-        redirect(command, session, refusal)
+        guard let refusal = redirection(of: command, arguments, session, by: slotMap) else { return .taken }
+        if !refusal.showsMissingKeys { noteReplyWithoutData(to: command) }
+        redirect(command, session, refusal.text)
         return .refused
     }
 
@@ -251,13 +252,14 @@ extension Executor {
     @inline(never)
     public func learnConditions() {
         let (version, former) = (core.conditions.version, adopted.publishedSlotMap)
-        let formerObstacles = adopted.obstacles
+        let (formerObstacles, wasWithoutSlots) = (adopted.obstacles, adopted.isWithoutSlots)
         adopted = ConditionView(
             core.conditions.current,
             version: version,
             origin: origin,
             isClusterEnabled: isClusterEnabled
         )
+        adopted.examineSlots(after: (former, wasWithoutSlots))
         if adopted.publishedSlotMap !== former {
             forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
         }
@@ -282,6 +284,14 @@ struct Redirection {
     /// Nil if the keys are in different slots.
     let route: Route?
     let text: String
+
+    /// Whether the client learns that a key is not here, as with ASK.
+    var showsMissingKeys: Bool {
+        switch route {
+        case .ask, .tryAgain: true
+        default: false
+        }
+    }
 }
 
 extension Executor {

@@ -14,6 +14,7 @@ extension Executor {
         endTransaction(session)
         session.obstacles.remove(.asking)
         if transaction.isAborted {
+            noteReplyWithoutData(to: call.command)
             return reply.error("EXECABORT Transaction discarded because of previous errors.")
         }
         if isBroken { return reply.nullArray() }

@@ -121,7 +121,7 @@ public final class Executor {
 
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.
-    private let prepared = PreparedRequests()
+    let prepared = PreparedRequests()
     /// After this many bytes of replies, a run stops before its next command, so that they are sent. Otherwise one
     /// pipeline of large values could fill the memory.
     private static let replyLimitOfRun = 1 << 20
@@ -180,7 +180,7 @@ public final class Executor {
             defer { call.locatedKeys.removeAll() }
             prepared.prepare(requests, by: core.table, call.preparedKeys)
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
-            if settings.notesUseOfData, !hasUsedData, prepared.useData { frame.noteUseOfData() }
+            if settings.notesUseOfData { noteBatch() }
             readCounter()
             if let (index, interruption) = executeBatch(session) {
                 session.partial = PartialRequest()

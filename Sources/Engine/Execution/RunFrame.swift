@@ -22,7 +22,7 @@ struct RunFrame {
     /// The offset of the running command's reply.
     private(set) var replyStart = 0
     private(set) var hasRecorded = false
-    private(set) var hasUsedData = false
+    var dataUse = DataUse.none
     /// In a cluster, the slot of the last script that has used keys. `SlotStatistics` charges the script to it.
     var scriptedSlot: Int?
     // These belong to tracking and to eviction. They are here because they apply to the run's locked partitions.
@@ -31,14 +31,13 @@ struct RunFrame {
 
     // MARK: Sessions
 
-    mutating func beginRun(of session: Session) { (self.session, hasRecorded, hasUsedData) = (session, false, false) }
+    mutating func beginRun(of session: Session) { (self.session, hasRecorded, dataUse) = (session, false, .none) }
 
     /// Continues the work of a suspended session, outside of a run.
     mutating func enterSession(_ session: Session) { self.session = session }
     mutating func leaveSession() { session = nil }
 
     mutating func noteRecording() { hasRecorded = true }
-    mutating func noteUseOfData() { hasUsedData = true }
 
     // MARK: Transactions and scripts
 
@@ -84,8 +83,6 @@ extension Executor {
     public var isInScript: Bool { frame.isInScript }
     /// Whether changes were recorded in the present run.
     public var hasRecordedInRun: Bool { frame.hasRecorded }
-    /// Whether a command of the present run may have read or changed keys. Known only with `replica-write-quorum`.
-    public var hasUsedData: Bool { frame.hasUsedData }
 
     public var origin: CommandOrigin {
         get { frame.origin }

@@ -60,7 +60,7 @@ extension Executor {
     private func executeWhileStalled(_ arguments: Arguments, _ session: Session) -> Interruption? {
         guard let command = core.table.command(for: arguments) else { return refuseUnknown(arguments, session) }
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
-        if command.usesData { frame.noteUseOfData() }
+        if command.usesData { frame.dataUse = adopted.isWithoutSlots ? .withoutSlots : .certain }
         return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))
     }
 

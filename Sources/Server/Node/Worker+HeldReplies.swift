@@ -9,13 +9,20 @@ internal import Synchronization
 extension Worker {
     /// Whether replies must wait now.
     ///
-    /// - Parameter usesData: whether any of the replies answers a command with `Command.usesData`. Other replies, such
-    ///   as that of PING,
-    ///   do not wait for replicas: a replica could not connect otherwise.
-    func mustHoldReplies(usesData: Bool) -> Bool {
-        guard replyGate.isOn else { return false }
+    /// - Parameter usesData: whether any of the replies may show data (`Executor.hasUsedData`). Other replies, such as
+    ///   MOVED or that of PING, do not wait for replicas: a replica could not connect otherwise.
+    @inline(__always)
+    func mustHoldReplies(usesData: @autoclosure () -> Bool) -> Bool { replyGate.isOn && isUnsafe(usesData: usesData()) }
+
+    private func isUnsafe(usesData: Bool) -> Bool {
         let waitsForDisk = !replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies
         return waitsForDisk || usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
+    }
+
+    /// Whether the late reply of a command only says that this node has lost the slot, or cannot serve it.
+    func isRedirection(_ reply: ReplyBuffer) -> Bool {
+        let start = reply.unsent[0..<min(reply.unsent.count, 16)].text
+        return start.hasPrefix("-MOVED ") || start.hasPrefix("-CLUSTERDOWN ")
     }
 
     /// Keeps the pending replies of a client until the changes before them are safe.

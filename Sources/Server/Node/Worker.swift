@@ -203,9 +203,9 @@ extension Worker: ExecutorHost {
             return close(client)
         }
         let followsOthers = client.hasOutput
+        let usesData = (client.lastCommand?.usesData ?? true) && !(replyGate.isOn && isRedirection(reply))
         client.keep(allOf: reply)
         pushDeferred(to: client)
-        let usesData = client.lastCommand?.usesData ?? true
         // WAIT must cover the changes that the command has made on another thread.
         if usesData { client.changeOffset = node.storage.changeLog.lastChangeOffset }
         if mustHoldReplies(usesData: usesData) { hold(client, usesData: usesData, followsOthers: followsOthers) }
