@@ -23,6 +23,7 @@ extension StreamCommands {
         let (value, group) = try call.findGroup(1, 2)
         let request = try ClaimRequest(call)
         call.propagateNothingElse()
+        if call.restoresClaim { return try call.restoreClaim(in: group, of: value) }
         if request.lastID > group.lastID {
             group.lastID = request.lastID
             call.noteChange(ofKeyAt: 1)

@@ -21,6 +21,8 @@ public struct CopiedStream: Sendable {
     public let hasReleasedEntries: Bool
     let groups: [Group]
 
+    public var hasGroups: Bool { !groups.isEmpty }
+
     init(_ log: StreamLog) {
         state = log.state
         (messages, hasReleasedEntries) = (log.producers.map { SavedMessages($0) }, log.hasReleasedEntries)

@@ -25,7 +25,10 @@ public final class EntryBatch: @unchecked Sendable {
     ///
     /// - Parameter database: the number that the database had at the moment of the snapshot.
     func append(copyOf entry: Entry, in database: Int, of original: Keyspace) {
-        if isEmpty { keyspace.adoptSettings(of: original) }
+        if isEmpty {
+            keyspace.adoptSettings(of: original)
+            keyspace.evictionPolicy = original.evictionPolicy  // It decides whether accesses are saved.
+        }
         let environment = keyspace.environment
         let payload = entry.payload.copy(in: environment)
         let copy = Entry.make(entry.key, expiry: entry.expiry, payload: payload, memory: environment.memory)

@@ -152,6 +152,13 @@ extension StreamGroup {
         }
     }
 
+    /// The pending entries without a consumer, in the order in which they were released.
+    public var releasedEntries: [PendingEntry] {
+        var entries: [PendingEntry] = []
+        forEachReleased { entries.append($0) }
+        return entries.sorted { ($0.stamp, $0.id) < ($1.stamp, $1.id) }
+    }
+
     /// Visits the pending entries from `first` to `last`, of one consumer or of all, until `body` returns false. `body`
     /// may only change the time and the count of the entry, with `update`.
     public func forEachPending(

@@ -75,14 +75,28 @@ public struct AOFBaseEncoder {
             let stream = StreamValue(entry: entry, keyspace: keyspace)
             commands.write(stream, key)
             if writesProducers, let messages = stream.savedMessages { commands.write(messages, of: key) }
-        case .boxed:
-            commands.begin("RESTORE", argumentCount: 4)
-            commands.write(key)
-            commands.write(0)
-            DumpPayload.encode(entry, in: keyspace).withBytes { commands.write($0) }
-            commands.write("REPLACE")
+        case .boxed: return write(payload: DumpPayload.encode(entry, in: keyspace), key, expiry: entry.expiry)
         }
         end(key, expiry: entry.expiry)
+    }
+
+    /// Writes the next key of the current database as one RESTORE.
+    mutating func write(payload: [UInt8], _ key: Bytes, expiry: Int64?) {
+        commands.begin("RESTORE", argumentCount: 4)
+        commands.write(key)
+        commands.write(0)
+        payload.withBytes { commands.write($0) }
+        commands.write("REPLACE")
+        end(key, expiry: expiry)
+    }
+
+    mutating func write(_ note: KeyNote, about key: Bytes) {
+        let (name, numbers) = note.words
+        commands.begin("CLUSTER", argumentCount: 5 + numbers.count)
+        for word in ["SYNCSLOTS", "CAPA", "KEY"] { commands.write(word) }
+        commands.write(key)
+        commands.write(name)
+        for number in numbers { commands.write(number) }
     }
 
     private mutating func end(_ key: Bytes, expiry: Int64?) {

@@ -1,7 +1,8 @@
 // Writes streams as commands.
 //
-// Data that no command can set is lost, such as the seen times of consumers. Entries that XNACK has released are
-// assigned to a consumer with an empty name, as in RDB files.
+// XCLAIM carries the pending entries and the times of the consumers (`StreamCommands+Restoring`). Other servers accept
+// these commands, too. But they drop the times and the pending entries of deleted messages, and assign the entries that
+// XNACK has released to a consumer with an empty name.
 
 internal import ApusKeyspace
 internal import ApusProtocol
@@ -53,19 +54,18 @@ extension CommandWriter {
         write(group.lastID)
         write("ENTRIESREAD")
         write(group.entriesRead ?? -1)
-        group.forEachReleased { write($0, of: key[0..<0], group, key) }
+        for entry in group.releasedEntries { claim(entry.id, for: key[0..<0], 0, entry.deliveryCount, group, key) }
         group.forEachConsumer { consumer in
-            guard consumer.pendingCount > 0 else {
-                begin("XGROUP", argumentCount: 4)
-                write("CREATECONSUMER")
-                write(key)
-                write(group.name)
-                return write(consumer.name)
-            }
+            begin("XGROUP", argumentCount: 4)
+            write("CREATECONSUMER")
+            write(key)
+            write(group.name)
+            write(consumer.name)
             group.forEachPending(of: consumer) { pending in
-                write(pending, of: consumer.name, group, key)
+                claim(pending.id, for: consumer.name, pending.deliveryTime, pending.deliveryCount, group, key)
                 return true
             }
+            claim(.zero, for: consumer.name, consumer.seenTime, consumer.activeTime, group, key)
         }
     }
 
@@ -88,17 +88,24 @@ extension CommandWriter {
         }
     }
 
-    private mutating func write(_ pending: PendingEntry, of consumer: Bytes, _ group: StreamGroup, _ key: Bytes) {
+    private mutating func claim(
+        _ id: StreamID,
+        for consumer: Bytes,
+        _ time: Int64,
+        _ count: Int64,
+        _ group: StreamGroup,
+        _ key: Bytes
+    ) {
         begin("XCLAIM", argumentCount: 11)
         write(key)
         write(group.name)
         write(consumer)
         write(0)
-        write(pending.id)
+        write(id)
         write("TIME")
-        write(pending.deliveryTime)
+        write(time)
         write("RETRYCOUNT")
-        write(pending.deliveryCount)
+        write(count)
         write("JUSTID")
         write("FORCE")
     }

@@ -43,6 +43,19 @@ public enum DumpPayload {
         return finish(&encoder)
     }
 
+    /// Returns the payload for a large value, from all its parts in their order.
+    static func encode(_ value: CopiedValue, _ parts: [CopiedPart], version: RDBVersion) -> [UInt8] {
+        var encoder = RDBEncoder(version: version)
+        let groups = value.stream.map { CopiedGroups(of: $0) }
+        encoder.begin(value)
+        for part in parts {
+            encoder.write(part, of: value)
+            groups?.add(part, of: value)
+        }
+        if let stream = value.stream, let groups { encoder.end(stream, groups) }
+        return finish(&encoder)
+    }
+
     /// Returns the payload of FUNCTION DUMP, which has the sources of libraries in place of a value.
     public static func encode(libraries: [[UInt8]]) -> [UInt8] {
         var encoder = RDBEncoder()

@@ -83,6 +83,10 @@ enum AtomicMigrationCommands {
         let word = call.arguments[2].text.uppercased()
         // There is no client while an append-only file is replayed. The file contains these commands only for replicas.
         guard let client = call.client else { return }
+        if let current = client.slotImport, word == "CAPA" {
+            if let note = SourceNote(call.arguments) { call.worker.receive(note, for: current) }
+            return
+        }
         if client.slotImport != nil { return call.worker.receive(word, call.words(from: 3), from: client) }
         if client.isPrimary { return track(call, word) }
         switch word {

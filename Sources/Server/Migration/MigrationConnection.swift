@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusPersistence
 internal import ApusProtocol
 internal import Glibc
 
@@ -155,13 +156,13 @@ extension Arguments {
 final class SlotSnapshotOutput: SnapshotDestination, @unchecked Sendable {
     private let transport: Transport
     private let timeoutMilliseconds: Int32
-    let knowsProducers: Bool
+    let slotTarget: SlotEncoder.Target?
     private(set) var byteCount = 0
     private(set) var failure: SystemError?
 
     /// - Parameter connection: its descriptor is duplicated, so that it stays valid if the export ends first.
-    init(_ connection: Transport, timeoutSeconds: Int, knowsProducers: Bool) {
-        self.knowsProducers = knowsProducers
+    init(_ connection: Transport, timeoutSeconds: Int, target: SlotEncoder.Target) {
+        slotTarget = target
         transport = connection.duplicate()
         timeoutMilliseconds = Int32(clamping: timeoutSeconds * 1000)
         if transport.file < 0 { failure = SystemError("dup") }

@@ -50,6 +50,8 @@ final class SlotExport: Sendable {
         events = Mailbox { poller?.wake() }
     }
 
+    var targetKind: SlotEncoder.Target { request.runsRedis8 ? .redis8 : request.checksOwnID ? .apus : .valkey }
+
     /// Returns false, and fails the migration, if no thread can be started.
     func start() -> Bool {
         let lifecycle = migrations.storage.lifecycle

@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusPersistence
 internal import ApusProtocol
 internal import Glibc
 internal import Synchronization
@@ -137,8 +138,7 @@ final class SlotExportConversation {
     private func sendSnapshot() {
         let (export, migrations, transport) = (export, migrations, connection.transport)
         let timeout = configuration.replicationTimeoutSeconds
-        let knowsProducers = export.request.checksOwnID || export.request.runsRedis8
-        let output = SlotSnapshotOutput(transport, timeoutSeconds: timeout, knowsProducers: knowsProducers)
+        let output = SlotSnapshotOutput(transport, timeoutSeconds: timeout, target: export.targetKind)
         let thread = SnapshotThread(migrations.storage, configuration, slots: migration.slots) { output }
         snapshot = thread
         thread.start(

@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusPersistence
 internal import Synchronization
 
 /// The state of a connection that moves slots here. Thread: its worker's.
@@ -13,6 +14,8 @@ final class SlotImport {
     let map: SlotMap
     /// Messages that are sent when the current commands have run.
     var messages: [SlotMigrationMessage] = []
+    /// Notes that are applied when the current commands have run.
+    var keyNotes: [(key: [UInt8], database: Int, note: KeyNote)] = []
     /// When this node asked the source for the slots, in milliseconds since boot. If the source grants them, it pauses
     /// writes for at least two seconds from then.
     var ownershipRequestTime: Int64 = 0

@@ -67,6 +67,7 @@ extension Worker {
         executor.origin = .slotImport(current.map)
         let errorCount = executor.errorCount
         let result = executor.run(client, input)
+        applyNotes(of: current)
         executor.origin = .client
         if executor.errorCount != errorCount {
             node.log.warning("\(current.migration.description): \(node.log.userData(executor.reply.unsent.firstError))")
@@ -81,7 +82,7 @@ extension Worker {
 
     /// Handles a CLUSTER SYNCSLOTS message of the source. Called while `runImport` runs that command.
     func receive(_ word: String, _ arguments: [String], from client: Client) {
-        guard let current = client.slotImport, word != "CAPA" else { return }
+        guard let current = client.slotImport else { return }
         let migration = current.migration
         guard let message = SlotMigrationMessage(word: word) else {
             return node.slotMigrations.abandonImport(migration, .unknownMessage)

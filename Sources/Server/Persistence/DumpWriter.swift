@@ -89,8 +89,7 @@ extension DataWriter {
     }
 }
 
-/// Writes commands that create the keys again: for the base of an append-only file without `aof-use-rdb-preamble`, or for
-/// another node.
+/// Writes commands that create the keys again: for the base of an append-only file without `aof-use-rdb-preamble`.
 struct CommandsWriter: DataWriter {
     private var encoder: AOFBaseEncoder
     private var database: Int?
@@ -100,10 +99,6 @@ struct CommandsWriter: DataWriter {
         if let seconds { Array("#TS:\(seconds)\r\n".utf8).withBytes { output($0) } }
         encoder = AOFBaseEncoder(logOffset: 0, serverVersion: Product.version, output: output)
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
-    }
-
-    init(toNode output: @escaping (Bytes) -> Void, writesProducers: Bool) {
-        encoder = AOFBaseEncoder(logOffset: nil, writesProducers: writesProducers, output: output)
     }
 
     mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int) {
@@ -124,6 +119,35 @@ struct CommandsWriter: DataWriter {
     mutating func write(_ part: CopiedPart, of value: CopiedValue) { encoder.write(part, of: value) }
     mutating func end(_ value: CopiedValue) { encoder.end(value) }
 
+    mutating func finish() { encoder.finish() }
+}
+
+/// Writes commands that create the keys of moving slots on another node.
+struct SlotWriter: DataWriter {
+    private var encoder: SlotEncoder
+    private var database: Int?
+
+    init(for target: SlotEncoder.Target, _ output: @escaping (Bytes) -> Void) {
+        encoder = SlotEncoder(for: target, output: output)
+    }
+
+    mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int) {
+        select(database)
+        encoder.write(entry, in: keyspace)
+    }
+
+    private mutating func select(_ database: Int) {
+        if database != self.database { encoder.begin(database: database) }
+        self.database = database
+    }
+
+    mutating func begin(_ value: CopiedValue) {
+        select(value.database)
+        encoder.begin(value)
+    }
+
+    mutating func write(_ part: CopiedPart, of value: CopiedValue) { encoder.write(part, of: value) }
+    mutating func end(_ value: CopiedValue) { encoder.end(value) }
     mutating func finish() { encoder.finish() }
 }
 

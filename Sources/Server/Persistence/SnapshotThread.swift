@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusPersistence
 internal import ApusProtocol
 internal import Glibc
 internal import Synchronization
@@ -13,8 +14,8 @@ protocol SnapshotDestination: AnyObject {
     var byteCount: Int { get }
     /// The first error. Nothing is written after it.
     var failure: SystemError? { get }
-    /// Whether the node that gets slots has the commands about the producers of streams.
-    var knowsProducers: Bool { get }
+    /// The server that gets the keys of moving slots; nil for a file.
+    var slotTarget: SlotEncoder.Target? { get }
     /// Called once, after the moment of the snapshot and before the first `write`.
     func begin()
     func write(_ bytes: Bytes)
@@ -22,7 +23,7 @@ protocol SnapshotDestination: AnyObject {
 }
 
 extension SnapshotDestination {
-    var knowsProducers: Bool { false }
+    var slotTarget: SlotEncoder.Target? { nil }
     func begin() {}
 }
 
@@ -121,7 +122,7 @@ final class SnapshotThread: Sendable {
     }
 
     private func makeWriter(_ header: DumpHeader, _ file: any SnapshotDestination) -> any DataWriter {
-        if slots != nil { return CommandsWriter(toNode: file.write, writesProducers: file.knowsProducers) }
+        if let target = file.slotTarget { return SlotWriter(for: target, file.write) }
         return isBase ? configuration.baseWriter(header, file.write) : DumpWriter(header, file.write)
     }
 

@@ -1,0 +1,33 @@
+// Handles what a source of Apus tells the target of a slot migration besides the keys (`SourceNote`).
+
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
+
+extension Worker {
+    /// Called while `runImport` runs the note's command.
+    func receive(_ note: SourceNote, for current: SlotImport) {
+        switch note {
+        case .key(let name, let note): current.keyNotes.append((name, executor.call.database, note))
+        }
+    }
+
+    /// Carries out the notes that need locked partitions. No command may be running.
+    func applyNotes(of current: SlotImport) {
+        let notes = exchange(&current.keyNotes, with: [])
+        guard !current.migration.hasEnded else { return }
+        for (name, database, note) in notes {
+            name.withBytes { bytes in
+                let key = core.partitions.key(bytes)
+                guard current.migration.slots.contains(key.slot) else { return }
+                executor.withPartitions(.only(core.partitions.partition(ofSlot: key.slot))) {
+                    let keyspace = executor.call.keyspace(of: key)
+                    guard let entry = keyspace.lookUp(key, in: database, touching: false) else { return }
+                    note.apply(to: entry, in: keyspace)
+                }
+            }
+        }
+    }
+}
