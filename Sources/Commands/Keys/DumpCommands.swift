@@ -82,6 +82,8 @@ extension KeyCommands {
         guard lifetime >= 0 else { throw .text("ERR Invalid TTL value, must be >= 0") }
         // A time that overflows wraps to one in the past, as in Redis.
         let expiry = options.isTimeAbsolute ? lifetime : lifetime &+ keyspace.now
+        keyspace.makeRoom(forValueOf: call.arguments[3].count)
+        let room = call.host.roomForMoved(key)
         let entry = try decode(call.arguments[3], key, expiry: lifetime == 0 ? nil : expiry, in: keyspace, call.host)
         if lifetime != 0, expiry <= keyspace.now, keyspace.lazyExpiry == .remove {
             if keyspace.remove(key, in: call.database) {
@@ -89,6 +91,11 @@ extension KeyCommands {
                 call.propagate("DEL", key)
             }
             return call.reply.ok()
+        }
+        if let room, case let needed = entry.withEntry({ keyspace.memoryUsage(of: $0) }), needed > room {
+            let reason = "the key needs \(needed) bytes, and \(max(0, room)) are free below maxmemory"
+            call.host.report("A moved key was refused: \(reason)")
+            return call.reply.error("OOM The target has too little memory: \(reason)")
         }
         let former = call.isObserved ? call.type(of: key) : nil
         let type = entry.withEntry { $0.type }
@@ -108,7 +115,6 @@ extension KeyCommands {
         in keyspace: Keyspace,
         _ host: any CallHost
     ) throws(CommandError) -> DetachedEntry {
-        keyspace.makeRoom(forValueOf: payload.count)
         do throws(DumpError) {
             return try DumpPayload.decode(payload, key: key.bytes, expiry: expiry, in: keyspace, host.payloadRules)
         } catch {

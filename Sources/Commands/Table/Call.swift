@@ -46,6 +46,8 @@ public protocol CallHost: AnyObject {
     var payloadRules: RDBReadingRules { get }
     /// The RDB version in which DUMP and MIGRATE write payloads.
     var payloadVersion: RDBVersion { get }
+    /// The bytes that RESTORE may give to a key that moves here from another node of the cluster; nil for no limit.
+    func roomForMoved(_ key: Key) -> Int?
     /// The buffer that may contain the arguments. A huge string can take its block.
     var input: InputBuffer? { get }
     /// Writes a line to the log.
@@ -59,6 +61,7 @@ extension CallHost {
     public var isReplaying: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public var payloadVersion: RDBVersion { .redis7 }
+    public func roomForMoved(_ key: Key) -> Int? { nil }
     public var input: InputBuffer? { nil }
     public func report(_ text: String) {}
     public func reply(long string: Bytes, to reply: ReplyBuffer) { reply.bulk(string) }

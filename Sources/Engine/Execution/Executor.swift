@@ -58,6 +58,9 @@ public protocol ExecutorHost: AnyObject {
     func willFlushAll()
     /// FLUSHALL has removed all keys. All partitions are still locked.
     func didFlushAll()
+    /// Memory is short. Ends a slot import that uses some, and updates `MemoryBudget.mayHaveImports`. Returns whether
+    /// eviction must wait for the end of an import. No partition is locked.
+    func giveUpImports() -> Bool
     /// Writes a line to the log.
     func log(_ text: String, isWarning: Bool)
     /// - Parameter level: from 0 for debug to 3 for warning.
@@ -75,6 +78,7 @@ extension ExecutorHost {
     public var steadyMilliseconds: Int64 { unixMicroseconds / 1000 }
     public var isBusCongested: Bool { false }
     public var hasEnded: Bool { false }
+    public func giveUpImports() -> Bool { false }
     public func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int { 0 }
 }
 

@@ -1,7 +1,10 @@
 // Evicts keys when the process exceeds `maxmemory`: before a command runs, and in idle time.
+//
+// Memory is taken from removed values first, then from slot imports, which fail, and only then from keys.
 
+internal import ApusCluster
 internal import ApusCommands
-internal import ApusKeyspace
+public import ApusKeyspace
 internal import ApusProtocol
 
 /// The result of reclaiming memory.
@@ -9,6 +12,8 @@ private enum Room {
     case enough
     /// The limit is exceeded, but more memory can be reclaimed: commands are not refused meanwhile.
     case working
+    /// The limit is exceeded until a slot import has ended: commands are not refused meanwhile.
+    case waiting
     /// The limit is exceeded, and no key can be evicted.
     case exhausted
 }
@@ -110,6 +115,16 @@ extension Executor {
         return refuse(command, session, message)
     }
 
+    /// The bytes that a key may take if the running command moves it here from another node of the cluster. Nil if the
+    /// command is no such move, or if there is no limit.
+    public func roomForMoved(_ key: Key) -> Int? {
+        guard settings.isMemoryLimited, origin.isClient, let slotMap,
+            call.command.flags.contains(.asking) || !slotMap.isMine(key.slot)
+        else { return nil }
+        publishMemory()
+        return core.memory.roomForMoves
+    }
+
     // MARK: In idle time
 
     /// Reclaims memory in idle time, for example after `maxmemory` was lowered. No command may be running.
@@ -137,6 +152,10 @@ extension Executor {
         var (room, fruitless, steps) = (Room.enough, 0, 0)
         var wasBusy = false
         while core.memory.room < 0 {
+            if core.memory.mayHaveImports, wasBusy || !core.memory.isFreeing, host.giveUpImports() {
+                room = .waiting
+                break
+            }
             // Partitions with removed values to free come first, so that fewer keys are evicted.
             let partition = evictor.nextPartition(preferring: wasBusy ? nil : core.memory.partitionToFree)
             var hasFreed = false
@@ -179,7 +198,7 @@ extension Executor {
             snapshot?.cancel()
             keyspace.endSnapshot()
         }
-        guard keyspace.hasGarbage else { return keyspace.evict() }
+        guard keyspace.hasGarbage else { return core.memory.mayHaveImports || keyspace.evict() }
         _ = keyspace.collectGarbage(budget: 200)
         return true
     }

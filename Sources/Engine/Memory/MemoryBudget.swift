@@ -6,6 +6,8 @@
 //
 // The buffers of clients can use all memory that is free, but they displace only a small share of the keys. Otherwise
 // one slow subscriber would empty a cache, and evictions would feed on the invalidations that they cause.
+//
+// Keys that move here from another node displace nothing. They get only `roomForMoves`, and their buffers do not count.
 
 internal import Synchronization
 
@@ -20,6 +22,9 @@ public final class MemoryBudget: Sendable {
     private let keys = Atomic<Int>(0)
     /// The memory of the clients, as their workers have reported it.
     private let clients = Atomic<Int>(0)
+    /// The query buffers with moving keys. They are not a part of `clients`.
+    private let moveBuffers = Atomic<Int>(0)
+    private let hasImports = Atomic<Bool>(false)
     /// Clients count with at most this many bytes, because workers are about to close those that use more.
     private let clientLimit = Atomic<Int>(.max)
     /// The most memory that the keys have had since the configuration was applied.
@@ -33,15 +38,29 @@ public final class MemoryBudget: Sendable {
     public init() {}
 
     public var baseBytes: Int { base.load(ordering: .relaxed) }
-    public var clientBytes: Int { clients.load(ordering: .relaxed) }
+    public var clientBytes: Int { clients.load(ordering: .relaxed) + moveBuffers.load(ordering: .relaxed) }
 
     /// The bytes that are left; negative if the limit is exceeded.
     public var room: Int {
         let limit = limit.load(ordering: .relaxed)
         guard limit != .max else { return .max }
         let free = max(0, limit - baseBytes - keptKeys.load(ordering: .relaxed))
-        let charged = min(clientBytes, clientLimit.load(ordering: .relaxed))
+        let charged = min(clients.load(ordering: .relaxed), clientLimit.load(ordering: .relaxed))
         return limit - baseBytes - keys.load(ordering: .relaxed) - charged + max(0, charged - displaceableBytes - free)
+    }
+
+    /// The bytes that keys from other nodes may take; negative if they have taken too much. Nil without a limit.
+    ///
+    /// They leave a fiftieth of the limit free, so that the next clients evict nothing either.
+    public var roomForMoves: Int? {
+        let room = room
+        return room == .max ? nil : room - displaceableBytes
+    }
+
+    /// Whether hidden keys of a slot import may use memory. No key is evicted then (`ExecutorHost.giveUpImports`).
+    public var mayHaveImports: Bool {
+        get { hasImports.load(ordering: .acquiring) }
+        set { hasImports.store(newValue, ordering: .releasing) }
     }
 
     /// The memory of keys that is evicted for clients at most.
@@ -67,6 +86,7 @@ public final class MemoryBudget: Sendable {
 
     func keysDidGrow(by byteCount: Int) { keys.add(byteCount, ordering: .relaxed) }
     public func clientsDidGrow(by byteCount: Int) { clients.add(byteCount, ordering: .relaxed) }
+    public func moveBuffersDidGrow(by byteCount: Int) { moveBuffers.add(byteCount, ordering: .relaxed) }
 
     /// Updates the memory without keys, clients and waiting changes. The lower of the last two measurements counts, so
     /// that a large temporary reply is ignored.
@@ -77,6 +97,9 @@ public final class MemoryBudget: Sendable {
     }
 
     // MARK: Removed values
+
+    /// Whether removed values still hold memory, so that there will be more room in a moment.
+    public var isFreeing: Bool { partitionToFree != nil }
 
     /// A partition whose removed values still hold memory.
     var partitionToFree: Int? {

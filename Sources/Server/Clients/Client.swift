@@ -40,6 +40,8 @@ final class Client: Session {
     var borrowedByteCount = 0
     /// The memory that the client uses, as its worker counted it last.
     var countedByteCount = 0
+    /// The part of `countedByteCount` that is a query buffer with moving keys.
+    var countedMoveByteCount = 0
 
     var libraryName: [UInt8] = []
     var libraryVersion: [UInt8] = []

@@ -92,6 +92,7 @@ final class MigrationConnection: @unchecked Sendable {
             } else if errno == EAGAIN {
                 return total
             } else if errno != EINTR {
+                _ = read()  // The peer may have told why it has closed the connection.
                 isClosed = true
             }
         }
@@ -130,13 +131,16 @@ final class MigrationConnection: @unchecked Sendable {
         return start
     }
 
-    /// Returns the messages that have arrived.
+    /// Returns the messages that have arrived. Throws the reason if the target has told why it ends the migration.
     func receive() throws(SlotMigrationFailure) -> [SlotMigrationMessage] {
         while read() >= Self.portion {
             guard input.count < 16 * Self.portion else { throw .unknownMessage }
         }
         var messages: [SlotMigrationMessage] = []
         _ = try takeCommands(upTo: .max) { words, _ throws(SlotMigrationFailure) in
+            if words.slotMessage == "FINISH", let end = SlotMigrationResult((3..<words.count).map { words[$0].text }) {
+                throw SlotMigrationFailure(end.message)
+            }
             guard words.count == 3, let word = words.slotMessage else { throw .command }
             guard let message = SlotMigrationMessage(word: word) else { throw .unknownMessage }
             messages.append(message)

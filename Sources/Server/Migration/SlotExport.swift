@@ -15,6 +15,8 @@ final class SlotExport: Sendable {
     enum Event: Sendable {
         /// A command has changed a key in the migrating slots.
         case change([UInt8], database: Int)
+        /// The keys of the slots use this many bytes.
+        case sizeIsKnown(Int)
         case snapshotDidEnd(SystemError?)
         /// All changes before the pause were sent as events before this one.
         case writesArePaused

@@ -16,6 +16,8 @@ final class SlotExportConversation {
     private let migrations: SlotMigrations
     private let configuration: Configuration
     private var snapshot: SnapshotThread?
+    /// Whether the snapshot waits until the size of the slots is known.
+    private var isMeasuring = false
     /// Whether changes are sent now. Until the snapshot ends, they are kept in `waitingChanges`.
     private var isStreaming = false
     private var waitingChanges: [[UInt8]] = []
@@ -52,6 +54,10 @@ final class SlotExportConversation {
     func run(_ events: Mailbox<SlotExport.Event>, _ poller: Poller) throws(SlotMigrationFailure) {
         _ = poller.watch(connection.transport.file, token: 1)
         migration.move(to: .waitsForSnapshot)
+        if export.targetKind == .apus {
+            isMeasuring = true
+            SlotMeasurement(of: migration).run(on: migrations.core) { events.post(.sizeIsKnown($0)) }
+        }
         var batch: [SlotExport.Event] = []
         while !migration.current.isFinal {
             events.takeAll(swapping: &batch)
@@ -123,7 +129,7 @@ final class SlotExportConversation {
             if snapshot == nil { connection.queue(.acknowledgement) }
         }
         // While the snapshot's thread writes to the socket, this thread must not.
-        if progress.state == .waitsForSnapshot, snapshot == nil, connection.unsentByteCount == 0,
+        if progress.state == .waitsForSnapshot, !isMeasuring, snapshot == nil, connection.unsentByteCount == 0,
             migrations.storage.reserveSnapshot()
         {
             sendSnapshot()
@@ -235,9 +241,16 @@ final class SlotExportConversation {
             }
             let limit = configuration.clientOutputBufferLimits[.replica].hardBytes
             if limit > 0, waitingByteCount + connection.unsentByteCount > limit { throw .slowTarget }
+        case .sizeIsKnown(let byteCount):
+            isMeasuring = false
+            connection.queue(SourceNote.command(size: byteCount))
+            connection.flush()
         case .snapshotDidEnd(let failure):
             snapshot = nil
-            if let failure { throw SlotMigrationFailure("The snapshot of the slots failed: \(failure)") }
+            if let failure {
+                _ = try connection.receive()  // The target may have told why it has closed the connection.
+                throw SlotMigrationFailure("The snapshot of the slots failed: \(failure)")
+            }
             connection.queue(.snapshotEnd)
             waitingChanges.forEach(connection.queue)
             (waitingChanges, waitingByteCount, isStreaming) = ([], 0, true)

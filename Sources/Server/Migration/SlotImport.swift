@@ -16,6 +16,8 @@ final class SlotImport {
     var messages: [SlotMigrationMessage] = []
     /// Notes that are applied when the current commands have run.
     var keyNotes: [(key: [UInt8], database: Int, note: KeyNote)] = []
+    /// Whether the source must still be told the reason if the migration fails.
+    var owesReason = false
     /// When this node asked the source for the slots, in milliseconds since boot. If the source grants them, it pauses
     /// writes for at least two seconds from then.
     var ownershipRequestTime: Int64 = 0

@@ -2,7 +2,8 @@
 //
 // The steps of a migration:
 //
-// 1. `SlotExport`, a thread of the source, connects to the target (`SlotImport`) and sends the slot ranges.
+// 1. `SlotExport`, a thread of the source, connects to the target (`SlotImport`) and sends the slot ranges,
+//    and their size. The target refuses slots that do not fit (`SlotMigrations+Memory`).
 // 2. A snapshot of the slots is sent as commands, and then each later change (`SlotChangeFeed`).
 // 3. The target runs these commands like those of clients, but hides the keys in the migrating slots
 //    (`Keyspace+Hiding`).
@@ -42,6 +43,7 @@ final class SlotMigration: Sendable {
         var pausedAt: Int64?
         /// Until when a source of Redis is sure to wait for the target's claim, in milliseconds since boot.
         var takingDeadline = Int64.max
+        var memory = ImportMemory()
     }
 
     let name: NodeID

@@ -49,6 +49,18 @@ final class SlotMigrations: Sendable {
     /// All migrations, newest first.
     var all: [SlotMigration] { state.withLock { $0.log } }
 
+    var isAnyRunning: Bool { state.withLock { $0.log.contains { !$0.current.isFinal } } }
+
+    /// Returns the imports whose keys use memory, newest first, and tells the engine whether there are any.
+    @discardableResult
+    func publishImportsWithKeys() -> [SlotMigration] {
+        state.withLock { state in
+            let imports = state.log.filter(\.hasRevocableKeys)
+            core.memory.mayHaveImports = !imports.isEmpty
+            return imports
+        }
+    }
+
     /// The slots that are being moved from this node, or to it.
     func slots(isExport: Bool) -> SlotSet {
         var slots = SlotSet()

@@ -7,6 +7,9 @@ internal import ApusPersistence
 internal import ApusProtocol
 
 enum SourceNote {
+    /// `SIZE bytes`: the memory of the slots on the source. A source that sends this note also understands CLUSTER
+    /// SYNCSLOTS FINISH, with which the target tells why it has ended the migration.
+    case size(Int)
     /// `KEY key name number …`, as `SlotEncoder` writes it.
     case key([UInt8], KeyNote)
 
@@ -17,8 +20,16 @@ enum SourceNote {
             let numbers = (6..<words.count).map { parseInteger(words[$0]) ?? -1 }
             guard let note = KeyNote(name: words[5].text, numbers: numbers) else { return nil }
             self = .key(words[4].array, note)
+        } else if words[3].isWord("SIZE"), let byteCount = parseInteger(words[4]), byteCount >= 0 {
+            self = .size(Int(byteCount))
         } else {
             return nil
         }
+    }
+
+    static func command(size: Int) -> [UInt8] { command("SIZE", Array("\(size)".utf8)) }
+
+    private static func command(_ name: String, _ value: [UInt8]) -> [UInt8] {
+        ChangeGroup.command(["CLUSTER", "SYNCSLOTS", "CAPA", name].map { Array($0.utf8) } + [value])
     }
 }

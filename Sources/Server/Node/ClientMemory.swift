@@ -1,5 +1,6 @@
 // Counts the memory of clients, and closes the largest ones when it exceeds `maxmemory-clients`.
 
+internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
 internal import CApusSystem
@@ -11,7 +12,6 @@ extension Client {
 
     /// The estimated memory of the client with its buffers and its state, such as subscriptions and queued commands.
     var memoryByteCount: Int {
-        let inputByteCount = input.allocatedByteCount == 0 ? 0 : apus_size_class(input.allocatedByteCount)
         var sum = Self.ownByteCount + inputByteCount + outputMemoryByteCount + fieldsets.byteCount
         if isEncrypted, !isReplica { sum += TLSConnection.ownByteCount }
         if isSubscriber { sum += subscriptionByteCount }
@@ -20,6 +20,17 @@ extension Client {
         if let transaction { sum += transaction.byteCount }
         for watch in watches { sum += watch.byteCount }
         return sum
+    }
+
+    fileprivate var inputByteCount: Int {
+        @inline(__always) get { input.allocatedByteCount == 0 ? 0 : apus_size_class(input.allocatedByteCount) }
+    }
+
+    /// Whether the query buffer has keys that another node moves here, atomically or with MIGRATE.
+    fileprivate var receivesMovedKeys: Bool {
+        if slotImport != nil || lastCommand?.flags.contains(.asking) == true { return true }
+        let name = 9..<23  // The request begins with "*4\r\n$14\r\n".
+        return input.count >= name.upperBound && input.bytes[name].isWord("RESTORE-ASKING")
     }
 
     /// Clients are closed by size classes, each twice as large as the one before. The first and the last class are
@@ -44,7 +55,11 @@ extension Worker {
     private func recountMemory(of client: Client) {
         let change = client.memoryByteCount - client.countedByteCount
         client.countedByteCount += change
-        core.memory.clientsDidGrow(by: change)
+        let inputByteCount = client.inputByteCount
+        let moveByteCount = inputByteCount > 0 && client.receivesMovedKeys ? inputByteCount : 0
+        let moveChange = moveByteCount - exchange(&client.countedMoveByteCount, with: moveByteCount)
+        if moveChange != 0 { core.memory.moveBuffersDidGrow(by: moveChange) }
+        core.memory.clientsDidGrow(by: change - moveChange)
         guard change > 0 else { return }
         if client.isEvictable, client.sizeClass > largestClass {
             largestClientClass.store(client.sizeClass, ordering: .relaxed)

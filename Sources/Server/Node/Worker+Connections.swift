@@ -298,7 +298,8 @@ extension Worker {
         executor.abandon(client)
         clients.remove(client)
         node.clientWorkers.withLock { $0[client.id] = nil }
-        core.memory.clientsDidGrow(by: -client.countedByteCount)
+        core.memory.clientsDidGrow(by: client.countedMoveByteCount - client.countedByteCount)
+        core.memory.moveBuffersDidGrow(by: -client.countedMoveByteCount)
         if client.isMonitor { removeMonitor(client) }
         switch client.role {
         case .ordinary, .exportTarget: break

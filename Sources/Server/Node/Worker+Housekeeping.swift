@@ -181,7 +181,9 @@ extension Worker {
         // The buffers of a loading are freed before keys may be evicted again.
         guard !node.storage.isLoading, !node.storage.isStaging else { return }
         let isQuiet = queuedByteCount < 1 << 20 && !node.isServingVisitors.load(ordering: .relaxed)
-        if isQuiet, let heap = node.host.heapByteCount {
+        // The buffers of a move must evict no keys, on either node.
+        let isMoving = core.conditions.current.keysInTransit > 0 || node.slotMigrations.isAnyRunning
+        if isQuiet, !isMoving, let heap = node.host.heapByteCount {
             core.memory.noteBase(max(0, heap - counted))
         }
         if core.memory.room >= 0 { core.memory.noteExceeded(false, at: Clock.monotonicNanoseconds()) }

@@ -10,6 +10,11 @@ extension Worker {
     /// Called while `runImport` runs the note's command.
     func receive(_ note: SourceNote, for current: SlotImport) {
         switch note {
+        case .size(let byteCount):
+            current.owesReason = true
+            node.slotMigrations.checkRoom(for: byteCount, of: current.migration)
+            // The commands that have arrived with the note must not run.
+            if current.migration.hasEnded { executor.session?.obstacles.insert(.closing) }
         case .key(let name, let note): current.keyNotes.append((name, executor.call.database, note))
         }
     }

@@ -16,7 +16,7 @@ extension Worker {
     /// Makes a client the source of a migration, after the cluster's thread has accepted it.
     func beginImport(_ migration: SlotMigration, on id: Int64) {
         node.log.notice("\(migration.description): begins. The source is node \(migration.source?.description ?? "")")
-        migration.update { $0.importer = index }
+        migration.update { ($0.importer, $0.memory.freeByteCount) = (index, core.memory.roomForMoves) }
         executor.withPartitions(core.partitions.all) {
             for slot in migration.slots {
                 let keyspace = executor.call.keyspace(ofSlot: slot)
@@ -62,11 +62,20 @@ extension Worker {
 
     /// Runs commands of the source.
     func runImport(of client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
-        guard let current = client.slotImport, !current.migration.hasEnded else { return (input.count, .closes) }
+        guard let current = client.slotImport, !current.migration.hasEnded else {
+            tellReason(to: client)
+            return (input.count, .closes)
+        }
         current.migration.noteSignOfLife()
+        let (hadKeys, changeCount) = (current.migration.progress.memory.hasKeys, executor.call.changeCount)
+        if !hadKeys { node.slotMigrations.setHasKeys(true, of: current.migration) }
         executor.origin = .slotImport(current.map)
         let errorCount = executor.errorCount
         let result = executor.run(client, input)
+        // Empty slots move to a full node, too.
+        if !hadKeys, executor.call.changeCount == changeCount {
+            node.slotMigrations.setHasKeys(false, of: current.migration)
+        }
         applyNotes(of: current)
         executor.origin = .client
         if executor.errorCount != errorCount {
@@ -77,7 +86,9 @@ extension Worker {
         for message in current.messages { message.command.withBytes { executor.reply.append($0) } }
         current.messages = []
         executor.wakeReaders()
-        return current.migration.hasEnded ? (input.count, .closes) : result
+        guard current.migration.hasEnded else { return result }
+        tellReason(to: client)
+        return (input.count, .closes)
     }
 
     /// Handles a CLUSTER SYNCSLOTS message of the source. Called while `runImport` runs that command.
@@ -116,7 +127,21 @@ extension Worker {
     }
 
     func closeSource(of migration: SlotMigration) {
-        if let client = clients.all.first(where: { $0.slotImport?.migration === migration }) { close(client) }
+        guard let client = clients.all.first(where: { $0.slotImport?.migration === migration }) else { return }
+        tellReason(to: client)
+        close(client)
+    }
+
+    /// Tells the source why the migration has failed, if it has. The connection is closed next.
+    private func tellReason(to client: Client) {
+        guard let current = client.slotImport, exchange(&current.owesReason, with: false) else { return }
+        let (name, progress) = (current.migration.name, current.migration.progress)
+        guard progress.state == .cleansUp || progress.state == .failed else { return }
+        ChangeGroup.command(SlotMigration.end(name, .failed) + ["MESSAGE", progress.message]).withBytes {
+            client.keep($0)
+        }
+        client.held = nil  // No reply to the source confirms a change.
+        flush(client)
     }
 
     // MARK: Steps
@@ -139,8 +164,10 @@ extension Worker {
     }
 
     private func requestOwnership(_ id: Int64) {
-        guard let client = clients[id] else { return }
-        client.slotImport?.keysEnd = node.storage.changeLog.endOffset
+        guard let client = clients[id], let current = client.slotImport else { return }
+        node.slotMigrations.checkRoomLeft(by: current.migration)
+        guard !current.migration.hasEnded else { return }
+        current.keysEnd = node.storage.changeLog.endOffset
         afterConfirmation(of: client, within: 500) { worker, client in
             client.slotImport?.ownershipRequestTime = Clock.bootMilliseconds()
             worker.tell(client, .ownershipRequest)
@@ -189,7 +216,7 @@ extension Worker {
         for client in clients.all.filter(\.sendsChanges) {
             guard let migration = client.slotImport?.migration else { continue }
             if migration.hasEnded {
-                close(client)
+                closeSource(of: migration)
             } else if executor.now - migration.progress.heardAt > Int64(configuration.replicationTimeoutSeconds) * 1000
             {
                 node.slotMigrations.abandonImport(migration, .silence)

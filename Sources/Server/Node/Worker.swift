@@ -220,6 +220,8 @@ extension Worker: ExecutorHost {
         if !isStarted { body() }
     }
 
+    func giveUpImports() -> Bool { node.slotMigrations.giveUpImportForMemory() }
+
     func willFlushAll() { node.storage.saver.discardRunningSave() }
     func didFlushAll() { node.storage.saver.saveAfterFlush(configuration, executor) }
 

@@ -1,0 +1,54 @@
+// Adds up the memory of all keys in some slots. The first worker does this in slices, and serves clients between two.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+
+struct SlotMeasurement: Sendable {
+    private let migration: SlotMigration
+    /// The slots that are left. The first one is being scanned, at `position` of `database`.
+    private var slots: ArraySlice<Int>
+    private var database = 0
+    private var position: UInt64 = 0
+    private var byteCount = 0
+
+    private static let sliceNanoseconds: Int64 = 500_000
+    /// The number of scan steps for which a partition stays locked.
+    private static let stepCount = 32
+
+    init(of migration: SlotMigration) { (self.migration, slots) = (migration, Array(migration.slots)[...]) }
+
+    /// Calls `report` with the number of bytes, unless the migration ends before. Thread: any.
+    func run(on core: Core, then report: @escaping @Sendable (Int) -> Void) {
+        core.post(
+            .perform { executor in
+                guard !migration.current.isFinal else { return }
+                var rest = self
+                let end = Clock.monotonicNanoseconds() + Self.sliceNanoseconds
+                while let slot = rest.slots.first {
+                    executor.withPartitions(.only(core.partitions.partition(ofSlot: slot))) {
+                        rest.advance(in: slot, executor.call.keyspace(ofSlot: slot))
+                    }
+                    if Clock.monotonicNanoseconds() >= end { return rest.run(on: core, then: report) }
+                }
+                report(rest.byteCount)
+            },
+            to: 0
+        )
+    }
+
+    private mutating func advance(in slot: Int, _ keyspace: Keyspace) {
+        var sum = 0
+        defer { byteCount += sum }
+        for _ in 0..<Self.stepCount {
+            position = keyspace.scan(slot: slot, of: database, at: position) { sum += keyspace.memoryUsage(of: $0) }
+            guard position == 0 else { continue }
+            guard let next = keyspace.usedDatabases.first(where: { $0 > database }) else {
+                (slots, database) = (slots.dropFirst(), 0)
+                return
+            }
+            database = next
+        }
+    }
+}

@@ -1,0 +1,66 @@
+// Keeps slot imports from evicting keys. An import fails instead, at one of three moments:
+//
+// 1. A source of Apus tells the size of the slots, and it exceeds `MemoryBudget.roomForMoves`.
+// 2. The node reaches `maxmemory`, by the import or by its clients. Eviction waits until the hidden keys are deleted.
+// 3. All keys have arrived, and have taken more than `roomForMoves`.
+//
+// A replica with a limit of its own cannot end an import of its primary. So its eviction waits for the result.
+
+internal import ApusCluster
+internal import ApusEngine
+
+/// What the target knows about the memory of an import.
+struct ImportMemory: Sendable {
+    /// The size of the slots; nil if the source has not told it.
+    var neededByteCount: Int?
+    /// `MemoryBudget.roomForMoves` when the import began; nil if there was no limit.
+    var freeByteCount: Int?
+    /// Whether keys may have arrived.
+    var hasKeys = false
+
+    /// The failure of an import that has begun.
+    fileprivate var shortage: SlotMigrationFailure {
+        let needed = neededByteCount.map { "the slots need \($0) bytes" } ?? "the source has not told the size"
+        let free = freeByteCount.map { ", and \(max(0, $0)) bytes were free below maxmemory at the start" } ?? ""
+        return SlotMigrationFailure("The target has too little memory left during the move: \(needed)\(free)")
+    }
+}
+
+extension SlotMigration {
+    /// Whether this node has hidden keys of the migration, and may still delete them.
+    var hasRevocableKeys: Bool {
+        let progress = progress
+        return progress.memory.hasKeys && !progress.state.isFinal && progress.state != .isGranted
+    }
+}
+
+extension SlotMigrations {
+    /// Must be set before the keys use memory.
+    func setHasKeys(_ hasKeys: Bool, of migration: SlotMigration) {
+        migration.update { $0.memory.hasKeys = hasKeys }
+        publishImportsWithKeys()
+    }
+
+    /// Ends an import whose slots do not fit.
+    func checkRoom(for byteCount: Int, of migration: SlotMigration) {
+        migration.update { $0.memory.neededByteCount = byteCount }
+        // The room is not known while removed values are freed. The later checks decide then.
+        guard let room = core.memory.roomForMoves, byteCount > max(0, room), !core.memory.isFreeing else { return }
+        let reason = "the slots need \(byteCount) bytes, and \(max(0, room)) bytes are free below maxmemory"
+        abandonImport(migration, SlotMigrationFailure("The target has too little memory: \(reason)"))
+    }
+
+    /// Ends an import whose keys have taken too much memory.
+    func checkRoomLeft(by migration: SlotMigration) {
+        let memory = migration.progress.memory
+        if memory.hasKeys, core.memory.roomForMoves ?? 0 < 0 { abandonImport(migration, memory.shortage) }
+    }
+
+    /// Ends the newest import with keys, unless one is deleting its keys already. Returns false if no import has keys.
+    func giveUpImportForMemory() -> Bool {
+        let imports = publishImportsWithKeys()
+        guard let newest = imports.first else { return false }
+        if !imports.contains(where: \.hasEnded) { abandonImport(newest, newest.progress.memory.shortage) }
+        return true
+    }
+}
