@@ -1,4 +1,4 @@
-// Checks and loads the libraries that all nodes of a cluster share.
+// Checks and loads the libraries that all nodes of a cluster share, or that come with slots.
 
 internal import ApusCommands
 internal import ApusKeyspace
@@ -57,6 +57,29 @@ extension Executor {
                 library.source.withBytes { call.propagate("FUNCTION", "LOAD" as String, "REPLACE" as String, $0) }
             }
             core.addChanges(changed.count)
+        }
+        return failures
+    }
+
+    /// Loads the libraries whose names are neither in use nor barred, as FUNCTION LOAD does. Returns the errors, for
+    /// example that another library has a function of the same name.
+    public func addMissingLibraries(_ sources: [[UInt8]], isBarred: (String) -> Bool) -> [String] {
+        var failures: [String] = []
+        withPartitions(core.partitions.all) {
+            guard !core.conditions.current.isReplica else { return }
+            for source in sources {
+                do throws(ScriptError) {
+                    let name = try source.withBytes { text throws(ScriptError) in try ScriptHeader.libraryName(of: text)
+                    }
+                    guard core.scripts.libraries[name] == nil, !isBarred(name) else { continue }
+                    let library = try compileLibrary(source, isKnown: true)
+                    try core.scripts.changeLibraries { all throws(ScriptError) in try all.insert(library) }
+                    source.withBytes { call.propagate("FUNCTION", "LOAD" as String, "REPLACE" as String, $0) }
+                    core.addChanges(1)
+                } catch {
+                    failures.append(error.text)
+                }
+            }
         }
         return failures
     }

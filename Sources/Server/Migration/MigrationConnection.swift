@@ -20,6 +20,7 @@ struct SlotMigrationFailure: Error {
     static let silence = SlotMigrationFailure("Timed out after too long with no interaction")
     static let lostSlots = SlotMigrationFailure("Slots are no longer owned by source node")
     static let unconfirmed = SlotMigrationFailure("The replicas or the disk did not confirm the keys in time")
+    static let down = SlotMigrationFailure("The target cannot serve the slots: its cluster state is fail")
     static let cancelledOffer = SlotMigrationFailure("The target did not get a majority for the slots in time")
     static let lostTarget = SlotMigrationFailure(
         "Connection lost to target. Check CLUSTER GETSLOTMIGRATIONS on the target node for more information."

@@ -33,6 +33,8 @@ final class SlotExport: Sendable {
     /// Whether writes to the migrating slots are sent as events.
     let isRecording = Atomic<Bool>(false)
     let request: SlotExportRequest
+    /// Whether the target has asked for the slots, with a `MigrationTask`.
+    let isOfTask: Bool
     private let migrations: SlotMigrations
     /// Nil if the process had no free descriptors.
     private let poller: Poller?
@@ -46,6 +48,7 @@ final class SlotExport: Sendable {
         accepted: MigrationConnection? = nil
     ) {
         self.accepted = Mutex(accepted)
+        isOfTask = accepted != nil
         (self.migration, self.request, self.migrations) = (migration, request, migrations)
         let poller = Poller()
         self.poller = poller
@@ -79,21 +82,10 @@ final class SlotExport: Sendable {
         migrations.didEnd(self)
     }
 
-    /// Answers the target of a `MigrationTask`. As in Redis, it also gets the function libraries.
+    /// Answers the target of a `MigrationTask`.
     private func takeAccepted() -> MigrationConnection? {
         guard let connection = accepted.withLock({ $0.take() }) else { return nil }
         if !request.runsRedis8 { connection.queue(Array("+OK\r\n".utf8)) }  // Redis gets its reply from the relay.
-        let libraries = migrations.core.scripts.librarySources
-        if request.runsRedis8 {
-            // Redis refuses a library that uses the names of Valkey. The others must arrive all the same.
-            let words = ["FUNCTION", "LOAD", "REPLACE"].map { Array($0.utf8) }
-            for source in libraries { connection.queue(ChangeGroup.command(words + [source])) }
-        } else if !libraries.isEmpty {
-            let payload = DumpPayload.encode(libraries: libraries)
-            connection.queue(
-                ChangeGroup.command([Array("FUNCTION".utf8), Array("RESTORE".utf8), payload, Array("REPLACE".utf8)])
-            )
-        }
         return connection
     }
 
@@ -134,12 +126,22 @@ final class SlotExport: Sendable {
         } catch {
             throw .lostTarget
         }
+        if targetKind == .valkey { try loadLibraries(on: connection) }
         let words = migration.beginning + (request.checksOwnID ? ["TARGET", "\(request.target)"] : [])
         let reply = try ask(words.map { Array($0.utf8) }, on: connection)
         guard reply == "+OK" else {
             throw SlotMigrationFailure("Received error during handshake to target: \(reply)")
         }
         return MigrationConnection(connection)
+    }
+
+    /// Gives a target of Valkey the libraries that it lacks. It refuses the others, which would end a migration that
+    /// has begun.
+    private func loadLibraries(on connection: PrimaryConnection) throws(SlotMigrationFailure) {
+        for source in migrations.core.scripts.librarySources {
+            let reply = try ask([Array("FUNCTION".utf8), Array("LOAD".utf8), source], on: connection)
+            if reply.hasPrefix("$"), (try? connection.line()) == nil { throw .lostTarget }
+        }
     }
 
     private func ask(

@@ -24,6 +24,8 @@ final class SlotExportConversation {
     private var waitingByteCount = 0
     /// The database of the last change; nil before the first.
     private var selectedDatabase: Int?
+    /// The version of the libraries that the target has got; nil before the first.
+    private var libraryVersion: Int?
     /// Whether a worker was asked to pause all writes.
     private var hasAskedForPause = false
     /// When this thread gives up and ends the pause, in steady milliseconds.
@@ -57,6 +59,8 @@ final class SlotExportConversation {
         if export.targetKind == .apus {
             isMeasuring = true
             SlotMeasurement(of: migration).run(on: migrations.core) { events.post(.sizeIsKnown($0)) }
+        } else {
+            replaceLibraries()
         }
         var batch: [SlotExport.Event] = []
         while !migration.current.isFinal {
@@ -163,6 +167,29 @@ final class SlotExportConversation {
         )
     }
 
+    /// As in Redis, the target of a `MigrationTask` gets all libraries first. They replace those with the same names.
+    private func replaceLibraries() {
+        let libraries = migrations.core.scripts.librarySources
+        guard export.isOfTask, !libraries.isEmpty else { return }
+        if export.targetKind == .redis8 {
+            // Redis refuses a library that uses the names of Valkey. The others must arrive all the same.
+            let words = ["FUNCTION", "LOAD", "REPLACE"].map { Array($0.utf8) }
+            for source in libraries { connection.queue(ChangeGroup.command(words + [source])) }
+        } else {
+            let payload = DumpPayload.encode(libraries: libraries)
+            connection.queue(
+                ChangeGroup.command([Array("FUNCTION".utf8), Array("RESTORE".utf8), payload, Array("REPLACE".utf8)])
+            )
+        }
+    }
+
+    /// Offers the libraries to a target of Apus, unless they are the same as at the last call.
+    private func sendLibraries() {
+        let version = migrations.core.scripts.libraryVersion
+        guard export.targetKind == .apus, exchange(&libraryVersion, with: version) != version else { return }
+        for source in migrations.core.scripts.librarySources { connection.queue(SourceNote.command(library: source)) }
+    }
+
     private func pauseWrites() {
         hasAskedForPause = true
         let (export, migration, migrations) = (export, migration, migrations)
@@ -244,6 +271,7 @@ final class SlotExportConversation {
         case .sizeIsKnown(let byteCount):
             isMeasuring = false
             connection.queue(SourceNote.command(size: byteCount))
+            replaceLibraries()
             connection.flush()
         case .snapshotDidEnd(let failure):
             snapshot = nil
@@ -251,6 +279,8 @@ final class SlotExportConversation {
                 _ = try connection.receive()  // The target may have told why it has closed the connection.
                 throw SlotMigrationFailure("The snapshot of the slots failed: \(failure)")
             }
+            if export.targetKind == .apus { connection.queue(SourceNote.command(serves: migrations.isClusterUp)) }
+            sendLibraries()
             connection.queue(.snapshotEnd)
             waitingChanges.forEach(connection.queue)
             (waitingChanges, waitingByteCount, isStreaming) = ([], 0, true)
@@ -264,6 +294,7 @@ final class SlotExportConversation {
             (pauseEnd, pauseStart) = (now + limit, Clock.monotonicNanoseconds())
             migration.update { $0.pausedAt = now }
             migration.move(to: .isPaused)
+            sendLibraries()
             connection.queue(.pause)
         case .ownershipIsGranted(let offer): sendGrant(offer: offer)
         case .offerDidEnd(let isTaken):

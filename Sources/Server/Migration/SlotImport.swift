@@ -16,6 +16,10 @@ final class SlotImport {
     var messages: [SlotMigrationMessage] = []
     /// Notes that are applied when the current commands have run.
     var keyNotes: [(key: [UInt8], database: Int, note: KeyNote)] = []
+    /// The source's libraries. They are loaded when all keys have arrived, so that a refused migration leaves none.
+    var libraries: [[UInt8]] = []
+    /// Whether the cluster state of the source is ok; nil if it has not told.
+    var doesSourceServe: Bool?
     /// Whether the source must still be told the reason if the migration fails.
     var owesReason = false
     /// When this node asked the source for the slots, in milliseconds since boot. If the source grants them, it pauses

@@ -46,6 +46,8 @@ final class SlotMigrations: Sendable {
     var log: Log { replication.log }
     var cluster: ClusterPort? { replication.cluster }
 
+    var isClusterUp: Bool { core.conditions.current.slotMap?.health == .ok }
+
     /// All migrations, newest first.
     var all: [SlotMigration] { state.withLock { $0.log } }
 

@@ -10,6 +10,10 @@ enum SourceNote {
     /// `SIZE bytes`: the memory of the slots on the source. A source that sends this note also understands CLUSTER
     /// SYNCSLOTS FINISH, with which the target tells why it has ended the migration.
     case size(Int)
+    /// `SERVES 0|1`: whether the cluster state of the source is ok.
+    case serves(Bool)
+    /// `LIBRARY source`: a library of functions, which the target loads if it lacks it.
+    case library([UInt8])
     /// `KEY key name number …`, as `SlotEncoder` writes it.
     case key([UInt8], KeyNote)
 
@@ -22,12 +26,18 @@ enum SourceNote {
             self = .key(words[4].array, note)
         } else if words[3].isWord("SIZE"), let byteCount = parseInteger(words[4]), byteCount >= 0 {
             self = .size(Int(byteCount))
+        } else if words[3].isWord("SERVES") {
+            self = .serves(words[4].isWord("1"))
+        } else if words[3].isWord("LIBRARY") {
+            self = .library(words[4].array)
         } else {
             return nil
         }
     }
 
     static func command(size: Int) -> [UInt8] { command("SIZE", Array("\(size)".utf8)) }
+    static func command(serves: Bool) -> [UInt8] { command("SERVES", Array((serves ? "1" : "0").utf8)) }
+    static func command(library: [UInt8]) -> [UInt8] { command("LIBRARY", library) }
 
     private static func command(_ name: String, _ value: [UInt8]) -> [UInt8] {
         ChangeGroup.command(["CLUSTER", "SYNCSLOTS", "CAPA", name].map { Array($0.utf8) } + [value])

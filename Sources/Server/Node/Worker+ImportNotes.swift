@@ -1,10 +1,12 @@
 // Handles what a source of Apus tells the target of a slot migration besides the keys (`SourceNote`).
 
+internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
+internal import Synchronization
 
 extension Worker {
     /// Called while `runImport` runs the note's command.
@@ -15,7 +17,23 @@ extension Worker {
             node.slotMigrations.checkRoom(for: byteCount, of: current.migration)
             // The commands that have arrived with the note must not run.
             if current.migration.hasEnded { executor.session?.obstacles.insert(.closing) }
+        case .serves(let serves): current.doesSourceServe = serves
+        case .library(let source): current.libraries.append(source)
         case .key(let name, let note): current.keyNotes.append((name, executor.call.database, note))
+        }
+    }
+
+    /// Loads the source's libraries that this node lacks, except those that CLUSTER EVERYWHERE has deleted. No command
+    /// may be running.
+    func loadLibraries(of current: SlotImport) {
+        let sources = exchange(&current.libraries, with: [])
+        guard !sources.isEmpty, !current.migration.hasEnded else { return }
+        let shared = node.sharedState.table.withLock { $0 }
+        let failures = executor.addMissingLibraries(sources) { name in
+            shared[SharedKey(.library, Array(name.utf8))].map { $0.value == nil } ?? false
+        }
+        for failure in failures {
+            node.log.warning("\(current.migration.description): a library is not loaded: \(node.log.userData(failure))")
         }
     }
 

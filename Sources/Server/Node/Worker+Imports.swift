@@ -147,7 +147,8 @@ extension Worker {
     // MARK: Steps
 
     /// The maximum time for processing the changes that have arrived during the snapshot, in milliseconds. After it, the
-    /// source is asked to pause writes even if some changes were not processed yet.
+    /// source is asked to pause writes even if some changes were not processed yet. It also limits the wait for the cluster
+    /// state ok.
     private static let longestCatchUp: Int64 = 5000
     /// For this many milliseconds after this node's request, the source is sure to accept no write. Without a majority,
     /// this node takes the slots or shows their keys only within this time.
@@ -156,16 +157,26 @@ extension Worker {
     /// Asks the source to pause writes, when all its commands were processed or at the time `limit`. Catching up first
     /// keeps the pause short.
     private func requestPause(_ id: Int64, at limit: Int64) {
-        guard let client = clients[id], client.slotImport?.migration.current == .receivesChanges else { return }
+        guard let client = clients[id], let current = client.slotImport, current.migration.current == .receivesChanges
+        else { return }
         guard !client.isReadable || executor.now >= limit else {
             return core.post(.perform { $0.worker.requestPause(id, at: limit) }, to: index)
         }
+        // The slots must not go from a node that serves them to one that answers CLUSTERDOWN, as after its start.
+        if current.doesSourceServe != false, !node.slotMigrations.isClusterUp {
+            guard executor.now >= limit else { return executor.afterNextTick { $0.worker.requestPause(id, at: limit) } }
+            if current.doesSourceServe == true { return node.slotMigrations.abandonImport(current.migration, .down) }
+        }
+        node.slotMigrations.checkRoomLeft(by: current.migration)
+        loadLibraries(of: current)
+        guard !current.migration.hasEnded else { return }
         afterConfirmation(of: client, within: 10_000) { $0.tell($1, .pauseRequest) }
     }
 
     private func requestOwnership(_ id: Int64) {
         guard let client = clients[id], let current = client.slotImport else { return }
         node.slotMigrations.checkRoomLeft(by: current.migration)
+        loadLibraries(of: current)
         guard !current.migration.hasEnded else { return }
         current.keysEnd = node.storage.changeLog.endOffset
         afterConfirmation(of: client, within: 500) { worker, client in
