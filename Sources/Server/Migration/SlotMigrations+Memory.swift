@@ -11,12 +11,18 @@ internal import ApusEngine
 
 /// What the target knows about the memory of an import.
 struct ImportMemory: Sendable {
+    enum Keys {
+        case none
+        /// Commands of the source are running, and may bring the first keys. Eviction waits, but the import goes on.
+        case possible
+        case present
+    }
+
     /// The size of the slots; nil if the source has not told it.
     var neededByteCount: Int?
     /// `MemoryBudget.roomForMoves` when the import began; nil if there was no limit.
     var freeByteCount: Int?
-    /// Whether keys may have arrived.
-    var hasKeys = false
+    var keys = Keys.none
 
     /// The failure of an import that has begun.
     fileprivate var shortage: SlotMigrationFailure {
@@ -27,17 +33,17 @@ struct ImportMemory: Sendable {
 }
 
 extension SlotMigration {
-    /// Whether this node has hidden keys of the migration, and may still delete them.
+    /// Whether this node may have hidden keys of the migration, and may still delete them.
     var hasRevocableKeys: Bool {
         let progress = progress
-        return progress.memory.hasKeys && !progress.state.isFinal && progress.state != .isGranted
+        return progress.memory.keys != .none && !progress.state.isFinal && progress.state != .isGranted
     }
 }
 
 extension SlotMigrations {
-    /// Must be set before the keys use memory.
-    func setHasKeys(_ hasKeys: Bool, of migration: SlotMigration) {
-        migration.update { $0.memory.hasKeys = hasKeys }
+    /// Must be called before the keys use memory.
+    func noteKeys(_ keys: ImportMemory.Keys, of migration: SlotMigration) {
+        migration.update { $0.memory.keys = keys }
         publishImportsWithKeys()
     }
 
@@ -53,14 +59,17 @@ extension SlotMigrations {
     /// Ends an import whose keys have taken too much memory.
     func checkRoomLeft(by migration: SlotMigration) {
         let memory = migration.progress.memory
-        if memory.hasKeys, core.memory.roomForMoves ?? 0 < 0 { abandonImport(migration, memory.shortage) }
+        if memory.keys == .present, core.memory.roomForMoves ?? 0 < 0 { abandonImport(migration, memory.shortage) }
     }
 
     /// Ends the newest import with keys, unless one is deleting its keys already. Returns false if no import has keys.
     func giveUpImportForMemory() -> Bool {
         let imports = publishImportsWithKeys()
-        guard let newest = imports.first else { return false }
-        if !imports.contains(where: \.hasEnded) { abandonImport(newest, newest.progress.memory.shortage) }
-        return true
+        if !imports.contains(where: \.hasEnded),
+            let newest = imports.first(where: { $0.progress.memory.keys == .present })
+        {
+            abandonImport(newest, newest.progress.memory.shortage)
+        }
+        return !imports.isEmpty
     }
 }

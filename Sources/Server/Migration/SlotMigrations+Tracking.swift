@@ -31,7 +31,7 @@ extension SlotMigrations {
     /// worker's, while no command is running.
     func track(_ migration: SlotMigration, _ executor: Executor) {
         add(migration, limit: storage.configuration.withLock { $0.slotMigrationLogLength })
-        setHasKeys(true, of: migration)
+        noteKeys(.present, of: migration)
         executor.withPartitions(core.partitions.all) {
             for slot in migration.slots { executor.call.keyspace(ofSlot: slot).hide(slot) }
         }

@@ -1,6 +1,6 @@
 // What a source tells a target of Apus besides the keys and the steps of a migration.
 //
-// Each note is a form of CLUSTER SYNCSLOTS CAPA, because targets of all versions ignore the forms that they do not know.
+// Each note is a form of CLUSTER SYNCSLOTS CAPA, because all targets ignore the forms that they do not know.
 
 internal import ApusCommands
 internal import ApusPersistence

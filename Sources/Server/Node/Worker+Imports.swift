@@ -67,14 +67,17 @@ extension Worker {
             return (input.count, .closes)
         }
         current.migration.noteSignOfLife()
-        let (hadKeys, changeCount) = (current.migration.progress.memory.hasKeys, executor.call.changeCount)
-        if !hadKeys { node.slotMigrations.setHasKeys(true, of: current.migration) }
+        let (hadKeys, changeCount) = (current.migration.progress.memory.keys == .present, executor.call.changeCount)
+        if !hadKeys { node.slotMigrations.noteKeys(.possible, of: current.migration) }
         executor.origin = .slotImport(current.map)
         let errorCount = executor.errorCount
         let result = executor.run(client, input)
         // Empty slots move to a full node, too.
-        if !hadKeys, executor.call.changeCount == changeCount {
-            node.slotMigrations.setHasKeys(false, of: current.migration)
+        if !hadKeys {
+            node.slotMigrations.noteKeys(
+                executor.call.changeCount == changeCount ? .none : .present,
+                of: current.migration
+            )
         }
         applyNotes(of: current)
         executor.origin = .client
@@ -147,8 +150,8 @@ extension Worker {
     // MARK: Steps
 
     /// The maximum time for processing the changes that have arrived during the snapshot, in milliseconds. After it, the
-    /// source is asked to pause writes even if some changes were not processed yet. It also limits the wait for the cluster
-    /// state ok.
+    /// source is asked to pause writes even if some changes were not processed yet. It also limits the wait for the
+    /// cluster state ok.
     private static let longestCatchUp: Int64 = 5000
     /// For this many milliseconds after this node's request, the source is sure to accept no write. Without a majority,
     /// this node takes the slots or shows their keys only within this time.
