@@ -75,9 +75,11 @@ struct SlotMover {
     private mutating func move(_ batch: SlotSet, from source: Survey.Node, to target: Survey.Node, _ survey: Survey)
         throws -> String?
     {
-        if !movesKeyByKey, let mover = try AtomicMover(cluster, source, to: target) {
-            return try mover.move(batch, to: target)
+        let atomic = movesKeyByKey ? nil : try AtomicMover(cluster, source, to: target)
+        if atomic == nil || target.info["apus_version"].isEmpty {
+            try RoomCheck(cluster).require(batch, of: source, fitOn: target)
         }
+        if let atomic { return try atomic.move(batch, to: target) }
         let mover = KeyMover(cluster, survey)
         for slot in batch {
             try mover.close(OpenSlot(slot: slot, owner: source.id, heir: target.id, marked: []))

@@ -70,8 +70,8 @@ package struct SlotWeights {
         return weights
     }
 
-    private static func bytes(of slots: ArraySlice<Int>, on connection: Connection, sampleCount: Int) throws -> [Double]
-    {
+    /// Estimates the memory of each slot in the selected database, from at most `sampleCount` keys.
+    static func bytes(of slots: ArraySlice<Int>, on connection: Connection, sampleCount: Int) throws -> [Double] {
         let counts = try connection.callAll(slots.map { ["CLUSTER", "COUNTKEYSINSLOT", $0] })
         let samples = try connection.callAll(slots.map { ["CLUSTER", "GETKEYSINSLOT", $0, sampleCount] }).map(
             \.elements
