@@ -22,6 +22,7 @@ TIMEOUT_SECONDS = 600
 ONE_OWNER = "oneOwner"
 NO_LOST_WRITE = "noLostWrite"
 NO_ORPHAN_KEYS = "noOrphanKeys"
+NO_DEAD_END = "noDeadEnd"
 NO_WRITE_AFTER_GOAL = "noWriteAfterGoal"
 
 
@@ -76,6 +77,16 @@ SMALL = [
     without("migration", "SECOND_RENEWAL", ONE_OWNER, "CANDIDATES=5"),
     without("migration", "RULE_4_CLAIM", NO_LOST_WRITE, "CANDIDATES=5"),
     without("migration", "RULE_5_RIVAL", ONE_OWNER, "CANDIDATES=6"),
+    Configuration("dissolution", "1 election", ""),
+    without("dissolution", "DISSOLVED_SHARD", NO_DEAD_END),
+    without("dissolution", "NO_SLOTS_LEFT", ONE_OWNER),
+    Configuration("copies", "2 faults", ""),
+    without("copies", "ONLY_MEMBERS_CONFIRM", NO_LOST_WRITE),
+    without("copies", "OLD_PRIMARY_WAITS", NO_LOST_WRITE),
+    without("copies", "OLD_PRIMARY_IS_NO_SOURCE", NO_LOST_WRITE),
+    without("copies", "OLD_PRIMARY_IS_REPLACED", NO_DEAD_END),
+    without("copies", "ANY_AGE", NO_DEAD_END),
+    without("copies", "OLD_ID_HAS_NO_DATA", NO_DEAD_END),
 ]
 
 LARGE = [
@@ -87,6 +98,8 @@ LARGE = [
     Configuration("migration", "3 elections in new epochs, 1 restart", "ELECTIONS=3 STALE_EPOCHS=0"),
     Configuration("migration", "2 elections, 2 restarts, 2 writes", "RESTARTS=2 WRITES=2"),
     Configuration("migration", "4 elections of source and target", "ELECTIONS=4 RESTARTS=0 CANDIDATES=5"),
+    Configuration("copies", "3 faults", "FAULTS=3"),
+    reaches("copies", "SECOND_FAILOVER"),
     reaches("failover", "FAILOVER_AFTER_RESTART"),
     reaches("failover", "OUTRANKED_RIVAL", THREE),
     reaches("migration", "REPEATED_OFFER", "CANDIDATES=5"),
