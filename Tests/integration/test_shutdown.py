@@ -1,11 +1,13 @@
-"""A primary waits for its replicas before it shuts down. CLIENT PAUSE does not disturb a shutdown or a failover."""
+"""A primary waits for its replicas and hands over before it saves. CLIENT PAUSE does not disturb a shutdown or a failover."""
 
+import resource
 import signal
 import time
 
 import pytest
 
-from replicas import connected_nodes, info
+from replicas import connected_nodes, info, wait_for_replica
+from single_shard import connect
 from wire import Error, command, wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -83,6 +85,68 @@ def test_a_confirmation_of_an_impossible_offset_is_ignored(start, workers):
         primary.call("SET", "k", "v")
 
         assert primary.stop() == 0
+
+
+class TestHandOver:
+    """The node timeout is a minute, so only the shutdown can cause a failover."""
+
+    @staticmethod
+    def form(start, *options, workers=None):
+        options = ("--cluster-node-timeout", 60_000, "--shutdown-on-sigterm", "save failover", *options)
+        primary, replica = connect([start("apus", *options, cluster=True, workers=workers) for _ in range(2)], 1)
+        assert primary.call("SET", "k", "old") == "OK"
+        wait_for_replica(replica, primary)
+        return primary, replica
+
+    @pytest.mark.parametrize("append_only", ["no", "yes"])
+    def test_the_save_follows_and_lets_the_node_continue_as_a_replica(self, start, workers, append_only):
+        old, new = self.form(start, "--appendonly", append_only, workers=workers)
+
+        assert old.stop() == 0
+
+        assert info(new)["role"] == "master"
+        assert old.log().index("Connecting to MASTER") < old.log().index("Saving the final RDB")
+        wait_for(lambda: new.call("APPEND", "k", " and new") == 11)
+        wait_for_replica(old.start(), new)
+        with old.wire() as wire:
+            assert wire.pipeline([("READONLY",), ("GET", "k")])[1] == b"old and new"
+        assert new.client().info("stats")["sync_full"] == 0
+
+    def test_a_paused_writer_is_redirected(self, start, workers):
+        old, new = self.form(start, workers=workers)
+        with old.wire() as writer:
+            new.pause()
+            old.process.send_signal(signal.SIGTERM)
+            wait_for(lambda: b"shutdown_in_milliseconds" in old.call("INFO", "server"), what="the shutdown has begun")
+            writer.send(command("SET", "k", "new"))
+            assert writer.is_quiet()
+
+            new.resume()
+
+            assert writer.read() == Error(f"MOVED 7629 127.0.0.1:{new.port}")
+        assert old.wait() == 0
+
+    def test_the_node_saves_and_ends_if_the_successor_does_not_take_over(self, start):
+        old, new = self.form(start, "--cluster-manual-failover-timeout", 300)
+        with old.wire() as wire:
+            assert wire.pipeline([("SET", "k", "last"), ("WAIT", 1, 10_000)]) == ["OK", 1]
+        new.pause()
+
+        assert old.stop() == 0
+
+        assert "No replica has taken over" in old.log()
+        assert b"last" in (old.folder / "dump.rdb").read_bytes()
+
+    def test_the_node_stays_as_a_replica_if_the_save_fails_afterwards(self, start):
+        old, new = self.form(start, "--rdbcompression", "no")
+        assert old.call("SET", "large", "x" * (2 << 20)) == "OK"
+        resource.prlimit(old.process.pid, resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))
+
+        assert old.call("SHUTDOWN", "SAVE", "FAILOVER") == Error("ERR Errors trying to SHUTDOWN. Check logs.")
+
+        wait_for(lambda: new.call("SET", "k", "new") == "OK")
+        wait_for_replica(old, new)
+        assert old.call("SET", "k", "lost").startswith("MOVED")
 
 
 class TestPauses:

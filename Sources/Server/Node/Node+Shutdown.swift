@@ -1,5 +1,5 @@
-// Shuts the node down. Before that, replicas get the last changes, the data are saved, and a replica takes over this node's
-// slots if that is wanted.
+// Shuts the node down. Before that, replicas get the last changes, a replica takes over this node's slots if that is wanted,
+// and the data are saved. The hand-over comes before the save, so that clients do not wait for the disk.
 
 internal import ApusCluster
 package import ApusConfiguration
@@ -17,7 +17,7 @@ struct PlannedShutdown: Sendable {
     let deadline: Int64
     /// The clients that have sent SHUTDOWN. They get a reply only if the node goes on.
     var clients: [Ticket]
-    /// Whether the shutdown is past the step that saves the data, and cannot be aborted any more.
+    /// Whether the shutdown has asked a replica to take over, or is ending, and cannot be aborted any more.
     var isFinal = false
 }
 
@@ -54,7 +54,7 @@ extension Node {
         guard !hasBegun else { return }
         log.warning("User requested shutdown...")
         let waits = timeout > 0 && !areReplicasCurrent
-        // A failover needs the pause, too: nothing may change after the data are saved.
+        // A failover needs the pause, too: the successor must have the last change.
         guard waits || options.contains(.failover) else { return finish(new, executor) }
         if waits { log.notice("Waiting for replicas before shutting down.") }
         executor.pause(.write, until: .max, for: .shutdown)
@@ -74,11 +74,11 @@ extension Node {
         guard !areReplicasCurrent, executor.now < plan.deadline else { return finish(plan, executor) }
         // A long command that had begun before the pause may have changed data in the meantime, so the replicas are
         // checked again after the wait.
+        replication.askForOffsets()
         wait(plan, until: plan.deadline, for: { $0.areReplicasCurrent }, executor) { $0.waitForReplicas(plan, $1) }
     }
 
-    /// Asks the replicas for their offsets, and runs `next` on the first worker with all partitions locked when
-    /// `condition` is true or at `deadline`.
+    /// Runs `next` on the first worker with all partitions locked when `condition` is true or at `deadline`.
     private func wait(
         _ plan: PlannedShutdown,
         until deadline: Int64,
@@ -86,7 +86,6 @@ extension Node {
         _ executor: Executor,
         then next: @escaping @Sendable (Node, Executor) -> Void
     ) {
-        replication.askForOffsets()
         storage.confirmationWaits.add(Self.shutdownWait, until: deadline, now: executor.now) { [self] isLate in
             guard isLate || condition(self) else { return false }
             core.post(
@@ -125,7 +124,7 @@ extension Node {
         executor.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, body) }
     }
 
-    /// Saves the data, lets a replica take over if that is wanted, and ends the node. Without FORCE, the node
+    /// Lets a replica take over if that is wanted, saves the data, and ends the node. Without FORCE, the node
     /// goes on if saving fails, or with SAFE on a primary that has slots. All partitions must be locked.
     private func finish(_ plan: PlannedShutdown, _ executor: Executor) {
         guard executor.seesExactOffset else {
@@ -139,32 +138,51 @@ extension Node {
             log.warning("This is a voting primary. Shutting down may cause the cluster to go down. Can't exit.")
             return cancelShutdown()
         }
-        guard save(options, configuration, executor) || options.contains(.force) else {
-            log.warning("Errors trying to shut down the server. Check the logs for more information.")
-            return cancelShutdown()
+        // A node that will have to go on keeps its role.
+        guard options.contains(.failover), options.contains(.force) || canSave(options, configuration) else {
+            if saveOrCancel(plan, executor) { handOver(plan, executor) { node, _ in node.end() } }
+            return
         }
-        shutdown.withLock { $0?.isFinal = true }
-        guard options.contains(.failover), let successor = appointSuccessor() else { return end() }
-        let position = storage.changeLog.endOffset
-        let hasHeard: @Sendable (Node) -> Bool = { node in
-            node.replication.replicas.allSatisfy { $0.nodeID != successor || $0.offset >= position }
-        }
-        wait(plan, until: executor.now + 1000, for: hasHeard, executor) { node, _ in node.end() }
+        handOver(plan, executor) { node, executor in if node.saveOrCancel(plan, executor) { node.end() } }
     }
 
-    /// Asks a replica with all changes to take over this node's slots. Returns its node ID, or nil if none was asked.
-    private func appointSuccessor() -> NodeID? {
-        guard cluster != nil, replication.primary == nil else { return nil }
+    /// Lets a replica take over if that is wanted. Runs `next` with all partitions locked when this node has become a
+    /// replica, or the successor has had its time. Until then, this node votes, and writes stay paused.
+    private func handOver(
+        _ plan: PlannedShutdown,
+        _ executor: Executor,
+        then next: @escaping @Sendable (Node, Executor) -> Void
+    ) {
+        shutdown.withLock { $0?.isFinal = true }
+        guard plan.options.contains(.failover), appointSuccessor() else { return next(self, executor) }
+        let limit = executor.worker.configuration.clusterManualFailoverTimeoutMilliseconds
+        let deadline = executor.now + Int64(min(limit, plan.options.contains(.now) ? 1000 : 60_000))
+        wait(plan, until: deadline, for: { $0.replication.primary != nil }, executor) { node, executor in
+            guard node.replication.primary != nil else {
+                node.log.warning("No replica has taken over in time.")
+                return next(node, executor)
+            }
+            // The paused clients are redirected before the save blocks the workers.
+            node.core.endPause(for: .shutdown)
+            executor.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, next) }
+        }
+    }
+
+    /// Asks a replica with all changes to take over this node's slots. Returns false if none was asked.
+    private func appointSuccessor() -> Bool {
+        guard cluster != nil, replication.primary == nil else { return false }
         let (end, replicas) = (storage.changeLog.lastChangeOffset, replication.replicas)
         let successor = replicas.first { $0.nodeID != nil && $0.phase == .online && $0.offset >= end }
         // All replicas get the command, and a replica that has not sent its node ID would not understand the command.
         guard let id = successor?.nodeID, replicas.allSatisfy({ $0.nodeID != nil }) else {
             log.warning("Unable to find a replica to perform the auto failover on shutdown.")
-            return nil
+            return false
         }
         log.notice("Perform auto failover to replica \(id) on shutdown.")
+        // Nothing may follow in the stream. The successor could miss it, and this node would need a full synchronization.
         storage.changeLog.append(command: "CLUSTER", "FAILOVER", "FORCE", "REPLICAID", id.description)
-        return id
+        core.wake(workers: storage.changeLog.readingWorkers)
+        return true
     }
 
     private func end() {
@@ -187,12 +205,31 @@ extension Node {
         log.notice("\(replicas.count - lagging.count) of \(replicas.count) replicas are in sync when shutting down.")
     }
 
+    private func wantsSnapshot(_ options: ShutdownOptions, _ configuration: Configuration) -> Bool {
+        options.contains(.save) || !options.contains(.noSave) && !configuration.savePoints.isEmpty
+    }
+
+    /// Whether `save` can be expected to succeed. It may still find the disk full.
+    private func canSave(_ options: ShutdownOptions, _ configuration: Configuration) -> Bool {
+        guard storage.appendOnlyFile.status.withLock({ !$0.isOn || $0.hasBase && $0.writeError == nil }) else {
+            return false
+        }
+        return !wantsSnapshot(options, configuration) || storage.saver.canSave(configuration)
+    }
+
+    /// Returns whether the node may end. Otherwise it goes on, as a replica if it has handed over.
+    private func saveOrCancel(_ plan: PlannedShutdown, _ executor: Executor) -> Bool {
+        if save(plan.options, executor.worker.configuration, executor) || plan.options.contains(.force) { return true }
+        log.warning("Errors trying to shut down the server. Check the logs for more information.")
+        cancelShutdown()
+        return false
+    }
+
     /// Returns whether everything that must be saved is on the disk.
     private func save(_ options: ShutdownOptions, _ configuration: Configuration, _ executor: Executor) -> Bool {
         var isSaved = true
         // Partly loaded data are not saved, because they would replace a complete file.
-        let saves = options.contains(.save) || !options.contains(.noSave) && !configuration.savePoints.isEmpty
-        if saves, !storage.lacksData {
+        if wantsSnapshot(options, configuration), !storage.lacksData {
             log.notice("Saving the final RDB snapshot before exiting.")
             do throws(SystemError) {
                 try storage.saver.saveNow(configuration, executor)

@@ -208,6 +208,14 @@ final class Saver: Sendable {
         }
     }
 
+    /// Whether the last save has succeeded, and the folder takes a new file that can replace the present one.
+    func canSave(_ configuration: Configuration) -> Bool {
+        let name = "temp-\(getpid())-now.rdb"
+        let probe = ReplacementFile(configuration.dumpPath, temporaryName: name, listedIn: storage.incompleteFiles)
+        [UInt8(0)].withBytes(probe.write)
+        return probe.failure == nil && !status.hasFailed && !Files.isFolder(configuration.dumpPath)
+    }
+
     /// Saves the empty databases if there are `save` points, so that the old keys do not return after a crash. All
     /// partitions must be locked.
     func saveAfterFlush(_ configuration: Configuration, _ executor: Executor) {

@@ -94,6 +94,11 @@ package enum Files {
         return (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
     }
 
+    static func isFolder(_ path: String) -> Bool {
+        var status = stat()
+        return unsafe lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+    }
+
     /// Returns the size of a file; 0 if `stat` fails, as for a missing file.
     static func size(_ path: String) -> Int {
         var status = stat()
