@@ -16,6 +16,7 @@ from wire import Error, Map, command, wait_for, wait_for_value
 pytestmark = pytest.mark.apus_only
 VOTERS = ("--cluster-voters", "all")
 READONLY = "READONLY You can't write against a read only replica."
+LISTENERS = [("SUBSCRIBE", "+switch-master"), ("PSUBSCRIBE", "+s*")]
 
 
 def fields(reply):
@@ -140,6 +141,178 @@ def test_a_failover_is_published_and_disconnects_the_applications(start, workers
         assert blocked.until_closed()[:9] in (b"", b"-READONLY", b"-UNBLOCKE")
         assert monitor.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster") == address(new)
         assert first.is_quiet() and second.is_quiet()
+
+
+def replica_states(node):
+    """Returns what a node says about each replica, by port."""
+    return {int(state["port"]): state for state in map(fields, node.call("SENTINEL", "REPLICAS", "mymaster"))}
+
+
+def wait_for_state(nodes, replica, expected):
+    for node in nodes:
+        wait_for_value(
+            expected, lambda node=node: {name: replica_states(node)[replica.port].get(name) for name in expected}, 30
+        )
+
+
+def cut_off(replica, primary):
+    """Ends the replication, while both nodes still answer on the bus."""
+    assert replica.call("CONFIG", "SET", "masteruser", "nobody", "masterauth", "wrong") == "OK"
+    assert replica.call("CLIENT", "KILL", "TYPE", "master") == 1
+    wait_for_state([primary, replica], replica, {"master-link-status": "err"})
+
+
+def test_a_failover_disconnects_the_applications_of_every_node(start, workers):
+    """Redis 8's Sentinel closes ordinary clients and subscribers on both primaries and on the other replicas."""
+    nodes = old, new, _ = form(start, replicas=2, workers=workers)
+    conversations = [
+        [],
+        [("GET", "a")],
+        [("PING",)],
+        [("ROLE",)],
+        [("DBSIZE",)],
+        [("SUBSCRIBE", "__keyevent@0__:expired")],
+        [("PSUBSCRIBE", "__keyspace@*")],
+        [("SSUBSCRIBE", "jobs")],
+    ]
+    with contextlib.ExitStack() as stack:
+
+        def connect(node, requests):
+            wire = stack.enter_context(node.wire())
+            wire.pipeline(requests)
+            return wire
+
+        closed = [connect(node, requests) for node in nodes for requests in conversations]
+        closed.append(connect(old, [("SET", "a", 1), ("INFO",)]))
+        listeners = [connect(node, [request]) for node in nodes for request in LISTENERS]
+        told = [connect(old, [("PSUBSCRIBE", "*")]), connect(new, [("SUBSCRIBE", "jobs"), LISTENERS[0]])]
+        assert listeners[0].is_quiet()  # Afterwards, no connection is new.
+
+        assert new.call("SENTINEL", "FAILOVER", "mymaster") == "OK"
+
+        for wire in listeners + told:
+            assert wire.read()[-2] == b"+switch-master"
+        assert [place for place, wire in enumerate(closed + told) if not wire.is_closed(10)] == []
+        assert [wire.call("PING")[0] for wire in listeners] == [b"pong"] * len(listeners)
+
+
+def test_a_limited_user_hears_of_a_failover_but_cannot_announce_one(start, workers):
+    old, new = form(start, replicas=1, workers=workers)
+    old.call("ACL", "SETUSER", "shop", "on", ">word", "~*", "&+*", "&-*", "+@all", "-@dangerous")
+    with old.wire() as listener, old.wire() as sender, new.wire() as other:
+        listener.pipeline([("AUTH", "shop", "word"), ("SUBSCRIBE", "+switch-master")])
+        other.call("PSUBSCRIBE", "*")
+        sender.call("AUTH", "shop", "word")
+
+        for channel in "+switch-master", "+sdown", "-odown":
+            replies = [
+                sender.call("PUBLISH", channel, "forged"),
+                sender.call("SPUBLISH", channel, "forged"),
+                sender.call("EVAL", "return redis.call('PUBLISH', ARGV[1], 'forged')", 0, channel),
+                sender.pipeline([("MULTI",), ("PUBLISH", channel, "forged"), ("EXEC",)])[2][0],
+                new.call("PUBLISH", channel, "forged"),
+            ]
+            assert [reply[:26] for reply in replies] == ["ERR Only the nodes publish"] * 5
+        sender.call("PUBLISH", "+4930123", "ring")
+        assert other.read()[-2:] == [b"+4930123", b"ring"]
+
+        assert new.call("SENTINEL", "FAILOVER", "mymaster") == "OK"
+        assert listener.read()[-1] == b"mymaster 127.0.0.1 %d 127.0.0.1 %d" % (old.port, new.port)
+
+
+def test_another_node_cannot_publish_on_the_channels_of_sentinel(start):
+    primary, replica = form(start, replicas=1)
+    assert primary.call("CONFIG", "SET", "cluster-sentinel-name", "") == "OK"
+    with replica.wire() as listener:
+        listener.call("PSUBSCRIBE", "*")
+
+        wait_for_value(0, lambda: primary.call("PUBLISH", "+switch-master", "forged"))
+        primary.call("PUBLISH", "news", "later")
+
+        assert listener.read()[-1] == b"later"
+
+
+def test_each_node_shows_the_link_and_the_offset_of_a_replica(start):
+    """The values are those of Redis 8's Sentinel for a replica that is in step, cannot log in, and is dead."""
+    nodes = primary, replica, other = form_voters(start)
+    assert primary.call("SET", "a", "x" * 1000) == "OK"
+    for node in nodes:
+        wait_for(lambda node=node: int(replica_states(node)[replica.port]["slave-repl-offset"]) > 1000)
+    wait_for_state(nodes, replica, {"flags": "slave", "master-link-status": "ok", "master-link-down-time": "0"})
+
+    cut_off(replica, primary)
+
+    wait_for_state(nodes, replica, {"flags": "slave", "master-link-status": "err"})
+    wait_for(lambda: int(replica_states(other)[replica.port]["master-link-down-time"]) > 0)
+    assert replica_states(primary)[other.port]["master-link-status"] == "ok"
+    assert replica.call("SENTINEL", "FAILOVER", "mymaster") == Error("NOGOODSLAVE No suitable replica to promote")
+
+    replica.kill()
+
+    wait_for_state([primary, other], replica, {"flags": "s_down,slave,disconnected", "master-link-status": "err"})
+    assert "s-down-time" in replica_states(other)[replica.port]
+
+    assert other.call("CONFIG", "SET", "replica-announced", "no") == "OK"
+    wait_for_value([replica.port], lambda: list(replica_states(primary)))
+
+
+def test_a_dead_former_primary_is_listed_as_a_replica(start):
+    old, *others = form_voters(start)
+
+    old.kill()
+
+    for node in others:
+        wait_for(lambda node=node: old.port in replica_states(node), 30)
+    wait_for_state(others, old, {"flags": "s_down,slave,disconnected", "role-reported": "master", "master-host": "?"})
+
+
+def wait_for_check(nodes, beginning):
+    for node in nodes:
+        wait_for_value(beginning, lambda node=node: node.call("SENTINEL", "CKQUORUM", "mymaster")[: len(beginning)], 30)
+
+
+def test_the_quorum_check_needs_a_replica_that_may_take_over(start):
+    nodes = _, first, second = form_voters(start)
+    for replica in first, second:
+        replica.call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
+    wait_for_check(nodes, "NOQUORUM 3 usable Sentinels. No replica answers")
+
+    first.call("CONFIG", "SET", "cluster-replica-no-failover", "no")
+    wait_for_check(nodes, "OK")
+
+    # The other replica now confirms writes that the only candidate does not get.
+    cut_off(first, nodes[0])
+    wait_for_check(nodes, "NOQUORUM 3 usable Sentinels. No replica could show")
+
+
+def test_the_quorum_check_needs_a_replica_with_a_copy(start):
+    nodes = primary, replica, _ = form(start, *VOTERS, spares=2)
+    primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 1000)
+    assert replica.call("CLUSTER", "REPLICATE", primary.id) == "OK"
+    wait_for(lambda: all(replica.port in replica_states(node) for node in nodes))
+
+    wait_for_state(nodes, replica, {"flags": "slave", "master-link-status": "err", "slave-repl-offset": "0"})
+    wait_for_check(nodes, "NOQUORUM 3 usable Sentinels. No replica answers")
+
+    primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    wait_for_check(nodes, "OK 3 usable")
+
+
+def test_the_quorum_check_knows_that_a_dead_replica_may_have_the_last_writes(start):
+    nodes = form(start, *VOTERS, "--replica-write-quorum", 1, replicas=2, spares=2)
+    wait_for_check(nodes, "OK 5 usable")
+
+    nodes.pop(1).kill()
+
+    wait_for_check(nodes, "NOQUORUM 4 usable Sentinels. No replica could show")
+
+
+def test_a_second_failover_is_refused_while_the_first_runs(start):
+    primary, replica = form(start, "--cluster-node-timeout", 60_000, replicas=1)
+    primary.pause()
+
+    assert replica.call("SENTINEL", "FAILOVER", "mymaster") == "OK"
+    assert replica.call("SENTINEL", "FAILOVER", "mymaster") == Error("INPROG Failover already in progress")
 
 
 def test_each_client_gets_the_host_name_and_the_port_for_its_connection(start, tmp_path):

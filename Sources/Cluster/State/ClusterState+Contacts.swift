@@ -60,6 +60,7 @@ extension ClusterState {
         if let message = AutopilotMessage(message) { return receive(message, from: sender, on: link) }
         if let message = RollMessage(message) { return receive(message, from: sender, on: link) }
         if let message = SharedMessage(message) { return receive(message, from: sender, on: link) }
+        if let status = ReplicaStatus(message) { return receive(status, from: sender, on: link) }
         guard let query = ContactQuery(message) else { return }  // This server has no modules.
         switch query.kind {
         case .question:

@@ -3,59 +3,127 @@
 public struct SentinelView: Sendable {
     public struct Member: Sendable {
         public let endpoint: NodeEndpoint
-        /// Whether the node is suspected, or is a primary that clients should not use now.
-        public internal(set) var isDown: Bool
-        /// Whether a majority has found that the node is dead.
-        public let isFailed: Bool
-        public let mayTakeOver: Bool
-        public let replicationOffset: UInt64
+        /// For how long the node has been suspected, or has been a primary that clients should not use; nil if it is not.
+        public internal(set) var downTime: Duration?
+        /// The time since a majority has found that the node is dead; nil if it has not.
+        public let failureTime: Duration?
+        /// Whether this node has no link to it. This shows the end of a process before the node timeout does.
+        public let isDisconnected: Bool
         /// The time since the last sign of life.
         public let silence: Duration
+
+        public var isDown: Bool { downTime != nil }
+        var answers: Bool { !isDown && !isDisconnected }
+    }
+
+    public struct Replica: Sendable {
+        public let member: Member
+        /// False for a former primary that has not been heard since it was replaced.
+        public let followsPrimary: Bool
+        /// For how long it has not got the changes of the primary; nil while it gets them.
+        public let linkDownTime: Duration?
+        public let replicationOffset: UInt64
+        public let mayTakeOver: Bool
+        public let isAnnounced: Bool
+    }
+
+    /// The reason why no replica would take over if the primary died now.
+    public enum Obstacle: Sendable {
+        case tooFewVoters, noCandidate, missingChanges
     }
 
     public let primary: Member
-    public let replicas: [Member]
+    public let replicas: [Replica]
     /// All members but this node.
     public let others: [Member]
     public let configEpoch: UInt64
     /// The number of votes that a failover needs, and the number of voters that answer.
     public let quorum: Int
     public let usableVoterCount: Int
-    /// Whether enough voters would be left to replace the primary.
-    public let canFailOver: Bool
+    public let obstacle: Obstacle?
 }
 
 extension ClusterState {
+    /// Whether this node takes part in a failover that an administrator or the autopilot has asked for.
+    public var isInPlannedFailover: Bool { manualFailover != nil }
+
     /// Nil while no slot has an owner.
     public func sentinelView(at now: Instant) -> SentinelView? {
         guard let owner = slotOwners.first else { return nil }
-        func member(_ index: NodeIndex) -> SentinelView.Member {
-            let node = nodes[index]
-            return SentinelView.Member(
-                endpoint: node.endpoint,
-                isDown: node.isFailed || node.isSuspected,
-                isFailed: node.isFailed,
-                mayTakeOver: !node.flags.contains(.noFailover),
-                replicationOffset: index == .myself ? replicationOffset : node.replicationOffset,
-                silence: index == .myself ? .zero : max(.zero, now - (node.lastHeard ?? node.createdAt))
-            )
-        }
-        var primary = member(owner)
+        var primary = member(owner, at: now)
         // A node that is cut off from the majority may name a primary that the others have replaced.
-        if owner == .myself ? !servesClients(at: now) : health == .fail { primary.isDown = true }
+        if owner == .myself ? !servesClients(at: now) : health == .fail { primary.downTime = primary.downTime ?? .zero }
         let members = nodes.sorted(
             nodes.indices.filter { nodes[$0].flags.isDisjoint(with: [.handshake, .withoutAddress]) }
         )
-        let usable = members.filter { nodes.isVoter($0) && !member($0).isDown }
+        let usable = members.filter { nodes.isVoter($0) && member($0, at: now).answers }
+        // As for Sentinel, a former primary is a replica, even before it knows that.
+        let replicas = nodes.sorted(
+            nodes.indices.filter { index in
+                let node = nodes[index]
+                return index != owner && !node.isInHandshake
+                    && (node.replicaOf == owner || node.shard == nodes[owner].shard)
+            }
+        )
+        let hasVotes = usable.count { $0 != owner } >= nodes.quorum
         return SentinelView(
             primary: primary,
-            replicas: members.filter { nodes[$0].replicaOf == owner }.map(member),
-            others: members.filter { $0 != .myself }.map(member),
+            replicas: replicas.filter(members.contains).map { replica($0, of: owner, at: now) },
+            others: members.filter { $0 != .myself }.map { member($0, at: now) },
             configEpoch: nodes[owner].configEpoch,
             quorum: nodes.quorum,
             usableVoterCount: usable.count,
-            canFailOver: usable.count { $0 != owner } >= nodes.quorum
+            obstacle: hasVotes ? obstacle(among: replicas, toReplacing: owner, at: now) : .tooFewVoters
         )
+    }
+
+    private func member(_ index: NodeIndex, at now: Instant) -> SentinelView.Member {
+        let node = nodes[index]
+        let silence = index == .myself ? .zero : max(.zero, now - (node.lastHeard ?? node.createdAt))
+        return SentinelView.Member(
+            endpoint: node.endpoint,
+            downTime: node.isFailed || node.isSuspected ? max(.zero, silence - configuration.nodeTimeout) : nil,
+            failureTime: node.isFailed ? max(.zero, now - (node.failedAt ?? now)) : nil,
+            isDisconnected: index != .myself && node.outbound.map { links[$0].isConnected } != true,
+            silence: silence
+        )
+    }
+
+    private func replica(_ index: NodeIndex, of primary: NodeIndex, at now: Instant) -> SentinelView.Replica {
+        let (node, member) = (nodes[index], member(index, at: now))
+        let status = member.answers ? status(of: index, following: primary) : nil
+        return SentinelView.Replica(
+            member: member,
+            followsPrimary: node.replicaOf == primary,
+            linkDownTime: status.map { $0.linkDownMilliseconds.map { .milliseconds($0) } } ?? member.silence,
+            replicationOffset: status?.position.offset ?? node.replicationOffset,
+            mayTakeOver: !node.flags.contains(.noFailover),
+            isAnnounced: node.lastStatus?.status.isAnnounced ?? true
+        )
+    }
+
+    /// Applies the rules of an election (`ClusterState+Positions`) to what the replicas have told.
+    private func obstacle(among replicas: [NodeIndex], toReplacing primary: NodeIndex, at now: Instant)
+        -> SentinelView.Obstacle?
+    {
+        let statuses = replicas.map { member($0, at: now).answers ? status(of: $0, following: primary) : nil }
+        let candidates = statuses.enumerated().compactMap { place, status in
+            status.flatMap { $0.mayStand ? (place: place, status: $0) : nil }
+        }
+        guard !candidates.isEmpty else { return .noCandidate }
+        let hasWinner = candidates.contains { place, own in
+            let doubts = statuses.indices.count { $0 != place && statuses[$0]?.mayHaveMore(than: own) ?? true }
+            return own.writeQuorum == 0 || own.position.standing == .intact && doubts < own.writeQuorum
+        }
+        return hasWinner ? nil : .missingChanges
+    }
+}
+
+extension ReplicaStatus {
+    /// Whether this replica may have confirmed a change that `other` will not get. The two have reported at different
+    /// times, so their offsets decide only if both have stopped.
+    fileprivate func mayHaveMore(than other: ReplicaStatus) -> Bool {
+        position.mayLackConfirmedChanges || !other.isLinkUp && (isLinkUp || position.isAhead(of: other.position))
     }
 }
 

@@ -125,6 +125,8 @@ extension Core {
     public func deliver(_ publication: Publication, sharded: Bool) -> Bool {
         guard inboxes.allSatisfy({ $0.byteCount < 256 << 20 }) else { return false }
         publication.channel.withBytes { channel in
+            // The other node may have another version or configuration, which lets its clients use any channel.
+            guard !reserves(channel) else { return }
             publication.message.withBytes { message in
                 _ = channels.publish(message, to: channel, sharded: sharded) { post(.publish($0), to: $1) }
             }

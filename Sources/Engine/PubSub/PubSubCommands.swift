@@ -141,7 +141,7 @@ public enum PubSubCommands {
         scope: .nothing,
         syntax: "<channel> <message>"
     ) { call throws(CommandError) in
-        call.reply.integer(call.executor.publish(call.arguments[2], to: call.arguments[1]))
+        try publish(call, sharded: false)
     }
 
     static let spublish = Command(
@@ -156,7 +156,16 @@ public enum PubSubCommands {
         complexity: "O(N) where N is the number of subscribers",
         syntax: "<shardchannel> <message>"
     ) { call throws(CommandError) in
-        call.reply.integer(call.executor.publish(call.arguments[2], to: call.arguments[1], sharded: true))
+        try publish(call, sharded: true)
+    }
+
+    private static func publish(_ call: Call, sharded: Bool) throws(CommandError) {
+        guard !call.executor.core.reserves(call.arguments[1]) else {
+            // An error would count as a change that this replica has failed to apply.
+            if call.executor.isFollowing { return call.reply.integer(0) }
+            throw .text("ERR Only the nodes publish on Sentinel's channels, unless cluster-sentinel-name is empty")
+        }
+        call.reply.integer(call.executor.publish(call.arguments[2], to: call.arguments[1], sharded: sharded))
     }
 
     // MARK: Inspecting

@@ -134,6 +134,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         if configuration.autopilot.isOn { state.handle(.usage(usageMeter.usage(of: node, at: monotonic)), at: now) }
         state.handle(.tick, at: now)
         port.isReady.store(state.obstacleToReadiness == nil, ordering: .relaxed)
+        singleShard.shareStatus(of: node, in: &state, configuration)
         if tickCount % 5 == 1 {
             let figures = ClusterFigures(state)
             port.figures.withLock { $0 = figures }

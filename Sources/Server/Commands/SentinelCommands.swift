@@ -53,8 +53,7 @@ enum SentinelCommands {
         $0.writeSentinels(to: $1)
     }
 
-    private static let checkQuorum = description("ckquorum", "Checks that enough voters answer to replace the primary.")
-    {
+    private static let checkQuorum = description("ckquorum", "Checks that a replica could replace the primary now.") {
         $0.writeQuorumCheck(to: $1)
     }
 
@@ -70,7 +69,17 @@ enum SentinelCommands {
         guard call.executor.slotMap?.isPrimary == false else {
             throw .text("ERR Send SENTINEL FAILOVER to the replica that should take over")
         }
-        try call.administer { (context) throws(ClusterError) in try context.state.failover(.agreed, at: context.now) }
+        // The primary would pause its writers for a replica that cannot catch up.
+        guard call.node.replication.status.isUpToDate else { throw .text("NOGOODSLAVE No suitable replica to promote") }
+        try call.askCluster(isChange: true) { context, reply in
+            guard !context.state.isInPlannedFailover else { return reply.error("INPROG Failover already in progress") }
+            do throws(ClusterError) {
+                try context.state.failover(.agreed, at: context.now)
+                reply.ok()
+            } catch {
+                reply.error("ERR \(error.text)")
+            }
+        }
     }
 
     // MARK: Common parts

@@ -26,23 +26,26 @@ struct SentinelService {
             ("failover-timeout", Self.milliseconds(configuration.manualFailoverTimeout)),
             ("parallel-syncs", "\(max(1, view.replicas.count))"),
         ]
-        write(serverFields(of: view.primary, named: name, role: "master") + own, to: reply)
+        let reported = reportFields(of: view.primary, role: "master")
+        write(commonFields(of: view.primary, named: name, role: "master") + reported + own, to: reply)
     }
 
     func writeReplicas(to reply: ReplyBuffer) {
-        let primary = address(of: view.primary)
-        reply.array(view.replicas.count)
-        for replica in view.replicas {
-            let (host, port) = address(of: replica)
+        let announced = view.replicas.filter(\.isAnnounced)
+        reply.array(announced.count)
+        for replica in announced {
+            let (host, port) = address(of: replica.member)
             let name = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+            let primary = replica.followsPrimary ? address(of: view.primary) : (host: "?", port: "0")
             let own: Fields = [
-                ("master-link-down-time", view.primary.isDown ? Self.milliseconds(view.primary.silence) : "0"),
-                ("master-link-status", replica.isDown || view.primary.isDown ? "err" : "ok"),
+                ("master-link-down-time", Self.milliseconds(replica.linkDownTime ?? .zero)),
+                ("master-link-status", replica.linkDownTime == nil ? "ok" : "err"),
                 ("master-host", primary.host), ("master-port", primary.port),
                 ("slave-priority", replica.mayTakeOver ? "100" : "0"),
                 ("slave-repl-offset", "\(replica.replicationOffset)"), ("replica-announced", "1"),
             ]
-            write(serverFields(of: replica, named: name, role: "slave") + own, to: reply)
+            let reported = reportFields(of: replica.member, role: replica.followsPrimary ? "slave" : "master")
+            write(commonFields(of: replica.member, named: name, role: "slave") + reported + own, to: reply)
         }
     }
 
@@ -59,32 +62,44 @@ struct SentinelService {
 
     func writeQuorumCheck(to reply: ReplyBuffer) {
         let count = "\(view.usableVoterCount) usable Sentinels."
-        guard view.canFailOver else {
-            return reply.error(
-                "NOQUORUM \(count) A failover needs \(view.quorum) of the voters besides the primary. See cluster-voters"
-            )
+        guard let obstacle = view.obstacle else {
+            return reply.simple("OK \(count) Quorum and failover authorization can be reached")
         }
-        reply.simple("OK \(count) Quorum and failover authorization can be reached")
+        let reason =
+            switch obstacle {
+            case .tooFewVoters: "A failover needs \(view.quorum) of the voters besides the primary. See cluster-voters"
+            case .noCandidate: "No replica answers, has a recent copy, and may take over"
+            case .missingChanges:
+                "No replica could show that it has all acknowledged writes, because others are down or not in step"
+            }
+        reply.error("NOQUORUM \(count) \(reason)")
     }
 
     // MARK: Fields
 
     private func commonFields(of member: SentinelView.Member, named name: String, role: String) -> Fields {
         let (host, port) = address(of: member)
-        let flags = (member.isDown ? "s_down," : "") + (member.isFailed && role == "master" ? "o_down," : "") + role
-        let silence = Self.milliseconds(member.silence)
-        return [
-            ("name", name), ("ip", host), ("port", port), ("runid", member.endpoint.id.description), ("flags", flags),
-            ("link-pending-commands", "0"), ("link-refcount", "1"), ("last-ping-sent", "0"),
-            ("last-ok-ping-reply", silence), ("last-ping-reply", silence),
-            ("down-after-milliseconds", Self.milliseconds(configuration.nodeTimeout)),
+        let failureTime = role == "master" ? member.failureTime : nil
+        let flags = [
+            member.isDown ? "s_down" : nil, failureTime == nil ? nil : "o_down", role,
+            member.isDisconnected ? "disconnected" : nil,
         ]
+        let silence = Self.milliseconds(member.silence)
+        var fields: Fields = [
+            ("name", name), ("ip", host), ("port", port), ("runid", member.endpoint.id.description),
+            ("flags", flags.compactMap(\.self).joined(separator: ",")), ("link-pending-commands", "0"),
+            ("link-refcount", "1"), ("last-ping-sent", "0"), ("last-ok-ping-reply", silence),
+            ("last-ping-reply", silence),
+        ]
+        if let time = member.downTime { fields.append(("s-down-time", Self.milliseconds(time))) }
+        if let time = failureTime { fields.append(("o-down-time", Self.milliseconds(time))) }
+        return fields + [("down-after-milliseconds", Self.milliseconds(configuration.nodeTimeout))]
     }
 
-    private func serverFields(of member: SentinelView.Member, named name: String, role: String) -> Fields {
+    /// The fields that Sentinel takes from a server's INFO.
+    private func reportFields(of member: SentinelView.Member, role: String) -> Fields {
         let silence = Self.milliseconds(member.silence)
-        let own: Fields = [("info-refresh", silence), ("role-reported", role), ("role-reported-time", silence)]
-        return commonFields(of: member, named: name, role: role) + own
+        return [("info-refresh", silence), ("role-reported", role), ("role-reported-time", silence)]
     }
 
     private func address(of member: SentinelView.Member) -> (host: String, port: String) {
