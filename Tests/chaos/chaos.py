@@ -2,6 +2,7 @@
 
 It checks that no acknowledged write is lost, doubled or reordered, that no value vanishes after a read has shown it,
 and that the cluster recovers by itself. A seed repeats the choice of faults, but not the timing of the servers.
+With --autopilot, the nodes run the cluster themselves, and return from their faults with other files than their own.
 """
 
 import argparse
@@ -17,9 +18,11 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from functools import partial
 
+from autopilot_trial import AutopilotTrial
+from mishaps import KINDS
 from network import Network
 from settings import Goal, Settings
-from trial import Tally, Trial
+from trial import HandOverTrial, Tally
 
 PR_SET_PDEATHSIG = 1
 
@@ -31,16 +34,26 @@ def parse_arguments() -> argparse.Namespace:
     add("--faults", type=int, default=0, help="goal: run until all clusters together had this many faults")
     add("--writes", type=int, default=0, help="goal: run until they have acknowledged this many writes")
     add("--seed", type=int, default=random.randrange(10**9), help="of the first cluster (random)")
-    add("--replicas", type=int, choices=[1, 2], default=2, help="per shard (2)")
+    add("--replicas", type=int, choices=[1, 2], help="per shard (2, or 1 with --autopilot)")
     add("--workers", type=int, default=1, help="per node (1)")
-    add("--append-only", choices=["off", "everysec", "always"], default="off", help="(off)")
+    add("--append-only", choices=["off", "everysec", "always"], help="(off, or always with --autopilot)")
     add("--quorum", type=int, choices=[0, 1, 2], default=1, help="0 ends at the first loss, and fails without one (1)")
     add("--matrix", action="store_true", help="1 and 2 replicas, 1 and 4 workers, with and without append-only file")
     add("--jobs", type=int, default=1, help="how many clusters run side by side (1)")
     add("--rate", type=int, default=300, help="requests per second and cluster, apart from short bursts (300)")
-    add("--recovery-seconds", type=float, default=120, help="how long a cluster may take to recover (120)")
+    add("--recovery-seconds", type=float, help="how long a recovery may take (120, or 40 with --autopilot)")
     add("--keep-going", action="store_true", help="replace a cluster that has failed by a new one")
+    add("--autopilot", nargs="*", choices=KINDS, metavar="KIND", help=f"with these faults, or all: {', '.join(KINDS)}")
+    add("--single", action="store_true", help="with --autopilot: no pairs of faults, and no growing or draining")
     arguments = parser.parse_args()
+    if arguments.autopilot is None:
+        parser.set_defaults(replicas=2, append_only="off", recovery_seconds=120)
+    else:
+        parser.set_defaults(replicas=1, append_only="always", recovery_seconds=40)
+    arguments = parser.parse_args()
+    arguments.kinds = () if arguments.autopilot is None else tuple(arguments.autopilot or KINDS)
+    if arguments.kinds and arguments.quorum == 0:
+        parser.error("--autopilot needs a write quorum")
     if arguments.quorum > (1 if arguments.matrix else arguments.replicas):
         parser.error("the quorum is greater than the number of replicas")
     if min(arguments.jobs, arguments.rate, arguments.workers) < 1:
@@ -54,8 +67,9 @@ def settings_of_jobs(arguments: argparse.Namespace) -> list[Settings]:
         # Both ways to sync the file meet each number of replicas and each number of workers.
         with_file = [(1, 1, "everysec"), (1, 4, "always"), (2, 1, "always"), (2, 4, "everysec")]
         variants = [*itertools.product([1, 2], [1, 4], ["off"]), *with_file]
+    shared = (arguments.quorum, arguments.rate, arguments.recovery_seconds, arguments.kinds, arguments.single)
     return [
-        Settings(seed, replicas, workers, append_only, arguments.quorum, arguments.rate, arguments.recovery_seconds)
+        Settings(seed, replicas, workers, append_only, *shared)
         for seed, (replicas, workers, append_only) in enumerate(variants, arguments.seed)
     ]
 
@@ -74,7 +88,7 @@ def run_job(settings: Settings, goal: Goal, keeps_going: bool) -> Tally:
 
     seed, later_seeds = settings.seed, random.Random(settings.seed)
     while True:
-        trial = Trial(replace(settings, seed=seed), network)
+        trial = (AutopilotTrial if settings.kinds else HandOverTrial)(replace(settings, seed=seed), network)
         trial.run(is_enough)
         total.add(trial.tally)
         has_result = total.counts["failures"] or total.counts["lost"]

@@ -3,14 +3,14 @@
 import contextlib
 import itertools
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from servers import PORT, Exited, Server, Unsettled
-from settings import SHARD_COUNT, Settings
+from servers import Exited, Server, Unsettled
+from settings import PORT, SHARD_COUNT, Settings
 
 SLOT_COUNT = 16384
 ENDED_MIGRATIONS = (b"success", b"failed", b"cancelled")
@@ -31,30 +31,12 @@ class Layout:
         return next(owner for first, last, owner in self.ranges if first <= slot <= last)
 
 
-class Cluster:
-    def __init__(self, folder: Path, settings: Settings) -> None:
-        self.shards = [
-            [Server(shard, number + 1, folder, settings) for number in range(settings.replicas + 1)]
-            for shard in range(SHARD_COUNT)
-        ]
-        self.servers = [server for shard in self.shards for server in shard]
-        self._limit_seconds = settings.recovery_seconds
+class Servers:
+    """The processes of one cluster."""
 
-    def form(self) -> Layout:
-        for server in self.servers:
-            server.start()
-        for epoch, server in enumerate(self.servers, 1):
-            self.wait_until(partial(server.call, "CLUSTER", "SET-CONFIG-EPOCH", epoch))
-            server.identifier = server.call("CLUSTER", "MYID").decode()
-        for index, (primary, *_) in enumerate(self.shards):
-            first, after = (SLOT_COUNT * bound // SHARD_COUNT for bound in (index, index + 1))
-            primary.call("CLUSTER", "ADDSLOTSRANGE", first, after - 1)
-        for server, other in itertools.combinations(self.servers, 2):
-            server.call("CLUSTER", "MEET", other.host, PORT)
-        for primary, *replicas in self.shards:
-            for replica in replicas:
-                self.wait_until(partial(replica.call, "CLUSTER", "REPLICATE", primary.identifier))
-        return self.wait_until(self.healthy_layout)
+    def __init__(self, servers: list[Server], settings: Settings) -> None:
+        self.servers = servers
+        self._limit_seconds = settings.recovery_seconds
 
     def shut_down(self) -> None:
         for server in self.servers:
@@ -65,7 +47,7 @@ class Cluster:
 
     def save_views(self) -> None:
         """Writes each node's view of the cluster into its folder."""
-        for server in self.servers:
+        for server in filter(lambda server: server.is_running, self.servers):
             with contextlib.suppress(Unsettled):
                 replies = server.pipeline([("CLUSTER", "NODES"), ("CLUSTER", "INFO"), ("INFO", "replication")])
                 (server.folder / "view.txt").write_bytes(b"\n".join(replies))
@@ -83,6 +65,31 @@ class Cluster:
                     raise Unsettled(f"after {self._limit_seconds:g} s, {reason}") from reason
             time.sleep(0.15)
 
+
+class Cluster(Servers):
+    def __init__(self, folder: Path, settings: Settings) -> None:
+        self.shards = [
+            [Server(shard, number + 1, folder, settings) for number in range(settings.replicas + 1)]
+            for shard in range(SHARD_COUNT)
+        ]
+        super().__init__([server for shard in self.shards for server in shard], settings)
+
+    def form(self) -> Layout:
+        for server in self.servers:
+            server.start()
+        for epoch, server in enumerate(self.servers, 1):
+            self.wait_until(partial(server.call, "CLUSTER", "SET-CONFIG-EPOCH", epoch))
+            server.identifier = server.call("CLUSTER", "MYID").decode()
+        for index, (primary, *_) in enumerate(self.shards):
+            first, after = (SLOT_COUNT * bound // SHARD_COUNT for bound in (index, index + 1))
+            primary.call("CLUSTER", "ADDSLOTSRANGE", first, after - 1)
+        for server, other in itertools.combinations(self.servers, 2):
+            server.call("CLUSTER", "MEET", other.host, PORT)
+        for primary, *replicas in self.shards:
+            for replica in replicas:
+                self.wait_until(partial(replica.call, "CLUSTER", "REPLICATE", primary.identifier))
+        return self.wait_until(self.healthy_layout)
+
     def healthy_layout(self) -> Layout:
         """Returns the layout if all nodes agree on it, all replicas are synchronized, and no migration runs."""
         layout = self._layout_seen_by(self.servers[0])
@@ -90,10 +97,8 @@ class Cluster:
             if (other := self._layout_seen_by(server)) != layout:
                 raise Unsettled(f"{self.servers[0]} sees {layout}, but {server} sees {other}")
         for primary in layout.primaries:
-            self._require_synchronized_replicas(primary)
-            for migration in primary.call("CLUSTER", "GETSLOTMIGRATIONS"):
-                if migration[migration.index(b"state") + 1] not in ENDED_MIGRATIONS:
-                    raise Unsettled(f"{primary} has a running migration: {migration}")
+            require_synchronized(primary, [each for each in self.shards[primary.shard] if each is not primary])
+            require_no_migration(primary)
         return layout
 
     def _layout_seen_by(self, server: Server) -> Layout:
@@ -118,16 +123,21 @@ class Cluster:
             ranges += [(int(span[0]), int(span[-1]), primary) for span in spans]
         return Layout(tuple(primaries), tuple(ranges))
 
-    def _require_synchronized_replicas(self, primary: Server) -> None:
-        source = primary.fields("INFO", "replication")
-        for replica in self.shards[primary.shard]:
-            if replica is primary:
-                continue
-            copy = replica.fields("INFO", "replication")
-            if (
-                copy.get("master_link_status") != "up"
-                or copy["master_replid"] != source["master_replid"]
-                or int(copy["slave_repl_offset"]) < int(source["master_repl_offset"])
-                or not any(f"ip={replica.host}," in line and "state=online" in line for line in source.values())
-            ):
-                raise Unsettled(f"{replica} has not synchronized with {primary}")
+
+def require_synchronized(primary: Server, replicas: Sequence[Server]) -> None:
+    source = primary.fields("INFO", "replication")
+    for replica in replicas:
+        copy = replica.fields("INFO", "replication")
+        if (
+            copy.get("master_link_status") != "up"
+            or copy["master_replid"] != source["master_replid"]
+            or int(copy["slave_repl_offset"]) < int(source["master_repl_offset"])
+            or not any(f"ip={replica.host}," in line and "state=online" in line for line in source.values())
+        ):
+            raise Unsettled(f"{replica} has not synchronized with {primary}")
+
+
+def require_no_migration(primary: Server) -> None:
+    for migration in primary.call("CLUSTER", "GETSLOTMIGRATIONS"):
+        if migration[migration.index(b"state") + 1] not in ENDED_MIGRATIONS:
+            raise Unsettled(f"{primary} has a running migration: {migration}")

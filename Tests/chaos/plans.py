@@ -10,7 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from cluster import Layout
-from servers import BUS_PORT, PORT, Server
+from servers import BUS_PORT, Server
+from settings import PORT
 from workload import SLOTS
 
 #: The clients run for this long before the first command or fault.

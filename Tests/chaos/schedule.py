@@ -23,15 +23,20 @@ class Step(NamedTuple):
     action: Callable[[], None]
 
 
+class Journal:
+    def __init__(self) -> None:
+        self.lines: list[str] = []
+
+    def note(self, text: str) -> None:
+        self.lines.append(f"{wall_clock(time.monotonic())} {text}")
+
+
 class Schedule:
-    def __init__(self, network: Network, workload: Workload) -> None:
-        self.journal: list[str] = []
+    def __init__(self, network: Network, workload: Workload, journal: Journal) -> None:
+        self._journal = journal
         self._network = network
         self._workload = workload
         self._unanswered: list[tuple[HandOver, Wire]] = []
-
-    def note(self, text: str) -> None:
-        self.journal.append(f"{wall_clock(time.monotonic())} {text}")
 
     def carry_out(self, plan: Plan) -> None:
         """Returns when all faults have ended. A busy machine delays steps, but keeps their order."""
@@ -43,7 +48,7 @@ class Schedule:
                 time.sleep(seconds)
             step.action()
             if step.description:
-                self.note(step.description)
+                self._journal.note(step.description)
         self._note_replies()
 
     def _steps_of_hand_over(self, hand_over: HandOver) -> Iterator[Step]:
@@ -72,7 +77,7 @@ class Schedule:
             self._unanswered.append((hand_over, wire))
             wire.send(command(*hand_over.command))
         except OSError as error:
-            self.note(f"{hand_over.server} does not get the next command: {error}")
+            self._journal.note(f"{hand_over.server} does not get the next command: {error}")
 
     def _note_replies(self) -> None:
         for hand_over, wire in self._unanswered:
@@ -81,7 +86,7 @@ class Schedule:
                     reply = wire.read()
                 except (OSError, Closed):
                     reply = "missing"
-            self.note(f"the reply to {hand_over.description} was {reply}")
+            self._journal.note(f"the reply to {hand_over.description} was {reply}")
         self._unanswered.clear()
 
 

@@ -8,10 +8,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from settings import Settings
+from settings import PORT, Settings, host_of
 from wire import Closed, Error, Wire
 
-PORT = 7000
 BUS_PORT = PORT + 10000
 ROOT = Path(__file__).resolve().parents[2]
 COMMAND = shlex.split(os.environ.get("APUS_SERVER", "")) or [str(ROOT / ".build/release/apus"), "server"]
@@ -21,6 +20,10 @@ class Unsettled(Exception):
     """The cluster is not in the expected state, but may still reach it."""
 
 
+class Violation(Exception):
+    """The cluster has done something that it must never do, or has not recovered in time."""
+
+
 class Exited(Exception):
     """A server has ended, and the test did not kill it."""
 
@@ -28,20 +31,26 @@ class Exited(Exception):
 class Server:
     def __init__(self, shard: int, number: int, folder: Path, settings: Settings) -> None:
         self.shard = shard
-        #: The letter names the shard.
+        #: The letter names the shard. With the autopilot, it is "a" for nodes and "b" for their clones.
         self.name = f"{chr(ord('a') + shard)}{number}"
-        self.host = f"127.0.{shard + 1}.{number}"
+        self.host = host_of(shard, number)
         self.identifier = ""
         self.folder = folder / self.name
         self.folder.mkdir()
         own = {"port": PORT, "bind": self.host, "bind-source-addr": self.host, "dir": self.folder}
-        directives = settings.directives() | own
+        directives = settings.directives() | own | ({"http-bind": self.host} if settings.kinds else {})
         self._options = [word for name, value in directives.items() for word in (f"--{name}", str(value))]
         self._process: subprocess.Popen[bytes] | None = None
         self._is_killed = False
+        self._is_stopped = False
 
     def __repr__(self) -> str:
         return self.name
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the server was started, and was neither killed nor stopped since."""
+        return self._process is not None and not self._is_killed and not self._is_stopped
 
     def start(self) -> None:
         """Starts the process, and does not wait until it listens."""
@@ -65,6 +74,12 @@ class Server:
         """Signals the server and its children, which write snapshots."""
         if self._process and self._process.poll() is None:
             os.killpg(self._process.pid, number)
+        self._is_stopped = number == signal.SIGSTOP
+
+    def wait_for_stop(self) -> None:
+        """Waits until all threads have stopped after SIGSTOP."""
+        if self._process and self._process.poll() is None:
+            os.waitid(os.P_PID, self._process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def wait_for_end(self) -> None:
         if self._process:

@@ -4,6 +4,16 @@ from dataclasses import dataclass
 
 NODE_TIMEOUT_MILLISECONDS = 1000
 SHARD_COUNT = 3
+PORT = 7000
+HTTP_PORT = 8000
+#: With the autopilot, Redis's rule lets no replica take over whose primary has been silent for this long.
+VALIDITY_SECONDS = 4
+#: With the autopilot, this is longer than a recovery may take. So a cluster that only waits for it fails the test.
+REPLACE_AFTER_SECONDS = 600
+
+
+def host_of(group: int, number: int) -> str:
+    return f"127.0.{group + 1}.{number}"
 
 
 @dataclass(frozen=True)
@@ -16,12 +26,22 @@ class Settings:
     #: The greatest number of requests per second, apart from short bursts around hand-overs.
     rate: int
     recovery_seconds: float
+    #: The kinds of faults for a cluster with the autopilot; empty for a cluster without it.
+    kinds: tuple[str, ...] = ()
+    #: Whether these faults come one at a time, and only while the autopilot has nothing else to do.
+    is_single: bool = False
 
     def __str__(self) -> str:
+        mode = f" --autopilot {' '.join(self.kinds)}{' --single' * self.is_single}" if self.kinds else ""
         return (
             f"--seed {self.seed} --replicas {self.replicas} --workers {self.workers} "
-            f"--append-only {self.append_only} --quorum {self.quorum}"
+            f"--append-only {self.append_only} --quorum {self.quorum}{mode}"
         )
+
+    @property
+    def node_count(self) -> int:
+        """The number of nodes with which the cluster begins."""
+        return SHARD_COUNT * (self.replicas + 1)
 
     def directives(self) -> dict[str, object]:
         """Returns the configuration that all nodes share."""
@@ -41,6 +61,20 @@ class Settings:
             "appendfsync": "always" if self.append_only == "always" else "everysec",
             "save": "",
             "protected-mode": "no",
+        } | (self._autopilot_directives() if self.kinds else {})
+
+    def _autopilot_directives(self) -> dict[str, object]:
+        return {
+            "cluster-autopilot": "yes",
+            "cluster-autopilot-nodes": self.node_count,
+            "cluster-autopilot-replicas": self.replicas,
+            "cluster-autopilot-replace-after": REPLACE_AFTER_SECONDS,
+            "cluster-seeds": " ".join(f"{host_of(0, number + 1)}:{PORT}" for number in range(self.node_count)),
+            "cluster-secret": "the secret of the chaos test",
+            # The limit is one ping period and three node timeouts.
+            "cluster-replica-validity-factor": 2,
+            "repl-ping-replica-period": 1,
+            "http-port": HTTP_PORT,
         }
 
 

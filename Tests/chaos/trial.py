@@ -1,5 +1,6 @@
 """Takes one cluster through rounds of faults, until it has done enough or a check fails."""
 
+import abc
 import random
 import shutil
 import tempfile
@@ -8,19 +9,22 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Generic, TypeVar
 
-from cluster import Cluster, Layout
+from cluster import Cluster, Layout, Servers
 from contents import read_lists
 from history import Anomaly, History, Kind, Outcome, Read
 from network import Network
 from plans import Planner
-from schedule import Schedule
-from servers import Exited, Unsettled
+from schedule import Journal, Schedule
+from servers import Exited, Unsettled, Violation
 from settings import Settings
 from workload import SLOTS, Workload
 
 SHOWN_ANOMALIES = 5
 SHOWN_JOURNAL_LINES = 40
+
+AnyLayout = TypeVar("AnyLayout", bound=Layout)
 
 
 @dataclass
@@ -41,28 +45,31 @@ class Tally:
         ).format_map(self.counts)
 
 
-class Trial:
+class Trial(abc.ABC, Generic[AnyLayout]):
+    """Runs the clients and the checks. A subclass has the cluster, and chooses the faults."""
+
+    _cluster: Servers
+    _workload: Workload
+
     def __init__(self, settings: Settings, network: Network) -> None:
         self.tally = Tally()
         self._settings = settings
         self._network = network
         self._chance = random.Random(settings.seed)
         self._folder = Path(tempfile.mkdtemp(prefix=f"apus-chaos-{settings.seed}-"))
-        self._cluster = Cluster(self._folder, settings)
-        self._workload = Workload(self._cluster.servers, settings.rate, self._chance)
-        self._schedule = Schedule(network, self._workload)
+        self._journal = Journal()
         self._anomalies: list[Anomaly] = []
         self._problem = ""
 
     def run(self, is_enough: Callable[[Tally], bool]) -> None:
         """Runs at least one round, and reports a failure."""
         try:
-            layout = self._round(self._cluster.form())
+            layout = self._round(self._form())
             while not self._anomalies and not is_enough(self.tally):
                 layout = self._round(layout)
             # A round checks only its own lists, but may have damaged older ones.
             self._check(self._workload.histories())
-        except (Unsettled, Exited) as problem:
+        except (Unsettled, Exited, Violation) as problem:
             self._problem = str(problem)
         finally:
             self._cluster.save_views()
@@ -70,19 +77,27 @@ class Trial:
             self._network.deliver_all()
         self._conclude()
 
-    def _round(self, before: Layout) -> Layout:
-        counts, quorum = self.tally.counts, self._settings.quorum
-        counts["rounds"] += 1
-        self._schedule.note(f"round {counts['rounds']} begins with the primaries {list(before.primaries)}")
-        planner = Planner(self._cluster.shards, before, quorum, self._chance)
-        # The isolation gets longer until even a busy machine completes a failover during it.
-        is_control = quorum == 0 and counts["rounds"] % 2 == 1
-        plan = planner.isolated_primary(2 + counts["rounds"]) if is_control else planner.random_plan()
-        counts["faults"] += len(plan.faults)
+    @abc.abstractmethod
+    def _form(self) -> AnyLayout: ...
 
+    @abc.abstractmethod
+    def _cause_faults(self, before: AnyLayout) -> int:
+        """Returns the number of faults when all have ended."""
+
+    @abc.abstractmethod
+    def _read_lists(self, keys: Sequence[str]) -> tuple[AnyLayout, dict[str, list[bytes]]]:
+        """Raises Unsettled unless the cluster is healthy."""
+
+    @abc.abstractmethod
+    def _has_moved(self, slot: int, before: AnyLayout, after: AnyLayout) -> bool: ...
+
+    def _round(self, before: AnyLayout) -> AnyLayout:
+        counts = self.tally.counts
+        counts["rounds"] += 1
+        self._journal.note(f"round {counts['rounds']} begins with the primaries {list(before.primaries)}")
         older = {history.key for history in self._workload.histories()}
         with self._workload.running(before):
-            self._schedule.carry_out(plan)
+            counts["faults"] += self._cause_faults(before)
             healed = time.monotonic()
             self._cluster.wait_until(lambda: self._workload.require_writes_since(healed))
         histories = [history for history in self._workload.histories() if history.key not in older]
@@ -92,13 +107,13 @@ class Trial:
 
         after = self._check(histories)
         counts["primaries"] += len(set(after.primaries) - set(before.primaries))
-        counts["slots"] += sum(before.owner(slot).shard != after.owner(slot).shard for slot in SLOTS)
+        counts["slots"] += sum(self._has_moved(slot, before, after) for slot in SLOTS)
         return after
 
-    def _check(self, histories: Sequence[History]) -> Layout:
+    def _check(self, histories: Sequence[History]) -> AnyLayout:
         """Waits until the cluster is healthy, and compares its lists with the histories."""
         keys = [history.key for history in histories]
-        layout, lists = self._cluster.wait_until(lambda: read_lists(self._cluster, keys))
+        layout, lists = self._cluster.wait_until(lambda: self._read_lists(keys))
         self._anomalies = [anomaly for history in histories for anomaly in history.anomalies(lists[history.key])]
         for history in histories:
             history.reads.append(Read(lists[history.key], "the check after the round", time.monotonic()))
@@ -109,7 +124,7 @@ class Trial:
         self.tally.other_errors = self._workload.other_errors()
         if self._problem or (self._anomalies and self._settings.quorum > 0):
             self.tally.counts["failures"] = 1
-            (self._folder / "schedule.txt").write_text("\n".join(self._schedule.journal) + "\n")
+            (self._folder / "schedule.txt").write_text("\n".join(self._journal.lines) + "\n")
             print(self._failure_report(), flush=True)
         else:
             shutil.rmtree(self._folder)
@@ -123,6 +138,36 @@ class Trial:
                 lines.append(f"  {kind.value}: {len(found)}, beginning with")
                 lines += [f"    {anomaly.text}" for anomaly in found[:SHOWN_ANOMALIES]]
         lines.append("  the end of the schedule:")
-        lines += [f"    {line}" for line in self._schedule.journal[-SHOWN_JOURNAL_LINES:]]
+        lines += [f"    {line}" for line in self._journal.lines[-SHOWN_JOURNAL_LINES:]]
         lines.append(f"  The whole schedule, and the logs and files of the nodes are in {self._folder}")
         return "\n".join(lines)
+
+
+class HandOverTrial(Trial[Layout]):
+    """Three fixed shards, with kills, stops and cuts that are aimed at failovers and migrations."""
+
+    _cluster: Cluster
+
+    def __init__(self, settings: Settings, network: Network) -> None:
+        super().__init__(settings, network)
+        self._cluster = Cluster(self._folder, settings)
+        self._workload = Workload(self._cluster.servers, settings.rate, self._chance)
+        self._schedule = Schedule(network, self._workload, self._journal)
+
+    def _form(self) -> Layout:
+        return self._cluster.form()
+
+    def _cause_faults(self, before: Layout) -> int:
+        rounds, quorum = self.tally.counts["rounds"], self._settings.quorum
+        planner = Planner(self._cluster.shards, before, quorum, self._chance)
+        # The isolation gets longer until even a busy machine completes a failover during it.
+        is_control = quorum == 0 and rounds % 2 == 1
+        plan = planner.isolated_primary(2 + rounds) if is_control else planner.random_plan()
+        self._schedule.carry_out(plan)
+        return len(plan.faults)
+
+    def _read_lists(self, keys: Sequence[str]) -> tuple[Layout, dict[str, list[bytes]]]:
+        return read_lists(self._cluster, keys)
+
+    def _has_moved(self, slot: int, before: Layout, after: Layout) -> bool:
+        return before.owner(slot).shard != after.owner(slot).shard

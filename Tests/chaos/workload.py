@@ -59,12 +59,15 @@ class Lists:
 
 
 class Client:
-    def __init__(self, name: str, lists: Lists, servers: Sequence[Server], chance: random.Random) -> None:
+    def __init__(
+        self, name: str, lists: Lists, seeds: Sequence[Server], others: Sequence[Server], chance: random.Random
+    ) -> None:
         self.lists = lists
         #: The errors that are neither refusals nor NOQUORUM. Their outcome counts as unknown.
         self.other_errors: Counter[str] = Counter()
         self._values = (f"{name}-{number}".encode() for number in itertools.count())
-        self._servers = {server.host: server for server in servers}
+        self._seeds = seeds
+        self._servers = {server.host: server for server in (*seeds, *others)}
         self._chance = chance
         self._wires: dict[Server, Wire] = {}
 
@@ -75,13 +78,15 @@ class Client:
             code = reply.partition(" ")[0] if isinstance(reply, Error) else None
             is_asking = code == "ASK"
             if code in ("MOVED", "ASK"):
-                server = self._servers[reply.split()[2].rpartition(":")[0]]
+                # The host is missing if another node has taken the owner's address.
+                host = reply.split()[2].rpartition(":")[0]
+                server = self._servers[host] if host else self._chance.choice(self._seeds)
                 # Two nodes may point at each other, so only the first redirection is followed at once.
                 if not was_redirected:
                     was_redirected = True
                     continue
             elif self._chance.random() < (0.5 if code or reply is None else RANDOM_NODE_SHARE):
-                server = self._chance.choice(list(self._servers.values()))
+                server = self._chance.choice(self._seeds)
             was_redirected = False
             is_burst = time.monotonic() < self.lists.burst_end
             time.sleep((BURST_PAUSE_SECONDS if is_burst else pause_seconds) * self._chance.uniform(0.5, 1.5))
@@ -129,10 +134,13 @@ class Client:
 
 
 class Workload:
-    def __init__(self, servers: Sequence[Server], rate: int, chance: random.Random) -> None:
+    def __init__(
+        self, seeds: Sequence[Server], rate: int, chance: random.Random, others: Sequence[Server] = ()
+    ) -> None:
+        """Clients try the `seeds` at random, and reach the `others` only if they are redirected there."""
         self._lists = [Lists(slot) for slot in SLOTS]
         self._clients = [
-            Client(str(number), lists, servers, random.Random(chance.random()))
+            Client(str(number), lists, seeds, others, random.Random(chance.random()))
             for number, lists in enumerate(self._lists * CLIENTS_PER_SLOT)
         ]
         self._pause_seconds = len(self._clients) / rate
