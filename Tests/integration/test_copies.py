@@ -317,7 +317,7 @@ def test_a_drain_sends_each_slot_where_it_fits(start, workers):
         wire.pipeline([("SETRANGE", f"{{large}}{number}", 10_000, "x") for number in range(1500)])
     others = [node for node in nodes if node is not source]
     for node in others:
-        node.call("CONFIG", "SET", "maxmemory", node.client().info()["used_memory"] + (8 << 20))
+        node.call("CONFIG", "SET", "maxmemory", node.client().info()["used_memory"] + (12 << 20))
 
     assert source.call("CLUSTER", "DRAIN") == "OK"
     wait_for(lambda: tool.shares(source).get(tool.address(source)) == 1, 60)

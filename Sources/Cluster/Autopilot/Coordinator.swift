@@ -99,7 +99,7 @@ struct Coordinator: Sendable {
         if let last, last.step == step, now - last.time < .seconds(60) {
             guard now - last.time >= .milliseconds(250 << min(last.repetitionCount, 7)) else {
                 return .wait(
-                    "\(decision.sentence) That has not succeeded yet. The logs say why, such as a missing masterauth."
+                    "\(decision.sentence) That has not succeeded yet. The logs of both nodes say why."
                 )
             }
             repetitionCount = last.repetitionCount + 1

@@ -135,10 +135,11 @@ struct Policy {
             let count = lack > 0 ? lack : slotCount
             return .move(count, from: source.primary, to: target.primary, mayFill: mayFill, because: reason)
         }
-        // A target is filled up to its limit only if no other one has room for a whole move.
+        // A target is filled up to its limit only if no other one has room for a whole move, and the drain can end.
         let roomiest = targets.sorted { $0.primary.usage.freeBytes ?? .max > $1.primary.usage.freeBytes ?? .max }
+        let room = targets.reduce(0) { $0 + ($1.primary.usage.freeBytes ?? 1 << 46) }
         return targets.lazy.map { move(to: $0, mayFill: false) }.first { $0.step != nil }
-            ?? move(to: roomiest[0], mayFill: true)
+            ?? move(to: roomiest[0], mayFill: room >= SlotCosts.room(for: Double(source.primary.usage.dataBytes)))
     }
 
     private func dismiss() -> Decision? {

@@ -145,7 +145,7 @@ extension ClusterState {
             (nodes[index].replicaOf, deferred.save) = (.myself, true)
             setShard(myself.shard, of: index)
         }
-        return named.contains { nodes[$0].replicaOf == .myself && !nodes[$0].isCompared }
+        return named.contains { nodes[$0].replicaOf == .myself && !nodes[$0].wasInShardAtStart }
     }
 }
 

@@ -48,6 +48,9 @@ public struct ReplicaRoster: Equatable, Sendable {
         return !barred.contains(id) && (claim.run == nil || acquainted.contains(id))
     }
 
+    /// Whether the replica is a member that could be elected.
+    public func counts(_ claim: ReplicaClaim) -> Bool { witnesses.contains { $0.matches(claim) } }
+
     /// Returns the offsets that count for the write quorum, greatest first. A member counts once.
     public func offsets(among confirmations: [(claim: ReplicaClaim, offset: Int64)]) -> [Int64] {
         witnesses.compactMap { witness in confirmations.lazy.filter { witness.matches($0.claim) }.map(\.offset).max() }

@@ -34,7 +34,7 @@ extension ClusterState {
         )
         restartWait = wait
         reentry.start?.hasCompared = true
-        for index in shardMembers { nodes[index].isCompared = true }
+        for index in shardMembers { nodes[index].wasInShardAtStart = true }
         (deferred.healthCheck, deferred.durableSave) = (true, true)
         guard rule == .prefersReplica else { return }
         log(

@@ -80,7 +80,8 @@ extension SlotMap {
         // The clients of Sentinel read from replicas without sending READONLY.
         let mayRead = !traits.isDisjoint(with: [.readOnlyClient, .shardPubSub]) || singleShard.sentinelName != nil
         if mayRead, !traits.contains(.write), !isPrimary, owner == primary { return .here }
-        return .moved(owner)
+        // Clients would take a redirection without an address for one to this node.
+        return endpoint(of: owner).map { $0.port == 0 && $0.tlsPort == 0 } == true ? .unassigned : .moved(owner)
     }
 
     private func refusalWhenDown(_ traits: RequestTraits) -> Route? {

@@ -89,13 +89,18 @@ extension ClusterState {
             if let obstacle = Election.Obstacle(dataOf: upToDateAt, at: now, configuration) { return obstacle }
             return hasAllConfirmedChanges(of: primary) ? nil : .missingChanges
         }
+        if let obstacle = obstacleOfData(toReplacing: primary) { return obstacle }
+        return hasAllAcknowledgedWrites(of: primary) ? nil : .missingChanges
+    }
+
+    /// Nil if the settings and the age of the data allow an election by a majority.
+    func obstacleOfData(toReplacing primary: NodeIndex) -> Election.Obstacle? {
         // Old data are better than those of a primary that has lost them.
         let isLastCopy = nodes[primary].yields || nodes[primary].isReplaced && keyReport.holdsKeys
         // With a write quorum, the positions tell whether a write is missing, and the age of the data does not.
         let isTimeless = configuration.replicaWriteQuorum > 0 && replication.upToDateAt != nil
         let upToDateAt = isLastCopy && position.hasData || isTimeless ? now : replication.upToDateAt
-        if let obstacle = Election.Obstacle(dataOf: upToDateAt, at: now, configuration) { return obstacle }
-        return hasAllAcknowledgedWrites(of: primary) ? nil : .missingChanges
+        return Election.Obstacle(dataOf: upToDateAt, at: now, configuration)
     }
 
     private func rank(against primary: NodeIndex) -> ElectionRank {

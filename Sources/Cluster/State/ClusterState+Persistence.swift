@@ -93,6 +93,7 @@ extension ClusterState {
         replication.noteStart()
         reentry.start = Reentry.Start(epoch: currentEpoch)
         reentry.lacksSharedState = configuration.isBusAuthenticated && hasOtherMembers
+        for index in shardMembers { nodes[index].wasInShardAtStart = true }
         restore(saved.copies)
         restore(saved.handOvers)
     }

@@ -96,8 +96,8 @@ public struct ClusterNode: Sendable {
     var hasKnownThisNode = false
     /// Whether the node has sent its `Recollection`.
     var hasRecollected = false
-    /// Whether this primary has waited for the node's position since its start.
-    var isCompared = false
+    /// Whether this node has counted the node among its shard when it compared its loaded data with theirs.
+    var wasInShardAtStart = false
 
     init(
         id: NodeID,

@@ -58,7 +58,7 @@ extension ClusterState {
     /// - Parameter linkDownTime: for how long this node has not got the changes of its primary; nil while it gets them.
     public mutating func shareStatus(linkDownTime: Duration?, isAnnounced: Bool) {
         guard let primary = myself.replicaOf, takesPart else { return }
-        let obstacle = Election.Obstacle(dataOf: replication.upToDateAt, at: now, configuration)
+        let obstacle = obstacleOfData(toReplacing: primary)
         // The server learns of a new primary a moment after this state machine.
         let linkDownTime = linkDownTime ?? (replication.isSynchronized ? nil : .zero)
         let status = ReplicaStatus(

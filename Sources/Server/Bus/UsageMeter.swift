@@ -23,7 +23,7 @@ struct UsageMeter {
         var usage = NodeUsage()
         let memory = node.core.figures.total.memory
         usage.dataBytes = max(0, memory.usedBytes - memory.tableBytes)
-        usage.freeBytes = node.core.memory.room == .max ? nil : max(0, node.core.memory.room)
+        usage.freeBytes = node.core.memory.roomForMoves.map { max(0, $0) }
         usage.load = Int(load.perSecond)
         usage.isMigrating = node.slotMigrations.all.contains { $0.source != nil && !$0.current.isFinal }
         usage.refusesWrites = node.core.conditions.current.writeRefusal != nil

@@ -172,9 +172,12 @@ extension Node {
     private func appointSuccessor() -> Bool {
         guard cluster != nil, replication.primary == nil else { return false }
         let (end, replicas) = (storage.changeLog.lastChangeOffset, replication.replicas)
-        let successor = replicas.first { $0.nodeID != nil && $0.phase == .online && $0.offset >= end }
+        let current = replicas.filter { $0.nodeID != nil && $0.phase == .online && $0.offset >= end }
+        let roster = cluster?.roster.withLock { $0 }
+        let successor = current.first { roster?.counts($0.claim) == true } ?? current.first
         // All replicas get the command, and a replica that has not sent its node ID would not understand the command.
-        guard let id = successor?.nodeID, replicas.allSatisfy({ $0.nodeID != nil }) else {
+        // A program without a port is no replica.
+        guard let id = successor?.nodeID, replicas.allSatisfy({ $0.nodeID != nil || $0.port == 0 }) else {
             log.warning("Unable to find a replica to perform the auto failover on shutdown.")
             return false
         }

@@ -205,7 +205,7 @@ extension Worker {
             let isWritten =
                 node.storage.appendOnlyFile.hasWritten(fileOffset) && node.replication.haveAllConfirmed(logOffset)
             let isSynced = !needsSync || node.storage.appendOnlyFile.syncedOffset >= fileOffset
-            let isSafe = isSynced && node.replication.countConfirmed(logOffset) >= quorum
+            let isSafe = isSynced && (quorum == 0 || node.replication.offset(confirmedBy: quorum) ?? -1 >= logOffset)
             guard isWritten && isSafe || isLate else { return false }
             node.core.post(
                 .perform { executor in
