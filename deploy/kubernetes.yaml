@@ -22,6 +22,7 @@ spec:
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: apus}
   ports:
+    - {name: client, port: 6379}
     - {name: bus, port: 16379}
     - {name: http, port: 8080}
 ---

@@ -45,6 +45,13 @@ def piloted(start, *options, **keywords):
     return fleet
 
 
+def known_offset(witness, node):
+    """Returns the replication offset that `witness` has last heard from a node."""
+    lines = [line for shard in witness.call("CLUSTER", "SHARDS") for line in shard[3]]
+    fields = (dict(zip(line[::2], line[1::2], strict=True)) for line in lines)
+    return next(found[b"replication-offset"] for found in fields if found[b"port"] == node.port)
+
+
 def back_up(node):
     node.pause()
     shutil.copytree(node.folder, node.folder.with_suffix(".backup"))
@@ -192,6 +199,26 @@ def test_a_primary_with_an_old_folder_yields_to_its_replica(start, former_role, 
     wait_for_keys(nodes, values)
 
 
+@pytest.mark.parametrize("options", [(), QUORUM], ids=["plain", "quorum"])
+def test_a_primary_with_an_old_folder_of_the_same_epoch_waits_for_a_silent_replica(start, options):
+    nodes = by_hand(start, 6, *options, *DURABLE)
+    primary, replica = shard_of(nodes)
+    assert primary.call("SET", "k", "old") == "OK"
+    back_up(primary)
+    assert primary.call("SET", "k", "new") == "OK"
+    replicas.wait_for_replica(replica, primary)
+    witness, offset = next(node for node in nodes[:3] if node is not primary), replicas.info(primary)
+    wait_for(lambda: known_offset(witness, primary) >= int(offset["master_repl_offset"]))
+
+    replica.pause()
+    restore(primary)
+    wait_for(lambda: "may have lost changes" in primary.info()["cluster_handover_obstacle"], 30)
+    assert "CLUSTERDOWN" in str(primary.call("GET", "k"))
+    replica.resume()
+
+    wait_for_value(b"new", lambda: replica.call("GET", "k"), 30)
+
+
 def test_a_clone_takes_over_nothing_even_when_its_original_restarts(start):
     nodes = by_hand(start, 2, *DURABLE)
     values = tool.fill(nodes[0], 50)
@@ -272,24 +299,31 @@ def test_nodes_stay_ready_when_another_fails_but_a_spare_does_not(start):
     assert primary.info()["cluster_ready_obstacle"] == "none"
 
 
-def test_the_autopilot_keeps_a_silent_replica_that_has_the_last_copy(start):
-    fleet = piloted(start, "--cluster-autopilot-replace-after", 1, "--cluster-node-timeout", 1500)
-    values = tool.fill(fleet.nodes[0], 200)
-    primary, replica = shard_of(fleet.nodes)
+@pytest.mark.parametrize("has_autopilot", [True, False])
+def test_a_silent_replica_with_the_last_copy_is_kept_through_restarts(start, has_autopilot):
+    options = ("--cluster-node-timeout", 1500, "--appendonly", "yes")
+    fleet = piloted(start, "--cluster-autopilot-replace-after", 1, *options) if has_autopilot else None
+    nodes = fleet.nodes if fleet else by_hand(start, 6, *options)
+    values = tool.fill(nodes[0], 200)
+    primary, replica = shard_of(nodes)
     replicas.wait_for_replica(replica, primary)
-    observer = next(node for node in fleet.nodes if node not in (primary, replica))
 
     replica.pause()
-    for _ in range(2):
-        primary.restart(signal.SIGKILL)
+    primary.kill()
+    shutil.rmtree(primary.folder / "appendonlydir")
+    primary.start()
+    wait_for(lambda: "lateCopy" in (primary.folder / "nodes.conf").read_text())
+    primary.restart(signal.SIGKILL)
+    if fleet:
+        (spare,) = fleet.add(1)
+        wait_for(lambda: "a replica may have the only copy" in plan(spare)["reason"], 30)
+        assert tool.is_primary(spare) and len(spare.nodes()) == 7 and "CLUSTERDOWN" in str(primary.call("SET", "k", 1))
+    else:
         wait_for(lambda: "silent replica" in primary.info()["cluster_ready_obstacle"], 30)
-    (spare,) = fleet.add(1)
-    wait_for(lambda: "a replica may have the only copy" in plan(spare)["reason"], 30)
-    assert tool.is_primary(spare) and len(observer.nodes()) == 7
     replica.resume()
 
     wait_for(lambda: tool.is_primary(replica), 30)
-    wait_for_keys(fleet.nodes, values)
+    wait_for_keys(nodes, values)
 
 
 def test_a_primary_that_dies_before_the_first_copy_has_a_remedy(start):

@@ -86,6 +86,7 @@ extension ClusterState {
         (renewal, postponedRequest, collidingEpoch) = (Renewal(), nil, nil)
         (nodes.roll, wonEpoch) = (VoterRoll(), nil)
         if hard {
+            (reentry.isNew, reentry.start) = (true, nil)
             currentEpoch = 0
             lastVoteEpoch = 0
             nodes[.myself].configEpoch = 0

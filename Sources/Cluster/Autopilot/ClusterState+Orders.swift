@@ -8,7 +8,7 @@ extension ClusterState {
             (.isGrowing, record.isGrowing),
             (.isInStep, isInStep), (.holdsKeys, keyReport.holdsKeys), (.hasLeft, record.hasLeft),
             (.cannotServe, health != .ok || autopilot.usage.refusesWrites),
-            (.awaitsCopy, !lateCopies.isEmpty || isYielding && obstacle != nil),
+            (.awaitsCopy, isYielding ? obstacle != nil : !lateCopies.isEmpty),
             (.lacksCopy, myself.isReplica && !position.hasData), (.hasShed, autopilot.hasShed(at: now)),
             (.cannotShed, autopilot.failedToShedAt.isAfter(now - .seconds(3600))),
             (.hasOpenSlots, myself.isPrimary && !(slots.migrating.isEmpty && slots.importing.isEmpty)),

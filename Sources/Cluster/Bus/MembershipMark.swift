@@ -26,7 +26,7 @@ struct MembershipMark: Equatable, Sendable {
 
         /// The sender is a replica that follows the changes of its primary.
         static let isInStep = Status(rawValue: 0x01)
-        /// The sender's process has started without nodes.conf.
+        /// The sender's process has started without members or slots.
         static let isNew = Status(rawValue: 0x02)
         /// The sender's files may be old, and it has not got the receiver's `Recollection`.
         static let asksForRecollection = Status(rawValue: 0x04)

@@ -6,6 +6,8 @@ struct CopyStatus: Sendable {
     var hasAnnouncedStep = false
     /// The shard in which this node has been ready. It then stays ready when other nodes fail.
     var completedShard: ShardID?
+    /// The last change of the configuration before which there was no write quorum.
+    var lackedQuorumAt: Instant?
 }
 
 extension ClusterState {
@@ -67,7 +69,9 @@ extension ClusterState {
         guard !isForgotten else { return "The cluster has forgotten this node" }
         guard health == .ok else { return "The cluster is down" }
         guard let primary = primaryWithSlots else { return obstacleAsSpare }
-        guard lateCopies.isEmpty else { return "A silent replica may have the only data of this shard" }
+        guard lateCopies.isEmpty else {
+            return "A silent replica may have the only data of this shard. If it is gone, CLUSTER FORGET removes it"
+        }
         return copyStatus.completedShard == myself.shard ? nil : obstacle(toCompleting: primary)
     }
 
@@ -90,9 +94,13 @@ extension ClusterState {
     /// A node without a shard may be the replacement of one that a shard misses.
     private var obstacleAsSpare: String? {
         let replicas = Dictionary(grouping: nodes.indices.filter { nodes[$0].isReplica }) { nodes[$0].replicaOf }
-        let wanted = configuration.autopilot.isOn ? configuration.autopilot.replicaCount : min(1, replicas.count)
-        let weak = nodes.indices.first {
-            nodes[$0].isVotingPrimary && copies(ofShardOf: $0, among: replicas[$0] ?? []).count <= wanted
+        // Without an autopilot, most shards show whether one that has no known replica should have one.
+        let isReplicated = 2 * replicas.count > nodes.shardCount
+        let weak = nodes.indices.first { primary in
+            guard nodes[primary].isVotingPrimary else { return false }
+            let (known, settings) = (replicas[primary] ?? [], configuration.autopilot)
+            let wanted = settings.isOn ? settings.replicaCount : isReplicated || !known.isEmpty ? 1 : 0
+            return copies(ofShardOf: primary, among: known).count <= wanted
         }
         return weak.map { "This node is a spare, and the shard of node \(nodes[$0].id) lacks a copy" }
     }

@@ -46,7 +46,7 @@ extension ClusterState {
     private mutating func checkIfForgotten() {
         let strangers = membersWithoutThisNode
         let friendCount = nodes.indices.count { nodes[$0].outbound.map { links[$0].hasAnswered } ?? false }
-        let isForgotten = needsMembers && strangers.count > friendCount
+        let isForgotten = needsMembers && (strangers.count > friendCount || reentry.isForgotten && friendCount == 0)
         // The shard has done without this copy, which must not hold up an election when it joins again. A single
         // stranger may be a primary that has gone back in time.
         if isForgotten, strangers.count > 1, myself.isReplica, !replication.isLoadingFiles {

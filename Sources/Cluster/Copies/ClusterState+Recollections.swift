@@ -31,7 +31,7 @@ extension ClusterState {
             // A replica that only nodes.conf names may have left long ago.
             let replicas = nodes.replicas(of: index).filter { $0 == .myself || nodes[$0].bytesReceived != nil }
                 .prefix(Recollection.replicaLimit)
-            (recollection.epoch, recollection.offset) = (nodes[index].configEpoch, nodes[index].replicationOffset)
+            (recollection.epoch, recollection.offset) = (nodes[index].configEpoch, nodes[index].presence.changeOffset)
             (recollection.slots, recollection.replicas) = (inheritance(of: index), replicas.map { nodes[$0].id })
             let mentioned = gossip.map(\.id) + [myself.id]
             gossip += replicas.filter { !mentioned.contains(nodes[$0].id) }.map(gossipEntry(about:))
@@ -64,11 +64,13 @@ extension ClusterState {
             // The loading would take the new role for that of the files.
             guard !replication.isLoadingFiles else { return }
             resumeClaim(of: recollection, with: gossip)
-        } else if reentry.start?.hasServed == false, myself.isVotingPrimary, recollection.epoch == myself.configEpoch,
-            addReplicas(of: recollection, with: gossip)
-        {
-            log(.notice, "This node has replicas that its nodes.conf does not name")
-            waitForReplicas()
+        } else if reentry.start?.hasServed == false, myself.isVotingPrimary, recollection.epoch == myself.configEpoch {
+            let lackedChanges = reentry.lacksChanges
+            reentry.start?.noteRecollectedOffset(recollection.offset)
+            if addReplicas(of: recollection, with: gossip) || reentry.lacksChanges != lackedChanges {
+                log(.notice, "The files of this node lack replicas or changes that node \(nodes[sender].id) knows of")
+                waitForReplicas()
+            }
         }
         nodes[sender].hasRecollected = true
         deferred.view = true

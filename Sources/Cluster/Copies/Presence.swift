@@ -9,6 +9,8 @@ struct Presence: Sendable {
     private(set) var restartedAt: Instant?
     /// The status in the member's last header.
     private(set) var status: MembershipMark.Status = []
+    /// The end of the last change that the member has announced while it served clients as a primary.
+    var changeOffset: UInt64 = 0
     /// Another run that has used the member's id, and when it first did.
     private var contender: (run: RunID, since: Instant)?
     /// The runs that have existed beside the process at the member's address, oldest first.

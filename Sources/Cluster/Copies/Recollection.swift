@@ -8,7 +8,7 @@ struct Recollection: Equatable, Sendable {
 
     /// The digest of the member's shared entries; nil if it has none to give.
     var digest: UInt64?
-    /// The node's claim, and the last offset that it has announced with it.
+    /// The node's claim, and the end of the last change that it has announced.
     var epoch: UInt64 = 0
     var offset: UInt64 = 0
     var shard: ShardID
@@ -37,5 +37,19 @@ extension Recollection {
             return
         }
         return nil
+    }
+}
+
+extension PingExtension {
+    private static let changeOffsetType: UInt16 = 0x4152
+
+    /// The extension with which a primary tells how far its data reach.
+    static func changeOffset(_ offset: UInt64) -> PingExtension {
+        .unknown(type: changeOffsetType, content: (0..<8).map { UInt8(truncatingIfNeeded: offset >> (56 - 8 * $0)) })
+    }
+
+    var changeOffset: UInt64? {
+        guard case .unknown(Self.changeOffsetType, let content) = self, content.count == 8 else { return nil }
+        return content.reduce(0) { $0 << 8 | UInt64($1) }
     }
 }

@@ -13,9 +13,15 @@ struct Reentry: Sendable {
         /// Whether the node has served clients as a primary, or has compared its data with those of its shard.
         var hasServed = false
         var hasCompared = false
+        /// The end of the last change that a member has heard of.
+        private(set) var recollectedOffset: UInt64 = 0
+
+        mutating func noteRecollectedOffset(_ offset: UInt64) { recollectedOffset = max(recollectedOffset, offset) }
     }
 
     let run: RunID
+    /// Whether the process has started without members or slots, or has got a new id since.
+    var isNew = true
     /// Nil if the process has started without nodes.conf.
     var start: Start?
     /// Whether the shared users here may be older than those of the members.
@@ -25,6 +31,12 @@ struct Reentry: Sendable {
 
     /// Whether this node asks each member what it remembers.
     var asksMembers: Bool { start != nil || lacksSharedState }
+
+    /// Whether files that should have all changes end before one that a member knows of, so they are an old copy.
+    var lacksChanges: Bool {
+        guard let start, start.trustsFiles, !start.hasServed, let loaded = start.loaded else { return false }
+        return start.recollectedOffset > loaded.offset
+    }
 
     /// Whether nothing has shown yet that the loaded data are the newest of their shard.
     var isUnproven: Bool { start.map { !$0.hasServed && !$0.hasCompared } ?? false }

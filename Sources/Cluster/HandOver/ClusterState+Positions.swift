@@ -70,10 +70,12 @@ extension ClusterState {
     /// Offers the role of this yielding primary if a replica should take over, and goes on if no other node has more
     /// data. A replica that has kept running has until the deadline to take over, unless the files here are trusted.
     mutating func resumeIfBest(_ wait: RestartWait) {
-        let (deadline, trustsFiles) = (wait.deadline(configuration), wait.rule == .comparesFiles)
+        let (deadline, trustsFiles) = (
+            wait.deadline(configuration), wait.rule == .comparesFiles && !reentry.lacksChanges
+        )
         let (own, members) = (position, possibleCopies)
         ask(members)
-        guard own.hasData || !trustsFiles else { return }
+        guard own.hasData || wait.rule != .comparesFiles else { return }
         let names = members.map { nodes[$0].id }
         let positions = names.compactMap(survey.position(of:))
         let isBehind = positions.contains { $0.isAhead(of: own) }

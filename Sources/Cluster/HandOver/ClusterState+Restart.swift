@@ -29,10 +29,9 @@ extension ClusterState {
         let trustsFiles = start?.trustsFiles == true && !hasGoneBack && restartWait?.rule != .prefersReplica
         let rule: RestartWait.Rule = !hasQuorum ? .protectsCopies : trustsFiles ? .comparesFiles : .prefersReplica
         var wait = RestartWait(rule: rule, start: now, hasLoadedKeys: start?.hasLoadedKeys == true)
-        (wait.hasGoneBack, wait.isBlank) = (
-            hasGoneBack, hasGoneBack || start?.loaded?.history == 0 && !wait.hasLoadedKeys
-        )
+        wait.hasGoneBack = hasGoneBack
         restartWait = wait
+        if let history = start?.loaded?.history { noteIfBlank(loaded: history) }
         reentry.start?.hasCompared = true
         for index in shardMembers { nodes[index].wasInShardAtStart = true }
         (deferred.healthCheck, deferred.durableSave) = (true, true)
@@ -48,10 +47,16 @@ extension ClusterState {
     mutating func noteLoaded(history: UInt64, offset: UInt64) {
         replication.noteLoaded(history: history, offset: offset)
         reentry.start?.loaded = (history, offset)
+        if restartWait?.hasGoneBack == true { replication.noteOutdatedFiles() }
+        noteIfBlank(loaded: history)
+    }
+
+    /// A node that was without data after an earlier restart has files by now, but they prove nothing.
+    private mutating func noteIfBlank(loaded history: UInt64) {
         guard let wait = restartWait else { return }
-        if wait.hasGoneBack { replication.noteOutdatedFiles() }
-        // A node that has served without data since an earlier restart has files, but they prove nothing.
-        restartWait?.isBlank = wait.hasGoneBack || (history == 0 || !lateCopies.isEmpty) && !wait.hasLoadedKeys
+        guard wait.hasGoneBack || (history == 0 || !lateCopies.isEmpty) && !wait.hasLoadedKeys else { return }
+        restartWait?.isBlank = true
+        (lateCopies, deferred.save) = (possibleCopies.map { nodes[$0].id }, true)
     }
 
     /// Ends the wait for a replacement if this node has the best data. Called at every tick.
@@ -113,11 +118,13 @@ extension ClusterState {
             guard wait.hasLoadedKeys && !wait.hasGoneBack || nodes[index].holdsKeys != false else { return false }
             return wait.isBlank || other.hasMore(than: own)
         }
-        if let better, !isLate || !wait.hasLoadedKeys || wait.hasGoneBack {
+        // The autopilot would replace a silent replica, so there the first write must not end the wait for it.
+        let awaitsSilent = wait.hasGoneBack || reentry.lacksChanges || wait.isBlank && configuration.autopilot.isOn
+        if let better, !isLate || !wait.hasLoadedKeys || awaitsSilent {
             return offerRole(to: better, isOverdue: isLate)
         }
         let silent = members.filter { survey.position(of: nodes[$0].id).map { $0.standing == .loading } ?? true }
-        if wait.hasGoneBack, let other = silent.first {
+        if awaitsSilent, let other = silent.first {
             if isLate { reportMissingChanges(on: nodes[other].id) }
             return
         }

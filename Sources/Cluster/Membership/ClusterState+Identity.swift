@@ -15,7 +15,7 @@ extension ClusterState {
         guard !configuration.usesClassicMembership else { return nil }
         var mark = MembershipMark(cluster: identity.cluster, run: reentry.run)
         if isInStep { mark.status.insert(.isInStep) }
-        if reentry.start == nil { mark.status.insert(.isNew) }
+        if reentry.isNew { mark.status.insert(.isNew) }
         if isFree { mark.flags.insert(.isFree) }
         if mayHoldKeys { mark.flags.insert(.holdsKeys) }
         if configuration.isBusAuthenticated { mark.flags.insert(.sharesState) }

@@ -27,6 +27,8 @@ public enum ClusterEvent: Sendable {
     case resolved(SeedNode, [String])
     /// The offset up to which this node has written or received the replication stream.
     case replicationOffset(UInt64)
+    /// The offset of the end of the last change. The stream also has PINGs, which no file keeps.
+    case changeOffset(UInt64)
     /// When this replica last had all data of its primary. Nil means that the replica is about to discard its data for
     /// a full synchronization, and cannot be elected meanwhile.
     case upToDate(Instant?)

@@ -98,7 +98,8 @@ extension ClusterState {
         // Old data are better than those of a primary that has lost them.
         let isLastCopy = nodes[primary].yields || nodes[primary].isReplaced && keyReport.holdsKeys
         // With a write quorum, the positions tell whether a write is missing, and the age of the data does not.
-        let isTimeless = configuration.replicaWriteQuorum > 0 && replication.upToDateAt != nil
+        let quorumStart = (copyStatus.lackedQuorumAt ?? Instant(milliseconds: 0)) - configuration.replicaPingPeriod
+        let isTimeless = configuration.replicaWriteQuorum > 0 && replication.upToDateAt.isAfter(quorumStart)
         let upToDateAt = isLastCopy && position.hasData || isTimeless ? now : replication.upToDateAt
         return Election.Obstacle(dataOf: upToDateAt, at: now, configuration)
     }

@@ -19,6 +19,10 @@ extension ClusterState {
         for removed in removedNodes.announcements(at: now) {
             extensions.append(.forgotten(removed.id, secondsLeft: removed.secondsLeft))
         }
+        if myself.presence.changeOffset > 0, servesClients(at: now), receiver.flatMap({ nodes[$0].presence.run }) != nil
+        {
+            extensions.append(.changeOffset(myself.presence.changeOffset))
+        }
         extensions.append(.shard(myself.shard))
         return extensions
     }
@@ -41,7 +45,7 @@ extension ClusterState {
             case .forgotten(let id, let secondsLeft):
                 forgotten.append((id, .seconds(Int64(clamping: min(secondsLeft, UInt64(UInt32.max))))))
             case .unknown(BusLayout.Extension.internalSecret, let content): secret = InternalSecret(content)
-            case .unknown: break
+            case .unknown: if let offset = item.changeOffset { nodes[sender].presence.changeOffset = offset }
             }
         }
         // A heartbeat has no extensions until its sender knows that this node understands them.

@@ -92,6 +92,7 @@ extension ClusterState {
         currentEpoch = nodes.indices.reduce(saved.currentEpoch) { max($0, nodes[$1].configEpoch) }
         replication.noteStart()
         reentry.start = Reentry.Start(epoch: currentEpoch)
+        reentry.isNew = !hasOtherMembers && isUnformed
         reentry.lacksSharedState = configuration.isBusAuthenticated && hasOtherMembers
         for index in shardMembers { nodes[index].wasInShardAtStart = true }
         restore(saved.copies)

@@ -149,6 +149,7 @@ public struct ClusterState: Sendable {
         case .configured(let configuration):
             let wasAnnounced = self.configuration.announcedIP
             if configuration.allNodesVote != self.configuration.allNodesVote { deferred.pongBroadcast = true }
+            if self.configuration.replicaWriteQuorum == 0 { copyStatus.lackedQuorumAt = now }
             self.configuration = configuration.bounded()
             applyConfiguration(replacing: wasAnnounced)
         case .workersRespond(let workersRespond): setWorkersRespond(workersRespond)
@@ -158,6 +159,7 @@ public struct ClusterState: Sendable {
             if (offset == 0) != (replicationOffset == 0) { deferred.view = true }
             replicationOffset = offset
             requestVotesIfCaughtUp()
+        case .changeOffset(let offset): nodes[.myself].presence.changeOffset = offset
         case .upToDate(let time): noteUpToDate(at: time)
         case .history(let history): replication.history = history
         case .loaded(let history, let offset): noteLoaded(history: history, offset: offset)

@@ -15,6 +15,8 @@ public struct CopyRun {
         case rollingUpdate
         /// A node returns with a copy of its folder from an earlier time.
         case olderFolder
+        /// A primary returns with an older folder, while its replicas stand still.
+        case olderFolderAlone
         /// A replica returns after it was replaced and forgotten. Its successor lags, and the primary dies.
         case forgotten
         /// A copy of a primary's folder starts at another address, while the primary runs.
@@ -131,10 +133,15 @@ public struct CopyRun {
         case .rollingUpdate: for number in shard.reversed() { replace(number, with: DataCluster.Folder()) }
         case .olderFolder:
             if let folder = backups[victim].randomElement(using: &data.random) { replace(victim, with: folder) }
+        case .olderFolderAlone:
+            // The members must have heard of a change that the copy lacks.
+            piloted.run(for: .seconds(3))
+            guard let folder = backups[shard[0]].last, !folder.log.isEmpty else { return }
+            silenceCopies(shard, while: folder)
         case .forgotten: returnForgotten(shard)
         case .clone: clone(shard[0])
         case .lostMajority: loseMajority(shard[0], while: shards.map { $0[0] }.filter { $0 != shard[0] })
-        case .silentCopy: silenceCopies(shard)
+        case .silentCopy: silenceCopies(shard, while: nil)
         case .fullTarget: drain(shard, whileFull: shards.map { $0[0] }.filter { $0 != shard[0] })
         }
     }
@@ -205,20 +212,17 @@ public struct CopyRun {
         waitUntilAllAreReady()
     }
 
-    private mutating func silenceCopies(_ shard: [Int]) {
-        // Without a write quorum, the first write to an empty primary ends the wait for a silent copy.
-        data.hasWriters = false
-        piloted.run(for: .seconds(1))
-        guard completeShards().contains(shard), !piloted.isMigrating else { return data.hasWriters = true }
+    /// - Parameter folder: the files with which the primary restarts; nil for its nodes.conf alone.
+    private mutating func silenceCopies(_ shard: [Int], while folder: DataCluster.Folder?) {
+        guard completeShards().contains(shard) else { return }
         for replica in shard.dropFirst() { data.simulation.pause(replica) }
         data.crash(shard[0])
-        data.replaceFolder(of: shard[0], with: DataCluster.Folder(disk: cluster.disk(of: shard[0])))
-        data.restart(shard[0], keepingAllData: false)
+        data.replaceFolder(of: shard[0], with: folder ?? DataCluster.Folder(disk: cluster.disk(of: shard[0])))
+        data.restart(shard[0], keepingAllData: folder != nil)
         addNode()
         piloted.run(for: replacementDelay + .seconds(15))
         data.endFaults(keepingAllData: true, except: piloted.absent)
         waitUntilAllAreReady()
-        data.hasWriters = true
     }
 
     private mutating func drain(_ shard: [Int], whileFull others: [Int]) {

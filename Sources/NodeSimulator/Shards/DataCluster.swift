@@ -56,8 +56,6 @@ final class DataCluster {
     private(set) var doubleOwnership: String?
     /// The effects of the autopilot, which the owner of this cluster takes and carries out.
     var requests: [(node: Int, effect: ClusterEffect)] = []
-    /// Whether clients write.
-    var hasWriters = true
     private var writeCount = 0
 
     init(_ simulation: Simulation, keys: [ListKey], quorum: Int, nodeTimeout: Duration, random: SeededGenerator) {
@@ -87,7 +85,7 @@ final class DataCluster {
         checkOwnership(among: awake)
         for number in awake { replicate(number, among: awake) }
         for number in awake { release(number) }
-        if hasWriters { write(to: awake) }
+        write(to: awake)
     }
 
     // MARK: Processes
@@ -165,6 +163,7 @@ final class DataCluster {
         guard processes[number].reportedOffset != self[number].log.count else { return }
         processes[number].reportedOffset = self[number].log.count
         simulation.handle(.history(self[number].history), on: number)
+        simulation.handle(.changeOffset(UInt64(self[number].log.count)), on: number)
         simulation.handle(.replicationOffset(UInt64(self[number].log.count)), on: number)
     }
 

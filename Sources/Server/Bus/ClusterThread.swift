@@ -163,6 +163,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         state.handle(.holdsKeys(node.core.occupancy.hasKeys), at: now)
         state.handle(.history(ReplicationHistory.number(of: node.storage.changeLog.history.id)), at: now)
         state.handle(.replicationOffset(offset), at: now)
+        state.handle(.changeOffset(UInt64(clamping: node.storage.changeLog.lastChangeOffset)), at: now)
         guard roleChangeCount == 0, let time = status.upToDateAt, offset >= status.catchUpOffset else { return }
         state.handle(.upToDate(now - .milliseconds(max(0, Clock.steadyMilliseconds() - time))), at: now)
     }

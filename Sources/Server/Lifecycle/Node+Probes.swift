@@ -16,6 +16,8 @@ extension Node {
     package var isReady: Bool {
         let conditions = core.conditions.current
         guard workersRespond, !conditions.isLoading else { return false }
+        // A replica writes its append-only file anew after a full synchronization, and cannot be stopped meanwhile.
+        guard storage.appendOnlyFile.status.withLock({ !$0.isOn || $0.hasBase }) else { return false }
         guard !conditions.isReplica || replication.status.isUpToDate else { return false }
         return cluster.map { $0.isReady.load(ordering: .relaxed) && conditions.slotMap?.health == .ok } ?? true
     }
