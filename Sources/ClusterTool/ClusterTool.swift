@@ -42,7 +42,8 @@ extension ClusterCommand {
     func run() throws {
         let terminal = Terminal(isJSON: options.json)
         do { try run(terminal) } catch let error where !(error is ExitCode || error is ValidationError) {
-            terminal.show(failure: "\(error)")
+            let advice = if case .unfinished(let text) = terminal.aftermath { " " + text } else { "" }
+            terminal.show(failure: "\(error)\(advice)")
             throw ExitCode.failure
         }
     }

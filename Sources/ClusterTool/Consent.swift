@@ -19,7 +19,10 @@ struct Consent: ParsableArguments {
     func carryOut(_ change: Change, _ terminal: Terminal) throws {
         let isConfirmed = try ask(plan: change.plan, remarks: change.remarks, terminal)
         // Even an empty plan waits for the nodes, because an interrupted run may have made the last step.
-        if isConfirmed { try change.run(terminal) }
+        if isConfirmed {
+            terminal.explainInterruptions()
+            try change.run(terminal)
+        }
         if isConfirmed, !change.plan.isEmpty { terminal.note("Done.") }
         try terminal.show(json: Outcome(plan: change.plan, remarks: change.remarks, applied: isConfirmed))
     }

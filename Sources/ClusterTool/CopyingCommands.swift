@@ -16,22 +16,29 @@ struct Backup: ClusterCommand {
     func run(_ terminal: Terminal) throws {
         let manifest = try options.cluster().backUp(into: folder, terminal)
         terminal.note(
-            "\(folder) has \(counted(manifest.shards.count, "shard")) with about \(counted(manifest.keyCount, "key")) (\(Figures.bytes(manifest.byteCount)))."
+            "\(folder) has \(counted(manifest.shards.count, "shard")) with about \(counted(manifest.keyCount, "key")) (\(byteText(manifest.byteCount)))."
         )
         try terminal.show(json: manifest)
     }
+}
+
+struct CopyingOptions: ParsableArguments {
+    @Flag(help: "Delete all keys of the cluster first.") var flush = false
+    @Flag(help: "Do not compare the keys at the end, which reads all data again.") var noVerify = false
+
+    var options: CopyOptions { CopyOptions(flushes: flush, verifies: !noVerify) }
 }
 
 struct Restore: ClusterCommand {
     static let configuration = CommandConfiguration(abstract: "Loads a backup into a cluster of any size.")
 
     @Argument(help: "The folder of the backup.", completion: .directory) var folder: String
-    @Flag(help: "Delete all keys of the cluster first.") var flush = false
+    @OptionGroup var copying: CopyingOptions
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
-        try consent.carryOut(options.cluster().restoring(from: folder, flushing: flush, terminal), terminal)
+        try consent.carryOut(options.cluster().restoring(from: folder, copying.options, terminal), terminal)
     }
 }
 
@@ -68,7 +75,7 @@ struct Import: ClusterCommand {
     }
 
     @Argument(help: "The server to copy, or any node of its cluster.") var address: NodeAddress
-    @Flag(help: "Delete all keys of the cluster first.") var flush = false
+    @OptionGroup var copying: CopyingOptions
     @Flag(help: "End when all data are copied and the source has had no write for two seconds.") var untilIdle = false
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Source options") var source: SourceOptions
@@ -77,7 +84,7 @@ struct Import: ClusterCommand {
     func run(_ terminal: Terminal) throws {
         let access = try source.access(timeout: options.timeout)
         try consent.carryOut(
-            options.cluster().importing(from: address, access, flushing: flush, untilIdle: untilIdle),
+            options.cluster().importing(from: address, access, copying.options, untilIdle: untilIdle, terminal),
             terminal
         )
     }

@@ -1,13 +1,6 @@
 // Numbers and tables for people.
 
 enum Figures {
-    /// Such as `512 B` or `1.5 MiB`.
-    static func bytes(_ count: Int) -> String {
-        var (value, units) = (Double(count), ["B", "KiB", "MiB", "GiB", "TiB"][...])
-        while abs(value) >= 1024, units.count > 1 { (value, units) = (value / 1024, units.dropFirst()) }
-        return units.first == "B" ? "\(count) B" : "\((value * 10).rounded() / 10) \(units.first ?? "")"
-    }
-
     /// Such as `45 s` or `3 min`.
     static func duration(seconds: Double) -> String {
         let whole = Int(min(max(seconds, 0), 1e9).rounded(.up))

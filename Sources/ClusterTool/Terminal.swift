@@ -23,6 +23,8 @@ final class Terminal: Reporter {
     private let isInteractive: Bool
     private let state = Mutex<(task: Task?, hasOpenLine: Bool)>((nil, false))
 
+    private let lastAftermath = Mutex<Aftermath?>(nil)
+
     private static let eraseLine = "\r\u{1B}[K"
 
     init(isJSON: Bool) {
@@ -73,6 +75,10 @@ final class Terminal: Reporter {
 
     func note(_ text: String) { write([text], to: messages) }
 
+    var aftermath: Aftermath? { lastAftermath.withLock { $0 } }
+
+    func expect(_ aftermath: Aftermath) { lastAftermath.withLock { $0 = aftermath } }
+
     func update(_ progress: ApusAdmin.Progress) {
         let now = Clock.coarseMonotonicMilliseconds()
         state.withLock { state in
@@ -96,7 +102,7 @@ final class Terminal: Reporter {
     private func describe(_ progress: ApusAdmin.Progress, perSecond rate: Double) -> String {
         guard !progress.unit.isEmpty else { return progress.title }
         func amount(_ count: Int) -> String {
-            progress.unit == "bytes" ? Figures.bytes(count) : "\(count) \(progress.unit)"
+            progress.unit == "bytes" ? byteText(count) : "\(count) \(progress.unit)"
         }
         let speed = "\(amount(Int(rate)))/s"
         guard let total = progress.total, total > 0 else {

@@ -98,8 +98,8 @@ extension ClusterStatus.Node {
     fileprivate func cells(slots shard: ClusterStatus.Shard?) -> [String] {
         let ranges = (shard?.slots ?? []).map { $0[0] == $0[1] ? "\($0[0])" : "\($0[0])-\($0[1])" }
         let figures = [
-            "\(keys)", Figures.bytes(memoryBytes), "\(commandsPerSecond)", "\(clients)",
-            lagBytes.map(Figures.bytes) ?? "",
+            "\(keys)", byteText(memoryBytes), "\(commandsPerSecond)", "\(clients)",
+            lagBytes.map(byteText) ?? "",
         ]
         return [
             (shard == nil ? "  " : "") + address, String(id.prefix(8)), role, zone, health,

@@ -40,11 +40,14 @@ struct ChangeForwarder {
     var isExact: Bool { stale.isEmpty && writer.doubtfulKeys.isEmpty }
     var extraKeyCount: Int { extra.count }
 
+    /// Has keys copied again that differ from their source.
+    mutating func distrust(_ keys: [Key]) { stale.formUnion(keys) }
+
     mutating func forward(_ request: Request) throws {
         offset += request.byteCount
         let name = String(decoding: request.words.first ?? [], as: UTF8.self).uppercased()
         switch name {
-        case "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "SCRIPT": return
+        case "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "SCRIPT", "CLUSTER": return
         case "SELECT":
             database = request.number(at: 1) ?? 0
             return
@@ -103,6 +106,9 @@ struct ChangeForwarder {
         case "PEXPIREAT":
             try writer.write(Request(words: request.words.prefix(3) + ["XX".requestBytes]), to: key) { $0.integer == 1 }
         case "PERSIST": try writer.write(request, to: key) { $0.integer == 1 }
+        // The source passes on only writes whose condition has held.
+        case "SET" where !request.words.dropFirst(3).contains("GET".requestBytes), "MSETEX", "HSETEX":
+            try writer.write(request, to: key) { $0 != .null && $0 != .integer(0) }
         default: try writer.write(request, to: key) { _ in true }
         }
     }
@@ -135,7 +141,7 @@ struct ChangeForwarder {
                 continue
             }
             let expiry = isAbsolute ? Int64(time) : Clock.unixMilliseconds() + Int64(min(time, 1 << 60))
-            try writer.restore(key, payload, expiry: time < 0 ? nil : expiry)
+            try writer.restore(StoredKey(key: key, payload: payload, expiry: time < 0 ? nil : expiry))
         }
     }
 }

@@ -1,62 +1,137 @@
 // The cluster that a restore or an import writes into, and what happens to the keys that it has.
 
 internal import ApusCluster
+internal import ApusProtocol
+internal import Glibc
 
 struct CopyTarget: Sendable {
     let survey: Survey
-    private let cluster: RemoteCluster
+    let cluster: RemoteCluster
     let flushes: Bool
+    let rights: TargetRights
 
     init(_ cluster: RemoteCluster, flushing: Bool) throws {
-        (self.cluster, flushes, survey) = (cluster, flushing, try cluster.steadySurvey())
+        (self.cluster, flushes, survey) = (cluster, flushing, try Self.wholeSurvey(of: cluster))
+        rights = try TargetRights(on: survey.owners.map(\.address), cluster.access, flushing: flushing)
+    }
+
+    /// Whether a copy deletes keys, or could evict some.
+    var isAtRisk: Bool { flushes && survey.keyCount > 0 || survey.owners.contains { $0.info.number("maxmemory") > 0 } }
+
+    var plan: [String] {
+        guard flushes, survey.keyCount > 0 else { return [] }
+        let byteCount = survey.owners.reduce(0) { $0 + $1.info.dataByteCount }
+        return ["Delete all keys of the cluster (\(survey.keyCount)), which take \(byteText(byteCount))."]
+    }
+
+    var remarks: [String] {
+        let kept =
+            "The cluster has \(counted(survey.keyCount, "key")). Those with the same name are replaced, and the others stay; --flush deletes them."
+        return (flushes || survey.keyCount == 0 ? [] : [kept])
+            + (rights.mayVerify ? [] : ["This user may not run DUMP, so the copied values cannot be verified."])
+    }
+
+    /// Makes the checks that need writes, and then deletes the keys if that was asked for.
+    ///
+    /// - Returns: a watch for all that happens to the cluster from now on.
+    func prepare(for inventory: Inventory?, _ reporter: any Reporter) throws -> TargetWatch {
+        reporter.expect(.unfinished("No key was changed."))
+        // The cluster may have changed while the plan was shown.
+        var survey = try Self.wholeSurvey(of: cluster)
+        if let inventory {
+            for owner in survey.owners { try tryWrites(of: inventory.specimens.values, on: owner) }
+            try load(inventory.libraries, into: survey)
+        }
+        reporter.expect(
+            .unfinished(
+                (flushes ? "The former keys are deleted, and the cluster" : "The cluster")
+                    + " may have only a part of the data. Run the same command again."
+            )
+        )
+        // A slot that moves meanwhile can bring its keys to a primary that is empty already.
+        var flushed: Survey?
+        while flushes, flushed?.hasSameOwners(as: survey) != true {
+            for owner in survey.owners { try cluster.connection(to: owner).call("FLUSHALL") }
+            (flushed, survey) = (survey, try Self.wholeSurvey(of: cluster))
+        }
+        return TargetWatch(cluster, since: survey)
+    }
+
+    static func wholeSurvey(of cluster: RemoteCluster) throws -> Survey {
+        let survey = try cluster.steadySurvey()
         try survey.requireOwners()
         guard survey.uncoveredSlots.isEmpty, survey.openSlots.isEmpty else {
             throw AdminError(
                 "Some slots are open or have no owner. Run `apus cluster create` or `apus cluster check --fix` first."
             )
         }
+        return survey
     }
 
-    var plan: [String] {
-        flushes && survey.keyCount > 0 ? ["Delete all keys of the cluster (\(survey.keyCount))."] : []
-    }
-
-    var remarks: [String] {
-        guard !flushes, survey.keyCount > 0 else { return [] }
-        return [
-            "The cluster has \(counted(survey.keyCount, "key")). Those with the same name are replaced, and the others stay; --flush deletes them."
-        ]
-    }
-
-    func prepare() throws {
-        guard flushes else { return }
-        for owner in survey.owners { try cluster.connection(to: owner).call("FLUSHALL") }
-    }
-
-    /// Throws unless all primaries have the databases. This is checked before any key is deleted or replaced.
-    func require(databases: Set<Int>) throws {
-        guard let last = databases.max() else { return }
-        for owner in survey.owners {
-            let connection = try cluster.connection(to: owner)
-            try connection.select(forCopy: last)
-            try connection.select(0)
+    /// Stores and deletes a value of each type. This shows that the primary knows the types, and has its disk and its
+    /// write quorum.
+    private func tryWrites(of specimens: some Collection<[UInt8]>, on owner: Survey.Node) throws {
+        let stem = "apus-probe-\(UInt64.random(in: 0 ... .max))-"
+        let names = (0...).lazy.map { "\(stem)\($0)".requestBytes }
+        guard let key = names.first(where: { owner.line.slots.contains($0.withBytes(hashSlot)) }) else { return }
+        let restores = specimens.filter { $0.count < 1 << 20 }.map { ["RESTORE", key, 1000, $0, "REPLACE"] as Request }
+        var refusal: String?
+        // A refusal may pass, for example while a new replica connects.
+        _ = try poll(forSeconds: 6) {
+            let replies: [Reply]
+            do { replies = try cluster.connection(to: owner).pipeline(restores + [["DEL", key]]) } catch {
+                throw AdminError("\(error) It may lack its write quorum.", cause: .connection)
+            }
+            // Room and rights have checks of their own, and the autopilot may have moved the slot.
+            refusal = replies.compactMap(\.error).first { !["OOM", "NOPERM", "MOVED"].contains(where: $0.hasPrefix) }
+            return refusal.map { !KeyWriter.passingErrors.contains(where: $0.hasPrefix) } ?? true
         }
+        if let refusal { throw AdminError("\(owner.address) would refuse the keys: \(refusal)") }
     }
 
-    /// Throws if a primary has restarted or was replaced while it was down. Replication is asynchronous, so keys that it
-    /// has confirmed may be lost.
-    ///
-    /// - Returns: the present state, in which a primary may be silent without a known outcome.
-    func requireNoFailure() throws -> Survey {
-        let now = try cluster.survey()
+    /// Loads the libraries before any key is changed, because a name of a function may be taken.
+    private func load(_ libraries: Set<[UInt8]>, into survey: Survey) throws {
+        guard !libraries.isEmpty else { return }
         for owner in survey.owners {
-            guard let node = now[owner.id],
-                node.isUp ? node.info["run_id"] != owner.info["run_id"] : node.line.slots.isEmpty
-            else { continue }
+            for source in libraries { try cluster.connection(to: owner).call("FUNCTION", "LOAD", "REPLACE", source) }
+        }
+        // A node undoes the change of a shared library at its next tick.
+        usleep(300_000)
+        try requireLibraries(libraries, in: survey)
+    }
+
+    /// Throws unless each primary has a version of each library. The shards of a source may have had different ones.
+    func requireLibraries(_ libraries: Set<[UInt8]>, in survey: Survey) throws {
+        func heading(_ source: [UInt8]) -> String {
+            String(decoding: source.prefix { $0 != UInt8(ascii: "\n") }.prefix(200), as: UTF8.self)
+        }
+        for owner in survey.owners where !libraries.isEmpty {
+            let reply = try cluster.connection(to: owner).pipeline([Libraries.request])[0]
+            guard reply.error == nil else { continue }
+            let present = Set(Libraries.sources(in: reply).values.filter(libraries.contains).map(heading))
+            guard let missing = libraries.map(heading).first(where: { !present.contains($0) }) else { continue }
             throw AdminError(
-                "\(owner.address) has failed meanwhile, so copied keys may be lost. Run the command again."
+                "\(owner.address) has not kept the function library \"\(missing)\". If the cluster shares a library of "
+                    + "that name, change it with CLUSTER EVERYWHERE FUNCTION LOAD REPLACE."
             )
         }
-        return now
+    }
+}
+
+extension InfoFields {
+    /// The memory of keys and values.
+    var dataByteCount: Int { max(0, number("used_memory_dataset")) }
+}
+
+extension Survey {
+    /// Whether no primary was replaced. Slots may have moved, which loses no key.
+    func hasSamePrimaries(as other: Survey) -> Bool { owners.allSatisfy { other[$0.id]?.isPrimary != false } }
+
+    /// Whether the same processes own the same slots in the same epochs.
+    func hasSameOwners(as other: Survey) -> Bool {
+        owners.elementsEqual(other.owners) {
+            ($0.id, $0.line.slots, $0.line.epoch, $0.info["run_id"])
+                == ($1.id, $1.line.slots, $1.line.epoch, $1.info["run_id"])
+        }
     }
 }

@@ -19,16 +19,17 @@ final class Follower: Sendable {
     }
 
     private let shard: ImportSource.Shard
-    private let access: Access
     private let target: RemoteCluster
     private let present: Set<Key>
     private let tally: Tally
     private let shared = Mutex<Result<State, any Error>>(.success(State()))
+    /// The keys that must be copied again.
+    private let distrusted = Mutex<[Key]>([])
     private let isStopped = Atomic(false)
 
     /// - Parameter present: the keys of the shard's slots that the target has before the import.
-    init(_ shard: ImportSource.Shard, _ access: Access, into target: RemoteCluster, present: Set<Key>, _ tally: Tally) {
-        (self.shard, self.access, self.target, self.present, self.tally) = (shard, access, target, present, tally)
+    init(_ shard: ImportSource.Shard, into target: RemoteCluster, present: Set<Key>, _ tally: Tally) {
+        (self.shard, self.target, self.present, self.tally) = (shard, target, present, tally)
     }
 
     /// - Parameter stream: the shard's snapshot and changes. Only this follower uses it from now on.
@@ -43,30 +44,39 @@ final class Follower: Sendable {
 
     func stop() { isStopped.store(true, ordering: .relaxed) }
 
+    /// Copies those of the keys again that belong to this follower's shard.
+    func distrust(_ keys: [Key]) {
+        distrusted.withLock { distrusted in
+            distrusted += keys.filter { shard.slots.contains($0.slot) }
+            shared.withLock { shared in
+                guard case .success(var state) = shared, !distrusted.isEmpty else { return }
+                state.isExact = false
+                shared = .success(state)
+            }
+        }
+    }
+
     /// Throws the error that has ended the thread.
     func state() throws -> State { try shared.withLock { $0 }.get() }
 
     private func run(_ stream: SnapshotStream) throws {
         var stream = stream
         let writer = try KeyWriter(entry: target.entry, target.access)
-        var loader = SnapshotLoader(shard.address.description, slots: shard.slots, to: writer)
-        var extra = present
+        let reader = SnapshotReader(shard.address.description, slots: shard.slots)
+        var loader = SnapshotLoader(to: writer, present: present)
         let rest = try stream.read { piece in
-            var count = 0
-            try loader.load(piece) { key in
-                extra.remove(key)
-                count += 1
-            }
-            tally.add(count)
+            let count = loader.keyCount
+            try reader.read(piece, into: &loader)
+            tally.add(loader.keyCount - count)
         }
-        _ = try loader.finish()
-        let source = RemoteCluster(entry: shard.address, access)
+        try reader.finish(&loader)
+        let source = RemoteCluster(entry: shard.address, shard.access)
         var forwarder = ChangeForwarder(
             from: source,
             isWhole: shard.slots.count == slotCount,
             to: writer,
             offset: stream.offset,
-            extra: extra
+            extra: loader.extra
         )
         try follow(stream.connection, startingWith: rest, &forwarder)
     }
@@ -78,16 +88,20 @@ final class Follower: Sendable {
             while let command = try parser.next() {
                 try forwarder.forward(Request(words: command.elements.map { $0.bytes ?? [] }))
             }
+            forwarder.distrust(distrusted.withLock { exchange(&$0, with: []) })
             try forwarder.flush()
             try link.post(["REPLCONF", "ACK", forwarder.offset])
-            let state = State(
+            var state = State(
                 hasSnapshot: true,
                 offset: forwarder.offset,
                 isExact: forwarder.isExact,
                 writeCount: forwarder.writeCount,
                 extraKeyCount: forwarder.extraKeyCount
             )
-            shared.withLock { $0 = .success(state) }
+            distrusted.withLock { distrusted in
+                if !distrusted.isEmpty { state.isExact = false }
+                shared.withLock { $0 = .success(state) }
+            }
             do { parser.append(try link.receive(within: 100) ?? []) } catch {
                 throw AdminError(
                     "\(error) If the import was too slow, raise the source's `client-output-buffer-limit replica`."

@@ -1,14 +1,15 @@
-// Sends writes to the owners of their keys in pipelines, and follows failovers and moves of the cluster.
+// Sends requests to the owners of their keys in pipelines, and follows failovers and moves of the cluster.
 
 internal import ApusCluster
 internal import ApusProtocol
 internal import Glibc
 
-struct Key: Hashable, Sendable {
+struct Key: Hashable, Sendable, CustomStringConvertible {
     let database: Int
     let name: [UInt8]
 
     var slot: Int { name.withBytes(hashSlot) }
+    var description: String { "\"\(String(decoding: name.prefix(100), as: UTF8.self))\"" }
 }
 
 /// Memory: has its own connections. Thread: one.
@@ -34,16 +35,42 @@ final class KeyWriter {
 
     private static let batchLimits = (writes: 4000, bytes: 4 << 20)
     /// After these errors, a write has not run, and may succeed later.
-    private static let passingErrors = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY", "NOREPLICAS"]
+    static let passingErrors = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY", "NOREPLICAS"]
 
     init(entry: NodeAddress, _ access: Access) throws {
         cluster = RemoteCluster(entry: entry, access)
         try findOwners()
     }
 
-    /// - Parameter expiry: in Unix milliseconds.
-    func restore(_ key: Key, _ payload: [UInt8], expiry: Int64?) throws {
-        try write(["RESTORE", key.name, expiry.map { max(1, $0) } ?? 0, payload, "REPLACE", "ABSTTL"], to: key)
+    func restore(_ stored: StoredKey) throws {
+        let expiry = stored.expiry.map { max(1, $0) } ?? 0
+        try write(["RESTORE", stored.key.name, expiry, stored.payload, "REPLACE", "ABSTTL"], to: stored.key)
+    }
+
+    /// Sends the same reads for each key, and returns their replies. Errors are replies, unless they may pass.
+    func read(_ keys: [Key], _ requests: (_ name: [UInt8]) -> [Request]) throws -> [[Reply]] {
+        struct Place: Hashable { let owner: Int, database: Int }
+        var answers = [[Reply]?](repeating: nil, count: keys.count)
+        try repeatWhilePassing {
+            var failure: AdminError?
+            let open = keys.indices.filter { answers[$0] == nil }
+            let shares = Dictionary(grouping: open) { Place(owner: owners[keys[$0].slot], database: keys[$0].database) }
+            for (place, share) in shares {
+                let connection = try cluster.connection(to: primaries[place.owner])
+                try connection.select(forCopy: place.database)
+                let replies = try connection.pipeline(share.flatMap { requests(keys[$0].name) })
+                for (index, replies) in zip(share, replies.chunks(of: replies.count / share.count)) {
+                    let refusal = replies.compactMap(\.error).first { Self.passingErrors.contains(where: $0.hasPrefix) }
+                    if let refusal {
+                        failure = AdminError("\(connection.address) refuses the key \(keys[index]): \(refusal)")
+                    } else {
+                        answers[index] = Array(replies)
+                    }
+                }
+            }
+            return failure
+        }
+        return answers.compactMap { $0 }
     }
 
     /// - Parameter check: nil for a write that must succeed, and that has the same effect if it runs twice.
@@ -54,33 +81,58 @@ final class KeyWriter {
         if writes.count >= Self.batchLimits.writes || byteCount >= Self.batchLimits.bytes { try flush() }
     }
 
-    /// Runs a command on all primaries, after the writes so far.
+    /// Runs a command on all owners of slots, after the writes so far. It may run twice on one.
     func callAllPrimaries(
         _ request: Request,
         in database: Int = 0,
         ignoring isHarmless: (String) -> Bool = { _ in false }
     ) throws {
         try flush()
-        for primary in primaries {
-            let connection = try cluster.connection(to: primary)
-            try connection.select(database)
-            let reply = try connection.pipeline([request])[0]
-            if reply.error.map(isHarmless) != true { _ = try connection.checked(reply, of: request) }
+        var asked: Survey?
+        try repeatWhilePassing {
+            // A shard that has got slots meanwhile may have missed the command.
+            while case let survey = try findOwners(), asked?.hasSameOwners(as: survey) != true {
+                for primary in primaries {
+                    let connection = try cluster.connection(to: primary)
+                    try connection.select(database)
+                    let reply = try connection.pipeline([request])[0]
+                    guard let error = reply.error, !isHarmless(error) else { continue }
+                    guard Self.passingErrors.contains(where: error.hasPrefix) else {
+                        _ = try connection.checked(reply, of: request)
+                        continue
+                    }
+                    return AdminError("\(primary.address) refuses \(request.title): \(error)")
+                }
+                asked = survey
+            }
+            return nil
         }
     }
 
     /// Returns when all writes so far have been answered.
     func flush() throws {
         byteCount = 0
-        var failure: (any Error)?
-        _ = try poll(forSeconds: 60) {
-            if failure.take() != nil { try? findOwners() }
+        try repeatWhilePassing {
+            var failure: AdminError?
             for (owner, share) in Dictionary(grouping: exchange(&writes, with: []), by: { owners[$0.key.slot] }) {
                 if let reason = try send(share, to: primaries[owner]) { failure = reason }
             }
-            return writes.isEmpty
+            if failure != nil, writes.isEmpty { _ = try? findOwners() }
+            return writes.isEmpty ? nil : failure
         }
-        if !writes.isEmpty, let failure { throw failure }
+    }
+
+    /// Repeats an attempt with the present owners for up to a minute, as long as it returns a failure or loses a connection.
+    private func repeatWhilePassing(_ attempt: () throws -> AdminError?) throws {
+        var failure: AdminError?
+        _ = try poll(forSeconds: 60) {
+            if failure != nil { _ = try? findOwners() }
+            do { failure = try attempt() } catch let error as AdminError where error.cause == .connection {
+                failure = error
+            }
+            return failure == nil
+        }
+        if let failure { throw failure }
     }
 
     /// Returns the reason if some writes were not done. Those that may be repeated are in `writes` again.
@@ -100,8 +152,7 @@ final class KeyWriter {
                 if write.check?(reply) == false { doubtfulKeys.insert(write.key) }
                 continue
             }
-            let name = String(decoding: write.key.name.prefix(100), as: UTF8.self)
-            let refusal = AdminError("\(node.address) refuses the key \"\(name)\": \(error)")
+            let refusal = AdminError("\(node.address) refuses the key \(write.key): \(error)")
             let isPassing = Self.passingErrors.contains(where: error.hasPrefix)
             guard isPassing || write.check != nil else { throw refusal }
             if isPassing { failure = refusal }
@@ -114,14 +165,16 @@ final class KeyWriter {
         if write.check == nil { writes.append(write) } else { doubtfulKeys.insert(write.key) }
     }
 
-    private func findOwners() throws {
+    @discardableResult private func findOwners() throws -> Survey {
         let survey = try cluster.survey()
         guard !survey.owners.isEmpty else { throw AdminError("No node owns a slot.") }
-        primaries = survey.nodes.filter { $0.isPrimary && ($0.isUp || !$0.line.slots.isEmpty) }
+        // A primary that was replaced may still claim its slots, but with a lesser epoch.
+        primaries = survey.owners.sorted { $0.line.epoch < $1.line.epoch }
         owners = [Int](repeating: 0, count: slotCount)
         for (index, primary) in primaries.enumerated() {
             for slot in primary.line.slots { owners[slot] = index }
         }
+        return survey
     }
 }
 

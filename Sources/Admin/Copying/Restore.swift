@@ -1,81 +1,74 @@
 // Sends the keys of a backup to their present owners, so the cluster may have any size.
 
 internal import ApusCluster
-internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusServer
 internal import Glibc
 
 extension RemoteCluster {
-    /// Verifies the files of a backup, and plans to restore them.
-    package func restoring(from folder: String, flushing: Bool, _ reporter: any Reporter) throws -> Change {
+    /// Verifies the files of a backup, checks that the cluster can take them, and plans to restore them.
+    package func restoring(from folder: String, _ options: CopyOptions, _ reporter: any Reporter) throws -> Change {
         let manifest = try BackupManifest(in: folder)
-        let target = try CopyTarget(self, flushing: flushing)
-        let checked = Tally(title: "Verifying the backup", total: manifest.byteCount, unit: "bytes", reporter)
-        for result in concurrently(manifest.shards, width: 4, { try $0.verify(in: folder, checked) }) {
-            try target.require(databases: result.get())
+        let target = try CopyTarget(self, flushing: options.flushes)
+        let files = manifest.shards.map { BackupFile(shard: $0, folder: folder) }
+        @Sendable func tally(_ title: String, _ reporter: any Reporter) -> Tally {
+            Tally(title: title, total: manifest.byteCount, unit: "bytes", reporter)
         }
-
-        let step =
-            "Restore about \(counted(manifest.keyCount, "key")) of \(counted(manifest.shards.count, "shard")) into \(counted(target.survey.owners.count, "shard"))."
-        var change = Change(plan: target.plan + [step]) { [self] reporter in
-            try target.prepare()
-            let tally = Tally(title: "Restoring", total: manifest.byteCount, unit: "bytes", reporter)
-            let counts = concurrently(manifest.shards, width: 4) { [self] shard in
-                var loader = SnapshotLoader(
-                    shard.file,
-                    slots: shard.slotSet ?? SlotSet(),
-                    to: try KeyWriter(entry: entry, access)
-                )
-                try shard.read(in: folder) {
-                    try loader.load($0)
-                    tally.add($0.count)
-                }
-                return try loader.finish()
+        let inventory = try Inventory(of: files, for: target, tally("Verifying the backup", reporter))
+        let sizes = try target.require(inventory)
+        let verifies = options.verifies && target.rights.mayVerify
+        let steps =
+            [
+                "Restore about \(counted(manifest.keyCount, "key")) of \(counted(manifest.shards.count, "shard")) into \(counted(target.survey.owners.count, "shard"))."
+            ] + (verifies ? ["Compare all keys with the backup."] : [])
+        var change = Change(plan: target.plan + steps) { [self] reporter in
+            var watch = try target.prepare(for: inventory, reporter)
+            let restoring = tally("Restoring", reporter)
+            let keyCount = try concurrently(files, width: 4) { [self] file in
+                var loader = SnapshotLoader(to: try KeyWriter(entry: entry, access))
+                try file.read(into: &loader, onPiece: restoring.add)
+                return loader.keyCount
+            }.reduce(0) { $0 + (try $1.get()) }
+            var survey = try watch.settle()
+            // A failover during a comparison can lose keys that it has seen already.
+            var compared: Survey?
+            while verifies, compared?.hasSamePrimaries(as: survey) != true {
+                try compare(files, tally("Comparing", reporter), reporter)
+                (compared, survey) = (survey, try watch.settle())
             }
-            let keyCount = try counts.reduce(0) { $0 + (try $1.get()) }
-            try target.requireNoFailure().requireOwners()
-            reporter.note("Restored \(counted(keyCount, "key")).")
+            try target.requireLibraries(inventory.libraries, in: survey)
+            // The successor of a primary may also have missed the deletion of the former keys.
+            guard !watch.hasSeenFailover || verifies && (!target.flushes || survey.keyCount <= keyCount) else {
+                throw AdminError("A primary was replaced meanwhile, so the cluster may differ from the backup.")
+            }
+            reporter.note(
+                "Restored \(counted(keyCount, "key"))\(verifies ? ", and compared them with the backup" : "")."
+            )
         }
-        change.remarks = target.remarks
+        change.remarks = ["The backup was taken \(timeText(manifest.unixMilliseconds)).", sizes] + target.remarks
         return change
+    }
+
+    private func compare(_ files: [BackupFile], _ tally: Tally, _ reporter: any Reporter) throws {
+        let result = try Comparison.run(files, with: self, repairing: true) { tally.add($0) }
+        guard result.differing.isEmpty else {
+            throw AdminError(
+                "The cluster differs from the backup: \(result.differenceText). Clients may be writing, or the cluster may evict keys."
+            )
+        }
+        if result.repairedCount > 0 { reporter.note("Restored \(counted(result.repairedCount, "key")) once more.") }
     }
 }
 
-extension BackupManifest.Shard {
-    /// Checks that the file is intact and has only values that can be copied. Returns the databases of its keys.
-    fileprivate func verify(in folder: String, _ tally: Tally) throws -> Set<Int> {
-        let (digest, reader) = (try FileDigest(), SnapshotReader(file))
-        var databases: Set<Int> = []
-        // A wrong checksum is the better explanation of an error in the contents, so it is reported first.
-        var failure: (any Error)?
-        try read(in: folder) { piece in
-            digest.update(with: piece)
-            tally.add(piece.count)
-            guard failure == nil else { return }
-            do { try reader.read(piece) { if case .key(let key) = $0 { databases.insert(key.database) } } } catch {
-                failure = error
-            }
-        }
-        guard digest.finish() == sha256 else {
-            throw AdminError("\(folder)/\(file) is damaged: its checksum differs from the manifest.")
-        }
-        if let failure { throw failure }
-        try reader.finish()
-        return databases
-    }
-
-    fileprivate func read(in folder: String, _ consume: (ArraySlice<UInt8>) throws -> Void) throws {
-        let path = "\(folder)/\(file)"
-        let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw AdminError("Cannot read \(path): \(SystemError("open").reason).") }
-        defer { close(descriptor) }
-        var buffer = [UInt8](repeating: 0, count: 256 << 10)
-        while case let count = unsafe Glibc.read(descriptor, &buffer, buffer.count), count != 0 {
-            guard count > 0 || errno == EINTR else {
-                throw AdminError("Cannot read \(path): \(SystemError("read").reason).")
-            }
-            if count > 0 { try consume(buffer[..<count]) }
-        }
-    }
+/// Such as `on 2030-01-31 at 23:59 UTC, 3 days ago`.
+private func timeText(_ unixMilliseconds: Int64) -> String {
+    var (seconds, parts) = unsafe (time_t(min(max(unixMilliseconds / 1000, 0), 1 << 37)), tm())
+    unsafe gmtime_r(&seconds, &parts)
+    func padded(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
+    let day = unsafe "\(parts.tm_year + 1900)-\(padded(parts.tm_mon + 1))-\(padded(parts.tm_mday))"
+    let minutes = max(0, Int(Clock.unixMilliseconds() / 1000) - seconds) / 60
+    let age =
+        minutes < 120
+        ? counted(minutes, "minute") : minutes < 2880 ? counted(minutes / 60, "hour") : counted(minutes / 1440, "day")
+    return unsafe "on \(day) at \(padded(parts.tm_hour)):\(padded(parts.tm_min)) UTC, \(age) ago"
 }

@@ -17,7 +17,7 @@ package final class RemoteCluster: Sendable {
     package init(entry: NodeAddress, _ access: Access) { (self.entry, self.access) = (entry, access) }
 
     package func connection(to address: NodeAddress) throws -> Connection {
-        if let open = connections.withLock({ $0[address] }), !open.isBroken { return open }
+        if let open = connections.withLock({ $0[address] }), open.isOpen { return open }
         let connection = try Connection(to: address, access)
         connections.withLock { $0[address] = connection }
         return connection
@@ -117,5 +117,12 @@ package final class RemoteCluster: Sendable {
             let failure = error as? AdminError ?? AdminError("\(error)")
             return Survey.Node(line: line, address: line.address, failure: failure, ip: line.address.host)
         }
+    }
+}
+
+extension Connection {
+    /// Whether the connection can take a request. A node closes one that is idle for longer than its `timeout`.
+    fileprivate var isOpen: Bool {
+        do { return try !isBroken && receive(within: 0) == nil } catch { return false }
     }
 }

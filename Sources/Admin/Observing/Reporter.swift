@@ -18,6 +18,19 @@ package protocol Reporter: Sendable {
     func note(_ text: String)
     /// Called often. The reporter decides how often it shows the progress.
     func update(_ progress: Progress)
+    /// Tells what the operator must know if the task ends now, by a failure or a signal.
+    func expect(_ aftermath: Aftermath)
+}
+
+extension Reporter {
+    package func expect(_ aftermath: Aftermath) {}
+}
+
+/// The state in which a task leaves the cluster, and what to run then.
+package enum Aftermath: Sendable {
+    case unfinished(String)
+    /// The work is done, and the task only waits to be ended.
+    case finished(String)
 }
 
 /// Adds up the progress of several threads.
@@ -40,3 +53,10 @@ final class Tally: Sendable {
 
 /// Such as `1 key` or `2 keys`.
 package func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
+
+/// Such as `512 B` or `1.5 MiB`.
+package func byteText(_ count: Int) -> String {
+    var (value, units) = (Double(count), ["B", "KiB", "MiB", "GiB", "TiB"][...])
+    while abs(value) >= 1024, units.count > 1 { (value, units) = (value / 1024, units.dropFirst()) }
+    return units.first == "B" ? "\(count) B" : "\((value * 10).rounded() / 10) \(units.first ?? "")"
+}

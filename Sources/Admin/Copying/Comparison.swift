@@ -1,0 +1,99 @@
+// Compares the keys of a snapshot with those of a cluster: their presence, their expiry, and the digests of their values.
+
+internal import ApusCluster
+internal import ApusProtocol
+internal import ApusServer
+
+struct Comparison: SnapshotConsumer {
+    struct Result: Sendable {
+        /// The keys of the snapshot that have not expired.
+        var keyCount = 0
+        var repairedCount = 0
+        /// The keys that the cluster lacks, or has with another value or expiry.
+        var differing: [Key] = []
+        var libraries: Set<[UInt8]> = []
+
+        /// Such as `3 keys in 2 slots (5 9), for example "a"`.
+        var differenceText: String {
+            "\(counted(differing.count, "key")) in \(SlotSet(differing.map(\.slot)).summary)"
+                + (differing.first.map { ", for example \($0)" } ?? "")
+        }
+    }
+
+    private var result = Result()
+    private let cluster: KeyWriter
+    private let repairs: Bool
+    private let inspector = PayloadInspector()
+    private var batch: [StoredKey] = []
+    private var batchByteCount = 0
+
+    /// A key that expires within this time may be gone on a node whose clock is ahead.
+    private static let clockToleranceMilliseconds: Int64 = 2000
+
+    /// Compares all shards.
+    ///
+    /// - Parameters:
+    ///   - repairing: whether a key that differs is stored once more, and counts only if it still differs then.
+    ///   - onPiece: as for `SnapshotSource.read`.
+    static func run(
+        _ sources: [some SnapshotSource],
+        with cluster: RemoteCluster,
+        repairing: Bool,
+        onPiece: @escaping @Sendable (Int) throws -> Void
+    ) throws -> Result {
+        let results = concurrently(sources, width: 4) { source in
+            var comparison = Comparison(
+                cluster: try KeyWriter(entry: cluster.entry, cluster.access),
+                repairs: repairing
+            )
+            try source.read(into: &comparison, onPiece: onPiece)
+            return comparison.result
+        }
+        return try results.reduce(into: Result()) { total, result in
+            let part = try result.get()
+            total.keyCount += part.keyCount
+            total.repairedCount += part.repairedCount
+            total.differing += part.differing
+            total.libraries.formUnion(part.libraries)
+        }
+    }
+
+    private init(cluster: KeyWriter, repairs: Bool) { (self.cluster, self.repairs) = (cluster, repairs) }
+
+    mutating func add(_ stored: StoredKey) throws {
+        guard stored.expiry ?? .max > Clock.unixMilliseconds() else { return }
+        batch.append(stored)
+        batchByteCount += stored.payload.count
+        if batch.count >= 2000 || batchByteCount >= 4 << 20 { try finish() }
+    }
+
+    mutating func add(library: [UInt8]) { result.libraries.insert(library) }
+
+    mutating func finish() throws {
+        var differing = try differing(among: batch)
+        result.keyCount += batch.count
+        (batch, batchByteCount) = ([], 0)
+        if repairs, !differing.isEmpty {
+            try differing.forEach(cluster.restore)
+            try cluster.flush()
+            result.repairedCount += differing.count
+            differing = try self.differing(among: differing)
+        }
+        result.differing += differing.map(\.key)
+    }
+
+    private func differing(among keys: [StoredKey]) throws -> [StoredKey] {
+        let replies = try cluster.read(keys.map(\.key)) { [["DUMP", $0], ["PEXPIRETIME", $0]] }
+        let time = Clock.unixMilliseconds() + Self.clockToleranceMilliseconds
+        return zip(keys, replies).filter { stored, replies in
+            // A user may lack the right to read a key that it may write.
+            guard stored.expiry ?? .max > time, replies[0].error?.hasPrefix("NOPERM") != true else { return false }
+            guard let payload = replies[0].bytes else { return inspector.digest(of: stored.payload, at: time) != "" }
+            // Servers before version 7 cannot tell the time.
+            if let expiry = replies[1].integer, Int64(expiry) != stored.expiry ?? -1 { return true }
+            // The last bytes have the version of the format, and a checksum.
+            guard payload.dropLast(10) != stored.payload.dropLast(10) else { return false }
+            return inspector.digest(of: payload, at: time) != inspector.digest(of: stored.payload, at: time)
+        }.map(\.0)
+    }
+}

@@ -1,0 +1,63 @@
+// Checks whether a cluster can take the data of a backup or a source. Nothing is changed here.
+
+internal import ApusCluster
+internal import ApusProtocol
+
+extension CopyTarget {
+    /// Throws if the cluster lacks a database, a right or the room.
+    ///
+    /// - Returns: a sentence that compares the sizes.
+    func require(_ inventory: Inventory) throws -> String {
+        try require(databases: inventory.databases)
+        if !inventory.libraries.isEmpty { try rights.requireOnAll([["FUNCTION", "LOAD", "REPLACE", ""]]) }
+        let replacedShare = flushes ? 0 : try presentShare(of: inventory.samples.values)
+        var totalRoom: Int? = 0
+        for owner in survey.owners {
+            try require(payloadOf: inventory.largestPayloadByteCount, on: owner)
+            let limit = owner.info.number("maxmemory")
+            guard limit > 0 else {
+                totalRoom = nil
+                continue
+            }
+            let needed = owner.line.slots.reduce(0) { $0 + inventory.slotBytes[$1] }
+            let used = owner.info.number("used_memory") - owner.info.number("mem_not_counted_for_evict")
+            let freed = min(owner.info.dataByteCount, flushes ? .max : Int(Double(needed) * replacedShare))
+            let room = max(0, limit - used + freed)
+            guard needed <= room else {
+                throw AdminError(
+                    "The keys for \(owner.address) need about \(byteText(needed)), and it has room for \(byteText(room)) "
+                        + "below its maxmemory. Raise that limit, or add shards. Nothing was changed."
+                )
+            }
+            totalRoom = totalRoom.map { $0 + room }
+        }
+        return "The data need about \(byteText(inventory.byteCount))"
+            + (totalRoom.map { ", and the cluster has room for \(byteText($0))." } ?? ".")
+    }
+
+    /// Throws unless all primaries have the databases.
+    func require(databases: Set<Int>) throws {
+        guard let last = databases.max() else { return }
+        for owner in survey.owners {
+            let connection = try cluster.connection(to: owner)
+            try connection.select(forCopy: last)
+            try connection.select(0)
+        }
+    }
+
+    private func require(payloadOf byteCount: Int, on owner: Survey.Node) throws {
+        let settings = try cluster.connection(to: owner).attempt("CONFIG", "GET", "proto-max-bulk-len").fields
+        guard let limit = settings["proto-max-bulk-len"]?.integer, byteCount > limit else { return }
+        throw AdminError(
+            "The largest value has \(byteCount) bytes, and proto-max-bulk-len of \(owner.address) allows \(limit)."
+        )
+    }
+
+    /// The share of these keys that the cluster has already.
+    private func presentShare(of keys: some Collection<Key>) throws -> Double {
+        guard survey.keyCount > 0, !keys.isEmpty, isAtRisk else { return 0 }
+        let sample = Array(keys.prefix(1000))
+        let replies = try KeyWriter(entry: cluster.entry, cluster.access).read(sample) { [["EXISTS", $0]] }
+        return Double(replies.count { $0[0].integer == 1 }) / Double(sample.count)
+    }
+}

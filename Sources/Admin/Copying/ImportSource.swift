@@ -1,0 +1,88 @@
+// The servers that an import reads: one that stands alone, or the primaries of a cluster.
+
+internal import ApusCluster
+internal import ApusProtocol
+
+struct ImportSource: Sendable {
+    struct Shard: SnapshotSource {
+        let address: NodeAddress
+        let slots: SlotSet
+        let info: InfoFields
+        let access: Access
+
+        func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws {
+            var stream = try SnapshotStream(Connection(to: address, access), withChanges: false)
+            let reader = SnapshotReader(address.description, slots: slots)
+            _ = try stream.read { piece in
+                try reader.read(piece, into: &consumer)
+                try onPiece(piece.count)
+            }
+            try reader.finish(&consumer)
+        }
+    }
+
+    let shards: [Shard]
+    let remote: RemoteCluster
+    let product: String
+    private let isCluster: Bool
+
+    init(_ address: NodeAddress, _ access: Access, into target: Survey) throws {
+        remote = RemoteCluster(entry: address, access)
+        let info = try remote.connection(to: address).info()
+        (product, isCluster) = (info.product, info["cluster_enabled"] == "1")
+        guard isCluster else {
+            shards = [Shard(address: address, slots: SlotSet(0..<slotCount), info: info, access: access)]
+            return
+        }
+        let survey = try remote.steadySurvey()
+        try survey.requireOwners()
+        guard survey.nodes.allSatisfy({ target[$0.id] == nil }) else {
+            throw AdminError("\(address) is a node of this cluster.")
+        }
+        guard survey.openSlots.isEmpty else { throw AdminError("The source has open slots. Finish their moves first.") }
+        shards = survey.owners.map { Shard(address: $0.address, slots: $0.line.slots, info: $0.info, access: access) }
+    }
+
+    var keyCount: Int { shards.reduce(0) { $0 + $1.info.keyCount } }
+    var databases: Set<Int> { Set(shards.flatMap(\.info.keyCounts.keys)) }
+
+    var dataByteCount: Int { shards.reduce(0) { $0 + $1.info.dataByteCount } }
+
+    /// Whether the source may have values of types that only a module knows.
+    func hasModules() throws -> Bool {
+        try !remote.connection(to: shards[0].address).attempt("MODULE", "LIST").elements.isEmpty
+    }
+
+    /// Returns those of the keys that the source lacks.
+    func lacking(_ keys: [Key]) throws -> [Key] {
+        try shards.flatMap { shard in
+            try Dictionary(grouping: keys.filter { shard.slots.contains($0.slot) }, by: \.database).flatMap {
+                database,
+                keys in
+                let connection = try remote.connection(to: shard.address)
+                guard (try? connection.select(database)) != nil else { return keys }
+                return zip(keys, try connection.callAll(keys.map { ["EXISTS", $0.name] })).filter { $1.integer == 0 }
+                    .map(\.0)
+            }
+        }
+    }
+
+    /// Returns the present replication offset of each shard.
+    func offsets() throws -> [Int] {
+        try shards.map { try remote.connection(to: $0.address).call("ROLE").replicationOffset }
+    }
+
+    /// Throws if slots have moved or a replica has taken over. Each follower knows only the keys of its slots.
+    func requireSameSlots() throws {
+        guard isCluster else { return }
+        let survey = try remote.survey()
+        guard survey.openSlots.isEmpty, survey.owners.map(\.address) == shards.map(\.address),
+            survey.owners.map(\.line.slots) == shards.map(\.slots)
+        else { throw AdminError("Slots or roles have changed in the source. Run the import again with --flush.") }
+    }
+}
+
+extension Reply {
+    /// The offset in a reply to ROLE.
+    var replicationOffset: Int { self[self[0].text == "master" ? 1 : 4].integer ?? 0 }
+}

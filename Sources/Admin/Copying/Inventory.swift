@@ -1,0 +1,68 @@
+// The facts about the data of a backup or a source that decide whether a cluster can take them.
+
+internal import ApusProtocol
+internal import ApusServer
+
+struct Inventory: Sendable {
+    /// The memory of each slot's keys on a node of Apus.
+    private(set) var slotBytes = [Int](repeating: 0, count: slotCount)
+    private(set) var databases: Set<Int> = []
+    private(set) var libraries: Set<[UInt8]> = []
+    /// The smallest payload of each type, by the number of the type in the file.
+    private(set) var specimens: [UInt8: [UInt8]] = [:]
+    private(set) var largestPayloadByteCount = 0
+    /// One key of each slot.
+    private(set) var samples: [Int: Key] = [:]
+
+    var byteCount: Int { slotBytes.reduce(0, +) }
+
+    /// Reads all keys and decodes their values.
+    ///
+    /// - Parameter cluster: the target, which must let its user write these keys.
+    init(of sources: [some SnapshotSource], for cluster: CopyTarget, _ tally: Tally) throws {
+        let parts = concurrently(sources, width: 4) { source in
+            var taker = Taker(rights: cluster.rights)
+            try source.read(into: &taker, onPiece: tally.add)
+            return taker.inventory
+        }
+        for part in try parts.map({ try $0.get() }) {
+            slotBytes = zip(slotBytes, part.slotBytes).map(+)
+            databases.formUnion(part.databases)
+            libraries.formUnion(part.libraries)
+            specimens.merge(part.specimens) { $0.count <= $1.count ? $0 : $1 }
+            largestPayloadByteCount = max(largestPayloadByteCount, part.largestPayloadByteCount)
+            samples.merge(part.samples) { $1 }
+        }
+    }
+
+    private init() {}
+
+    private struct Taker: SnapshotConsumer {
+        let rights: TargetRights
+        var inventory = Inventory()
+        var unchecked: [Key] = []
+        let inspector = PayloadInspector()
+        let now = Clock.unixMilliseconds()
+
+        mutating func add(_ stored: StoredKey) throws {
+            let (key, payload, slot) = (stored.key, stored.payload, stored.key.slot)
+            guard let byteCount = inspector.byteCount(of: payload, key: key.name, expiry: stored.expiry) else {
+                throw AdminError("The value of the key \(key) is damaged.")
+            }
+            if stored.expiry ?? .max > now { inventory.slotBytes[slot] += byteCount }
+            inventory.databases.insert(key.database)
+            if payload.count < inventory.specimens[payload[0]]?.count ?? .max {
+                inventory.specimens[payload[0]] = payload
+            }
+            inventory.largestPayloadByteCount = max(inventory.largestPayloadByteCount, payload.count)
+            inventory.samples[slot] = key
+            guard rights.areKeysRestricted else { return }
+            unchecked.append(key)
+            if unchecked.count >= 10_000 { try finish() }
+        }
+
+        mutating func add(library: [UInt8]) { inventory.libraries.insert(library) }
+
+        mutating func finish() throws { try rights.require(keys: exchange(&unchecked, with: [])) }
+    }
+}

@@ -1,0 +1,63 @@
+// Turns the bytes of an RDB file, which arrive in pieces, into keys and function libraries. Values are not decoded.
+
+internal import ApusCluster
+internal import ApusPersistence
+internal import ApusProtocol
+internal import ApusServer
+
+/// A key with its value as a DUMP payload.
+struct StoredKey {
+    let key: Key
+    let payload: [UInt8]
+    /// In Unix milliseconds.
+    let expiry: Int64?
+}
+
+/// The receiver of a snapshot's contents.
+protocol SnapshotConsumer {
+    mutating func add(_ stored: StoredKey) throws
+    mutating func add(library: [UInt8]) throws
+    /// Called after the last key.
+    mutating func finish() throws
+}
+
+struct SnapshotReader {
+    private let origin: String
+    private let slots: SlotSet
+    private let reader = RDBFileReader(RDBReadingRules(valueTypes: CommandFamilies.valueTypes))
+
+    /// - Parameters:
+    ///   - origin: the name of the file or the node, for errors.
+    ///   - slots: the slots whose keys count. Other keys are leftovers of a migration, which no client could see.
+    init(_ origin: String, slots: SlotSet) { (self.origin, self.slots) = (origin, slots) }
+
+    func read(_ piece: ArraySlice<UInt8>, into consumer: inout some SnapshotConsumer) throws {
+        Array(piece).withBytes(reader.append)
+        while let item = try reading({ () throws(RDBFileError) in try reader.next() }) {
+            switch item {
+            case .library(let source): try consumer.add(library: source)
+            case .key(let stored):
+                let key = Key(database: stored.database, name: stored.withName { $0.array })
+                guard slots.contains(key.slot) else { continue }
+                try consumer.add(StoredKey(key: key, payload: DumpPayload.encode(stored), expiry: stored.expiry))
+            default: continue
+            }
+        }
+    }
+
+    /// Throws unless the file has ended.
+    func finish(_ consumer: inout some SnapshotConsumer) throws {
+        try reading { () throws(RDBFileError) in try reader.finish() }
+        try consumer.finish()
+    }
+
+    private func reading<Value>(_ body: () throws(RDBFileError) -> Value) throws -> Value {
+        do { return try body() } catch { throw AdminError("Cannot read the snapshot of \(origin): \(error).") }
+    }
+}
+
+/// A shard whose keys can be read several times: a file of a backup, or a running server.
+protocol SnapshotSource: Sendable {
+    /// - Parameter onPiece: gets the size of each piece that was read, and may end the reading by an error.
+    func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws
+}
