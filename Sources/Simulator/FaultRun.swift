@@ -123,8 +123,14 @@ public struct FaultRun {
         case 13:
             let seconds = Int64.random(in: (isRunning ? 0 : -3600)...3600, using: &random)
             cluster.jumpClock(of: number, by: .milliseconds(seconds * seconds * (seconds < 0 ? -1 : 1) / 10))
-        default: if !isRunning { cluster.start(number) }
+        default: if !isRunning { start(number) }
         }
+    }
+
+    /// Starts a node, which has no data to load.
+    private mutating func start(_ number: Int) {
+        cluster.start(number)
+        cluster.handle(.loaded(history: 0, offset: 0), on: number)
     }
 
     /// Ends all faults and slot migrations. Returns a failure if the nodes break a safety rule, or do not agree again
@@ -135,7 +141,7 @@ public struct FaultRun {
             cluster.resume(number)
             cluster.driftClock(of: number, perMillion: 0)
             cluster.cancelPowerLoss(of: number)
-            if !cluster.running.contains(number) { cluster.start(number) }
+            if !cluster.running.contains(number) { start(number) }
         }
         administrator.finish(on: &cluster)
         let count = cluster.nodeCount

@@ -1,6 +1,7 @@
 """`apus cluster restore` and `import` check before they delete, and compare before they say that they are done."""
 
 import datetime
+import os
 import signal
 
 import pytest
@@ -20,6 +21,12 @@ def follow(source, node, *options):
     process = tool.launch("import", source, "--node", node, "--yes", *options)
     assert any("changes are followed" in line for line in process.stdout)
     return process
+
+
+def pause(process):
+    """Stops all threads of the process."""
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
 
 
 @pytest.fixture(scope="module")
@@ -104,7 +111,7 @@ def test_an_import_repairs_each_kind_of_difference(start, workers, kind):
         wire.pipeline([("HSETEX", "fields", "EX", 1000, "FIELDS", 2, "a", 1, "b", 2)])
     process = follow(source, nodes[0], "--until-idle")
 
-    process.send_signal(signal.SIGSTOP)
+    pause(process)
     with nodes[0].wire() as wire:
         wire.pipeline([("DEL", "missing"), ("INCR", "value"), ("EXPIRE", "expiry", 1000), ("SREM", "set", "b")])
         wire.call("HPERSIST", "fields", "FIELDS", 1, "a")
@@ -122,7 +129,7 @@ def test_an_import_keeps_a_key_that_the_source_has_prolonged_during_a_lag(start)
     source.call("SET", "key", 1, "PX", 3000)
     wait_for(lambda: nodes[0].call("EXISTS", "key"))
 
-    process.send_signal(signal.SIGSTOP)
+    pause(process)
     assert source.call("SET", "key", 2, "XX") == "OK"
     wait_for(lambda: not nodes[0].call("EXISTS", "key"))
     process.send_signal(signal.SIGCONT)
@@ -147,7 +154,7 @@ def test_an_import_notices_a_deletion_that_a_failover_has_lost(start):
     replica.wait_for_link()
     process = follow(source, primary, "--until-idle")
 
-    process.send_signal(signal.SIGSTOP)
+    pause(process)
     primary.call("SET", "deleted", 1)
     run("failover", replica, "--node", primary, "--yes")
     process.send_signal(signal.SIGCONT)
