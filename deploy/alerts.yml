@@ -19,6 +19,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A script blocks keys of {{ $labels.instance }}. Send SCRIPT KILL or FUNCTION KILL."
+      - alert: ApusRefusesCommands
+        # The other kinds have alerts of their own.
+        expr: apus_finding{job="apus", severity="error", kind!~"cluster-down|slow-script|failing-disk|diverged-replica"}
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses or holds back commands ({{ $labels.kind }}). Run apus cluster check."
       - alert: ApusSlowCommands
         # More than 1 % of the calls take over 16 ms.
         expr: >-
@@ -121,6 +128,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No replica can replace {{ $labels.instance }}. Add one with apus cluster add."
+      - alert: ApusCannotFailOver
+        expr: apus_finding{job="apus", kind=~"too-few-voters|no-electable-replica"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "No election can replace {{ $labels.instance }} ({{ $labels.kind }}). Run apus cluster check."
       - alert: ApusSlotMigrationFailed
         expr: delta(apus_slot_migrations{job="apus", direction="export", state="failed"}[15m]) > 0
         labels: {severity: warning}

@@ -1,19 +1,24 @@
 // The subcommands that show a cluster and its problems.
 
 internal import ApusAdmin
+internal import ApusServer
 internal import ArgumentParser
 internal import Glibc
 
 struct Status: ClusterCommand {
-    static let configuration = CommandConfiguration(abstract: "Shows shards, roles, slots, keys, memory, load and lag.")
+    static let configuration = CommandConfiguration(
+        abstract: "Shows shards, roles, slots, keys, memory, load and lag.",
+        discussion: "The exit code is 2 if the cluster does not serve reads and writes of all slots."
+    )
 
     @Argument(help: "Any node of the cluster, as with --node.") var address: NodeAddress?
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
-        let status = ClusterStatus(try options.cluster(at: address).survey())
+        let status = ClusterStatus(try Examiner(options.cluster(at: address)).glance())
         terminal.show(lines: status.lines)
         try terminal.show(json: status)
+        guard status.state == "ok" else { throw ExitCode(2) }
     }
 }
 
@@ -31,11 +36,11 @@ struct Top: ClusterCommand {
     }
 
     func run(_ terminal: Terminal) throws {
-        let cluster = try options.cluster(at: address)
+        let examiner = Examiner(try options.cluster(at: address))
         for turn in 0..<(count ?? .max) {
             if turn > 0 { usleep(UInt32(interval * 1e6)) }
             do {
-                let status = ClusterStatus(try cluster.survey())
+                let status = ClusterStatus(try examiner.glance())
                 terminal.show(screen: status.lines)
                 try terminal.show(json: status)
             } catch let error as AdminError where turn > 0 {
@@ -65,13 +70,13 @@ struct Check: ClusterCommand {
         let cluster = try options.cluster(at: address)
         let change = fix ? try cluster.repairing() : nil
         if let change, !change.plan.isEmpty, try consent.ask(plan: change.plan, terminal) { try change.run(terminal) }
-        let findings = try cluster.check()
+        let findings = try Examiner(cluster).check()
         terminal.show(
             lines: findings.isEmpty
                 ? ["No problem was found."] : findings.flatMap { ["\($0.severity): \($0.text)", "    \($0.remedy)"] }
         )
         try terminal.show(json: Outcome(plan: change?.plan ?? [], findings: findings))
-        if let worst = findings.first { throw ExitCode(worst.severity == .error ? 2 : 3) }
+        if let worst = findings.first { throw ExitCode(worst.isError ? 2 : 3) }
     }
 }
 
@@ -84,12 +89,16 @@ extension ClusterStatus {
         let header = [
             "NODE", "ID", "ROLE", "ZONE", "HEALTH", "SLOTS", "KEYS", "MEMORY", "OPS/S", "CLIENTS", "LAG", "RANGES",
         ]
-        let errorCount = findings.count { $0.severity == .error }
+        let errorCount = findings.count(where: \.isError)
+        let silentCount = shards.count { $0.slotCount > 0 && $0.nodes[0].health == "down" }
+        let unknown = silentCount == 0 ? "" : ", and unknown keys of \(counted(silentCount, "silent shard"))"
         let summary =
             "Cluster \(state): \(counted(shards.count { $0.slotCount > 0 }, "shard")), \(counted(nodes.count, "node")), \(coveredSlots) of 16384 slots, \(counted(keys, "key"))"
         let hint =
             "Errors: \(errorCount). Warnings: \(findings.count - errorCount). `apus cluster check` explains them."
-        return [summary, ""] + Figures.table([header] + rows, numbers: 5...10) + (findings.isEmpty ? [] : ["", hint])
+        let errors = findings.filter(\.isError).prefix(5).map(\.text)
+        let table = Figures.table([header] + rows, numbers: 5...10)
+        return [summary + unknown, ""] + table + (findings.isEmpty ? [] : [""] + errors + [hint])
     }
 }
 

@@ -32,6 +32,16 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
 
+  - name: ApusRefusesCommands
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="out-of-memory", severity="error"}', values: 1x3}
+      - {series: 'apus_finding{job="apus", instance="good", kind="failed-save", severity="warning"}', values: 1x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate, kind) (ALERTS{alertname="ApusRefusesCommands", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
   - name: ApusSlowCommands
     interval: 1m
     input_series:
@@ -198,6 +208,16 @@ tests:
       - {series: 'apus_cluster_slots_owned{job="apus", instance="replica"}', values: 0x11}
     promql_expr_test:
       - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusShardWithoutReplica", alertstate="firing"})
+        eval_time: 11m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusCannotFailOver
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="too-few-voters", severity="warning"}', values: 1x11}
+      - {series: 'apus_finding{job="apus", instance="good", kind="no-replica", severity="warning"}', values: 1x11}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate, kind) (ALERTS{alertname="ApusCannotFailOver", alertstate="firing"})
         eval_time: 11m
         exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
 

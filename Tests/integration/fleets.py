@@ -38,7 +38,7 @@ class Fleet:
                 return plan(node)
             if node.info()["cluster_state"] != "ok":
                 return node.info()
-        return sorted(len(shard["nodes"]) for shard in tool.result("status", self.nodes[0])["shards"])
+        return sorted(len(shard["nodes"]) for shard in tool.status(self.nodes[0])["shards"])
 
     def wait_for_shape(self, *sizes: int) -> None:
         limit = time.monotonic() + 100

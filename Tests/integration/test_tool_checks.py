@@ -1,5 +1,6 @@
 """`apus cluster` shows a cluster, finds and mends its problems, and reports failures in one sentence."""
 
+import contextlib
 import os
 import pty
 import random
@@ -48,9 +49,9 @@ def test_top_redraws_a_terminal(start):
 
 
 def test_check_finds_weak_shards_and_differences(start):
-    nodes = form(start, 4, "--availability-zone", "north", replicas=1)
+    nodes = form(start, 6, "--availability-zone", "north", replicas=1)
     assert kinds(tool.result("check", nodes[0], code=3)) == ["one-zone"]
-    for node in nodes[2:]:
+    for node in nodes[3:]:
         node.call("CONFIG", "SET", "availability-zone", "south")
     assert run("check", nodes[0]).stdout == "No problem was found.\n"
 
@@ -123,7 +124,7 @@ def test_a_failed_login_gives_one_sentence(start, tmp_path):
     )
     assert "refuses CLUSTER NODES: NOPERM" in run("status", node, "--user", "weak", code=1, APUS_PASSWORD="pass").stderr
     assert tool.result("status", node, code=1) == {"error": f"{name} needs a password."}
-    assert tool.result("status", node, "--password-file", tmp_path / "password")["coveredSlots"] == 0
+    assert tool.result("status", node, "--password-file", tmp_path / "password", code=2)["coveredSlots"] == 0
 
 
 def test_nodes_with_tls_are_formed_and_backed_up(start, tmp_path):
@@ -180,6 +181,9 @@ def test_damaged_answers_of_a_node_never_crash_the_tool(start):
             for answer in b"+PONG\r\n", b"".join(map(damaged, sections)):
                 connection.recv(4096)
                 connection.sendall(answer)
+            with contextlib.suppress(ConnectionError):
+                while connection.recv(4096):
+                    connection.sendall(damaged(sections[2]))
 
     with socket.create_server(("127.0.0.1", port)) as listener:
         for _ in range(40):
@@ -187,4 +191,4 @@ def test_damaged_answers_of_a_node_never_crash_the_tool(start):
             thread.start()
             done = subprocess.run(tool.command(["status", port, "--timeout", 1]), capture_output=True, timeout=30)
             thread.join()
-            assert done.returncode in (0, 1), done.stderr
+            assert done.returncode in (0, 1, 2), done.stderr

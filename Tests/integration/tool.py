@@ -32,6 +32,14 @@ def result(*words: object, code: int = 0) -> Any:
     return json.loads(run(*words, "--json", code=code).stdout)
 
 
+def status(node: Any) -> Any:
+    """Returns the status of a cluster in any state."""
+    done = subprocess.run(command(["status", node, "--json"]), capture_output=True, text=True, timeout=110)
+    found = json.loads(done.stdout)
+    assert done.returncode == {"ok": 0, "fail": 2}.get(found.get("state")), done.stdout + done.stderr
+    return found
+
+
 def launch(*words: object) -> subprocess.Popen[str]:
     return subprocess.Popen(command(words), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 

@@ -62,11 +62,15 @@ extension RemoteCluster {
             // A primary that loses its last slot joins another shard, so its slots tell whether it has left its own.
             leaving += leaving.filter { !$0.line.slots.isEmpty }.flatMap { survey.replicas(of: $0.id) }
         }
-        if let change = try draining(leaving, survey) { return change }
+        let warnings = warnings(aboutRemoving: leaving, survey)
+        if var change = try draining(leaving, survey) {
+            change.remarks = warnings
+            return change
+        }
         draft.closeOpenSlots()
         try draft.plan(.remove(leaving.map(\.id)))
         var change = draft.change()
-        change.remarks = absent.map { "\($0) is no member of the cluster." }
+        change.remarks = absent.map { "\($0) is no member of the cluster." } + warnings
         return change
     }
 

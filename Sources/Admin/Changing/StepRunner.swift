@@ -109,7 +109,13 @@ struct StepRunner {
     private func reset(_ node: Survey.Node, _ kind: String) throws {
         // With seeds, the node would join again at once. Only Apus has the setting.
         _ = try cluster.connection(to: node).attempt("CONFIG", "SET", "cluster-seeds", "")
-        try insist(on: ["CLUSTER", "RESET", kind], at: node)
+        do { try insist(on: ["CLUSTER", "RESET", kind], at: node) } catch let error as AdminError
+            where error.cause == .connection
+        {
+            // The reset makes the node a primary without replicas. With a write quorum, it then drops the reply.
+            let present = try cluster.ask(node.address)
+            guard present.view.count == 1, kind == "SOFT" || present.id != node.id else { throw error }
+        }
         cluster.noteReset(of: node.id)
     }
 

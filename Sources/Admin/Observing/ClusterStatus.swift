@@ -8,7 +8,7 @@ package struct ClusterStatus: Sendable, Encodable {
         package let id: String
         package let address: String
         package let role: String
-        /// `ok`, `loading`, `syncing`, `unlinked` or `down`.
+        /// `ok`, `loading`, `refusing` (writes), `syncing`, `unlinked` or `down`.
         package let health: String
         package let zone: String
         package let product: String
@@ -28,19 +28,21 @@ package struct ClusterStatus: Sendable, Encodable {
         package let nodes: [Node]
     }
 
-    /// `ok` if all nodes that answer serve all slots, else `fail`.
+    /// `ok` if all nodes that answer serve all slots and take writes, else `fail`.
     package let state: String
     package let coveredSlots: Int
     package let keys: Int
     package let shards: [Shard]
     package let findings: [Finding]
+    package let autopilot: AutopilotReport?
 
-    package init(_ survey: Survey) {
+    package init(_ examination: Examination) {
+        let (survey, refusing) = (examination.survey, examination.refusing)
         coveredSlots = slotCount - survey.uncoveredSlots.count
         let isServing =
             survey.witnesses.allSatisfy { $0.clusterInfo["cluster_state"] == "ok" } && survey.owners.allSatisfy(\.isUp)
-        state = isServing && coveredSlots == slotCount ? "ok" : "fail"
-        (keys, findings) = (survey.keyCount, survey.findings)
+        state = isServing && refusing.isEmpty && coveredSlots == slotCount ? "ok" : "fail"
+        (keys, findings, autopilot) = (survey.keyCount, examination.findings, examination.autopilot)
         // A replica whose primary is unknown, or is a replica for the moment, is shown as a shard of its own.
         let heads = survey.nodes.filter { $0.line.primary.flatMap { survey[$0] }?.isPrimary != true }
         func firstSlot(_ node: Survey.Node) -> Int { node.line.slots.ranges.first?.lowerBound ?? slotCount }
@@ -49,14 +51,15 @@ package struct ClusterStatus: Sendable, Encodable {
             return Shard(
                 slotCount: head.line.slots.count,
                 slots: head.line.slots.ranges.map { [$0.lowerBound, $0.upperBound - 1] },
-                nodes: [Node(head, primary: nil)] + replicas.map { Node($0, primary: head) }
+                nodes: [Node(head, primary: nil, isRefusing: refusing.contains(head.id))]
+                    + replicas.map { Node($0, primary: head) }
             )
         }
     }
 }
 
 extension ClusterStatus.Node {
-    fileprivate init(_ node: Survey.Node, primary: Survey.Node?) {
+    fileprivate init(_ node: Survey.Node, primary: Survey.Node?, isRefusing: Bool = false) {
         (id, address, role) = (node.id.description, node.address.description, node.isPrimary ? "primary" : "replica")
         (zone, product, keys) = (node.zone, node.info.product, node.info.keyCount)
         (memoryBytes, clients) = (node.info.number("used_memory"), node.info.number("connected_clients"))
@@ -65,7 +68,9 @@ extension ClusterStatus.Node {
         health =
             if !node.isUp { "down" } else if node.info["loading"] == "1" {
                 "loading"
-            } else if node.isPrimary || node.isLinked { "ok" } else if node.info["master_sync_in_progress"] == "1" {
+            } else if isRefusing { "refusing" } else if node.isPrimary || node.isLinked {
+                "ok"
+            } else if node.info["master_sync_in_progress"] == "1" {
                 "syncing"
             } else { "unlinked" }
     }

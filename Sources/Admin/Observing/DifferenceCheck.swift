@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusProtocol
+internal import ApusServer
 
 struct DifferenceCheck {
     private typealias Values = [(node: Survey.Node, byName: [String: String])]
@@ -23,10 +24,13 @@ struct DifferenceCheck {
     init(_ cluster: RemoteCluster, _ survey: Survey) { (self.cluster, nodes) = (cluster, survey.witnesses) }
 
     var findings: [Finding] {
-        compare("settings", ["CONFIG", "GET", "*"], { $0.fields.mapValues(\.text) }, settingFindings)
+        guard nodes.count > 1 else { return [] }
+        return compare("settings", ["CONFIG", "GET", "*"], { $0.fields.mapValues(\.text) }, settingFindings)
             + compare("users", ["ACL", "LIST"], Self.users, userFindings)
             + (haveFunctions ? compare("functions", Libraries.request, Self.libraries, libraryFindings) : [])
     }
+
+    private var entry: NodeAddress { nodes[0].address }
 
     /// Functions came with version 7 of Redis.
     private var haveFunctions: Bool {
@@ -48,7 +52,6 @@ struct DifferenceCheck {
             return [
                 Finding(
                     .unchecked,
-                    .warning,
                     "The \(subject) were not compared. \(error)",
                     remedy: "Use a user who may run \(request.title)."
                 )
@@ -66,12 +69,12 @@ struct DifferenceCheck {
                 else { return nil }
                 let isSecret = directive?.traits.contains(.sensitive) ?? true
                 let parts = groups.map { "\(isSecret ? "one value" : "\"\($0.value ?? "")\"") on \($0.nodes.names)" }
+                let value = isSecret ? "VALUE" : groups[0].value ?? ""
                 return Finding(
                     .differentSetting,
-                    .warning,
                     "The setting \(name) differs: \(parts.joined(separator: "; ")).",
-                    remedy:
-                        "Run `apus cluster call CONFIG SET \(name) VALUE` and then CONFIG REWRITE, or change the files."
+                    remedy: "Run \(entry.toolCall("call", "CONFIG", "SET", name, value)) and then "
+                        + "\(entry.toolCall("call", "CONFIG", "REWRITE")), or change the files."
                 )
             }
         }
@@ -82,9 +85,10 @@ struct DifferenceCheck {
             let parts = groups.map { "\($0.value == nil ? "missing" : "one set of rules") on \($0.nodes.names)" }
             return Finding(
                 .differentUser,
-                .warning,
                 "The user \(name) differs: \(parts.joined(separator: "; ")).",
-                remedy: "Run `apus cluster call ACL SETUSER \(name) reset RULES…`, and then ACL SAVE or CONFIG REWRITE."
+                remedy:
+                    "Run \(entry.toolCall("call", "ACL", "SETUSER", name, "reset", "RULES")) with the user's rules, "
+                    + "and then ACL SAVE or CONFIG REWRITE."
             )
         }
     }
@@ -95,9 +99,9 @@ struct DifferenceCheck {
             let parts = groups.map { "\($0.value == nil ? "missing" : "one version") on \($0.nodes.names)" }
             return Finding(
                 .differentLibrary,
-                .warning,
                 "The function library \(name) differs: \(parts.joined(separator: "; ")).",
-                remedy: "Run `apus cluster call --primaries FUNCTION LOAD REPLACE CODE`."
+                remedy:
+                    "Run \(entry.toolCall("call", "--primaries", "FUNCTION", "LOAD", "REPLACE", "CODE")) with its code."
             )
         }
     }

@@ -15,6 +15,8 @@ struct Overview: Sendable, Encodable {
         /// The node's run id. The ids of its events begin again with each run.
         let run: String
         let hostname: String
+        /// The node's `http-port`, if it has one.
+        let consolePort: UInt16?
         /// Why the node has not answered.
         let failure: String?
         /// Whether any member has given the node the flag PFAIL, or FAIL.
@@ -31,20 +33,22 @@ struct Overview: Sendable, Encodable {
     let status: ClusterStatus
     let members: [String: Member]
 
-    init(_ cluster: RemoteCluster, _ query: Query) throws {
-        let survey = try cluster.survey()
+    init(_ examiner: Examiner, _ query: Query) throws {
+        let examination = try examiner.glance()
+        let (cluster, survey) = (examiner.cluster, examination.survey)
         var flags: [NodeID: NodeFlags] = [:]
         for line in survey.nodes.lazy.flatMap(\.view) { flags[line.id, default: []].formUnion(line.flags) }
         let events = concurrently(survey.nodes) { [cursors = query.cursors] node in
             guard node.info["apus_version"] != "" else { return Reply.null }
             return try cluster.connection(to: node).call("CLUSTER", "EVENTS", cursors[node.info["run_id"]] ?? 0)
         }
-        status = ClusterStatus(survey)
+        status = ClusterStatus(examination)
         members = zip(survey.nodes, events).reduce(into: [:]) { members, pair in
             let (node, events) = pair
             members[node.id.description] = Member(
                 run: node.info["run_id"],
                 hostname: node.line.hostname,
+                consolePort: UInt16(node.clusterInfo["cluster_console_port"]),
                 failure: node.failure?.description,
                 isSuspected: flags[node.id]?.contains(.suspected) ?? false,
                 hasFailed: flags[node.id]?.contains(.failed) ?? false,

@@ -16,7 +16,7 @@ final class Session: Sendable {
     private let lastUse = Atomic(Clock.coarseMonotonicMilliseconds())
     private let lastJob = Mutex<Job?>(nil)
     /// The connections with which the map is refreshed.
-    private let watched = Mutex<(cluster: RemoteCluster, peer: String)?>(nil)
+    private let watched = Mutex<(examiner: Examiner, peer: String)?>(nil)
 
     private static let limits = (life: Int64(12 * 3_600_000), idle: Int64(30 * 60_000), idleConnections: Int64(30_000))
     /// A node that is silent for longer is shown as not answering, so that it does not freeze the map.
@@ -41,13 +41,14 @@ final class Session: Sendable {
     }
 
     /// Lends the connections of the map to `body`. Requests of several tabs take turns.
-    func watch<Value: Sendable>(as visitor: Visitor, _ body: (RemoteCluster) throws -> Value) throws -> Value {
+    func watch<Value: Sendable>(as visitor: Visitor, _ body: (Examiner) throws -> Value) throws -> Value {
         try watched.withLock { watched in
-            let isCurrent = watched?.peer == visitor.peer.host && watched?.cluster.entry == visitor.ownAddress
-            let cluster =
-                (isCurrent ? watched?.cluster : nil) ?? visitor.cluster(timeoutMilliseconds: Self.watchingMilliseconds)
-            watched = (cluster, visitor.peer.host)
-            return try body(cluster)
+            let isCurrent = watched?.peer == visitor.peer.host && watched?.examiner.cluster.entry == visitor.ownAddress
+            let examiner =
+                (isCurrent ? watched?.examiner : nil)
+                ?? Examiner(visitor.cluster(timeoutMilliseconds: Self.watchingMilliseconds))
+            watched = (examiner, visitor.peer.host)
+            return try body(examiner)
         }
     }
 

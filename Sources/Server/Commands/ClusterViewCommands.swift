@@ -46,7 +46,8 @@ enum ClusterViewCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
-        try call.askCluster { context, reply in reply.verbatim(context.infoText) }
+        let nodeText = NodeReading(by: call.worker).clusterInfoText
+        try call.askCluster { context, reply in reply.verbatim(context.infoText + nodeText) }
     }
 
     static let nodes = Command(

@@ -61,7 +61,7 @@ extension Metric {
 }
 
 extension NodeReading {
-    fileprivate var isClusterUp: Bool? {
+    var isClusterUp: Bool? {
         guard core.isClusterEnabled else { return nil }
         return core.conditions.current.slotMap?.health == .ok && Clock.bootMilliseconds() < core.conditions.leaseEnd
     }

@@ -53,6 +53,9 @@ extension Metric {
         series("apus_slow_script_running", help: "1 while a script has exceeded `busy-reply-threshold`.") {
             $0.core.conditions.current.hasSlowScript
         }
+        family("apus_finding", by: ["kind", "severity"], help: "1 for each finding of this node about itself.") {
+            $0.findings.map { MetricSample($0.rawValue, $0.severity.rawValue, value: 1) }
+        }
     }
 
     static let tls = MetricSection("TLS", isDefault: false) {

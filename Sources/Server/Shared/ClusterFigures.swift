@@ -23,6 +23,7 @@ struct ClusterFigures: Sendable {
     /// The config epoch of this node, or of its primary.
     let ownEpoch: UInt64
     let statistics: ClusterStatistics
+    let outlook: ShardOutlook
 
     init(_ state: ClusterState) {
         for index in state.nodes.indices {
@@ -36,6 +37,7 @@ struct ClusterFigures: Sendable {
         currentEpoch = state.currentEpoch
         ownEpoch = state.nodes[state.myself.replicaOf ?? .myself].configEpoch
         statistics = state.statistics
+        outlook = ShardOutlook(state)
     }
 
     var healthySlotCount: Int { known.slotCount - suspected.slotCount - failed.slotCount }

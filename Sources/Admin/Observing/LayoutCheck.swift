@@ -1,0 +1,192 @@
+// Finds what is wrong with the members, the slots and the shards of a cluster. It asks the nodes nothing.
+
+internal import ApusCluster
+internal import ApusProtocol
+internal import ApusServer
+
+struct LayoutCheck {
+    private let survey: Survey
+    private let autopilot: AutopilotReport?
+    /// The node by which remedies name the cluster.
+    private let entry: NodeAddress
+
+    init(_ survey: Survey, _ autopilot: AutopilotReport?, entry: NodeAddress) {
+        (self.survey, self.autopilot, self.entry) = (survey, autopilot, entry)
+    }
+
+    var findings: [Finding] {
+        memberFindings + slotFindings + survey.owners.filter(\.isUp).compactMap(weakness) + voterFindings
+    }
+
+    private var fix: String { "Run \(entry.toolCall("check", "--fix"))." }
+
+    /// Returns the remedy that fits the mode of the cluster.
+    private func remedy(byHand: String, withAutopilot: String) -> String {
+        guard let autopilot else { return byHand }
+        guard autopilot.isPaused else { return withAutopilot }
+        return "\(withAutopilot) The autopilot is paused, so run \(entry.clientCall("CLUSTER", "AUTOPILOT", "RESUME"))."
+    }
+
+    // MARK: Members
+
+    private var memberFindings: [Finding] {
+        let members = Set(survey.witnesses.map(\.id))
+        let absent = survey.nodes.filter { !members.contains($0.id) && $0.refusal == nil }.map { node in
+            let text = node.failure?.description ?? "\(node.address) was reset, but the others still list it."
+            return Finding(.unreachableNode, text, remedy: remedy(forAbsent: node))
+        }
+        let unknown = survey.strangers.map {
+            Finding(.unknownNode, "\($0.address) does not know the member \($1.address).", remedy: fix)
+        }
+        let unlinked = survey.witnesses.filter { !$0.isPrimary && !$0.isLinked }.map { replica in
+            let hasPrimary = replica.line.primary.flatMap { survey[$0] }?.isUp != false
+            return Finding(
+                .unlinkedReplica,
+                "The replica \(replica.address) has no link to its primary.",
+                remedy: hasPrimary
+                    ? "Wait if it is synchronizing. Otherwise its log has the reason, such as a missing `masterauth`."
+                    : "This ends when the primary returns or is replaced."
+            )
+        }
+        return absent + unknown + unlinked
+    }
+
+    private func remedy(forAbsent node: Survey.Node) -> String {
+        guard node.failure?.cause != .access else { return "Give all nodes the same user and password." }
+        let lines = survey.witnesses.flatMap(\.view).filter { $0.id == node.id }
+        let isHeard =
+            !node.isUp && lines.allSatisfy { $0.isConnected && $0.flags.isDisjoint(with: [.suspected, .failed]) }
+        let note =
+            isHeard ? "No member misses it yet, so CLIENT PAUSE or a firewall may hold up its clients. If not: " : ""
+        let start = "Start the node again with its files"
+        guard !node.line.slots.isEmpty else {
+            return note
+                + remedy(
+                    byHand: "\(start), or run \(entry.toolCall("remove", node.id)).",
+                    withAutopilot: "\(start), or start a new one. The autopilot then replaces it."
+                )
+        }
+        let outlook = FailoverOutlook(for: node, survey)
+        guard let heir = outlook.replicas.max(by: { $0.offset < $1.offset }) else {
+            return "\(note)\(start). It has the only copy of its slots."
+        }
+        if outlook.electsReplica {
+            return
+                "\(note)An election is coming: a replica (\(outlook.candidates.names)) takes over soon after the node "
+                + "timeout. Wait for it, and then start the node again with its files."
+        }
+        guard outlook.hasVotes else {
+            return "\(note)\(start): too few voters are left for an election. If it is gone for good, run "
+                + "\(heir.address.clientCall("CLUSTER", "FAILOVER", "TAKEOVER"))."
+        }
+        let reason = heir.handOverObstacle.map { "\(heir.address) says: \($0)" } ?? "No replica may be elected."
+        return "\(note)\(start), or run \(entry.toolCall("failover", heir.address)). \(reason)"
+    }
+
+    // MARK: Slots
+
+    private var slotFindings: [Finding] {
+        var findings = survey.openSlots.map {
+            Finding(
+                .openSlot,
+                "A move of slot \($0.slot) was begun and not ended.",
+                remedy: survey.remedy(forStuck: $0) ?? fix
+            )
+        }
+        for node in survey.owners {
+            guard let obstacle = node.handOverObstacle else { continue }
+            let text = "\(node.address) does not serve all of its slots until a hand-over is decided."
+            findings.append(Finding(.undecidedHandOver, text, remedy: obstacle))
+        }
+        if case let slots = survey.uncoveredSlots, !slots.isEmpty {
+            let forming = autopilot.flatMap { $0.state == "forming" ? "Wait for the autopilot. \($0.reason)" : nil }
+            findings.append(Finding(.uncoveredSlots, "No node owns \(slots.summary).", remedy: forming ?? fix))
+        } else if case let down = survey.witnesses.filter({ $0.clusterInfo["cluster_state"] != "ok" }), !down.isEmpty {
+            let silent = survey.owners.filter { !$0.isUp }
+            let remedy =
+                !silent.isEmpty && silent.allSatisfy { FailoverOutlook(for: $0, survey).electsReplica }
+                ? "Wait for the election."
+                : "Bring back the primaries that have failed, or the network to a majority of them."
+            findings.append(Finding(.clusterDown, "The cluster is down for \(down.names).", remedy: remedy))
+        }
+        if case let dissenters = survey.dissenters, !dissenters.isEmpty {
+            let text = "The slot map of \(dissenters.names) differs from what the owners say."
+            let remedy = "Check that all nodes reach each other on their bus ports, and have the same `cluster-secret`."
+            findings.append(Finding(.disagreement, text, remedy: remedy))
+        }
+        return findings
+    }
+
+    // MARK: Shards
+
+    private func weakness(ofShardOf primary: Survey.Node) -> Finding? {
+        let outlook = FailoverOutlook(for: primary, survey)
+        let (shard, replicas) = ("The shard of \(primary.address)", outlook.replicas)
+        guard let first = replicas.first else {
+            return Finding(.noReplica, "\(shard) has no working replica.", remedy: remedy(addingTo: primary, ""))
+        }
+        if outlook.candidates.isEmpty {
+            let barred = replicas.first { $0.line.flags.contains(.noFailover) }?.address
+            return Finding(
+                .noElectableReplica,
+                "\(shard) cannot fail over, because none of its replicas may be elected.",
+                remedy: barred.map { "Run \($0.clientCall("CONFIG", "SET", "cluster-replica-no-failover", "no"))." }
+                    ?? "Wait until \(first.address) has a complete copy. If that takes long, read its log."
+            )
+        }
+        if !primary.zone.isEmpty, replicas.allSatisfy({ $0.zone == primary.zone }) {
+            let text = "\(shard) lies within the zone \(primary.zone)."
+            return Finding(.oneZone, text, remedy: remedy(addingTo: primary, " in another zone", replacing: first))
+        }
+        // A cluster on one machine is an experiment, for which this warning is only noise.
+        guard replicas.allSatisfy({ $0.ip == primary.ip }),
+            survey.nodes.contains(where: { $0.isUp && $0.ip != primary.ip })
+        else { return nil }
+        let remedy = remedy(addingTo: primary, " on another host", replacing: first)
+        return Finding(.oneHost, "\(shard) lies on one host.", remedy: remedy)
+    }
+
+    private func remedy(addingTo primary: Survey.Node, _ place: String, replacing old: Survey.Node? = nil) -> String {
+        let spare = survey.witnesses.first { old == nil && $0.isPrimary && $0.line.slots.isEmpty }
+        let add = entry.toolCall("add", "--replica-of", primary.address, spare?.address.description ?? "ADDRESS")
+        let removal = old.map { ", and run \(entry.toolCall("remove", $0.address))" } ?? ""
+        return remedy(
+            byHand: spare == nil ? "Start a node\(place), and run \(add) with its address." : "Run \(add).",
+            withAutopilot: "Start a node\(place) with the same configuration\(removal). "
+                + "The autopilot gives each shard `cluster-autopilot-replicas` replicas."
+        )
+    }
+
+    /// A shard without a replica cannot fail over anyway, and has its own finding.
+    private var voterFindings: [Finding] {
+        let outlooks = survey.owners.filter(\.isUp).map { FailoverOutlook(for: $0, survey) }
+        guard let outlook = outlooks.first(where: { !$0.replicas.isEmpty && !$0.hasVotes }) else { return [] }
+        let rule = outlook.replicas[0].clusterInfo["cluster_voters_rule"]
+        let remedy =
+            if survey.nodes.contains(where: { !$0.isUp && (rule == "all" || !$0.line.slots.isEmpty) }) {
+                "Bring back the nodes that do not answer."
+            } else if rule == "all" { "Add nodes until three of them vote." } else if rule.isEmpty {
+                "Grow the cluster to three shards."
+            } else {
+                "Grow the cluster to three shards. With three nodes and `cluster-secret` or `tls-cluster`, "
+                    + "you can also let replicas vote: "
+                    + "\(entry.toolCall("call", "CONFIG", "SET", "cluster-voters", "all"))."
+            }
+        let text =
+            "The cluster cannot fail over: an election needs \(counted(outlook.quorum, "vote")), "
+            + "and the failure of a primary leaves \(counted(outlook.voteCount, "voter"))."
+        return [Finding(.tooFewVoters, text, remedy: remedy)]
+    }
+}
+
+extension Survey {
+    /// Pairs of working members of which the first does not know the second.
+    var strangers: [(Node, Node)] { Self.strangers(among: witnesses) }
+
+    static func strangers(among nodes: [Node]) -> [(Node, Node)] {
+        nodes.flatMap { node in
+            let known = Set(node.view.map(\.id))
+            return nodes.filter { !known.contains($0.id) }.map { (node, $0) }
+        }
+    }
+}

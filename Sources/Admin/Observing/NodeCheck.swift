@@ -1,0 +1,134 @@
+// Finds the reasons for which one node refuses or delays commands.
+
+internal import ApusCluster
+internal import ApusProtocol
+internal import ApusServer
+
+struct NodeCheck {
+    let node: Survey.Node
+    private let kinds: [FindingKind]
+
+    init(_ node: Survey.Node, _ cluster: RemoteCluster) {
+        self.node = node
+        kinds =
+            if !node.isUp { node.refusal.map { [$0] } ?? [] } else if let list = node.clusterInfo.values[Self.field] {
+                list.split(separator: ",").compactMap { FindingKind(rawValue: String($0)) }
+            } else { Self.inferredKinds(of: node, cluster) }
+    }
+
+    var findings: [Finding] {
+        kinds.compactMap { kind in
+            explanation(of: kind).map { Finding(kind, "\(node.address) \($0.text)", remedy: $0.remedy) }
+        }
+    }
+
+    var refusesWrites: Bool {
+        !node.line.slots.isEmpty
+            && !Set(kinds).isDisjoint(with: [.failingDisk, .outOfMemory, .tooFewReplicas, .loading])
+    }
+
+    private static let field = "cluster_findings"
+
+    /// Returns nil for the kinds that `LayoutCheck` finds.
+    private func explanation(of kind: FindingKind) -> (text: String, remedy: String)? {
+        let address = node.address
+        let save = node.info["rdb_last_bgsave_status"] == "err" ? "BGSAVE" : "BGREWRITEAOF"
+        let repair =
+            "Make room on its disk, or repair it; its log has the reason. Then run \(address.clientCall(save))."
+        return switch kind {
+        case .failingDisk: ("refuses writes (MISCONF), because it cannot write its files.", repair)
+        case .failedSave: ("cannot write its files.", repair)
+        case .slowDisk: ("delays writes, because its disk is too slow.", "Give it a faster disk, or add a shard.")
+        case .outOfMemory:
+            (
+                "refuses writes (OOM), because it has reached maxmemory and can evict no key.",
+                "Delete keys, add a shard, or choose another `maxmemory-policy`. If the machine has room, run "
+                    + "\(address.clientCall("CONFIG", "SET", "maxmemory", node.info.number("used_memory") / 2 * 3))."
+            )
+        case .tooFewReplicas:
+            (
+                "refuses writes (NOREPLICAS), because too few replicas follow it.",
+                "Start or add replicas, or lower `replica-write-quorum` or `min-replicas-to-write`."
+            )
+        case .loading: ("refuses commands (LOADING), because it loads its data.", "Wait until it has finished.")
+        case .slowScript:
+            (
+                "refuses commands (BUSY), because a script takes long.",
+                "Wait, or run \(address.clientCall("SCRIPT", "KILL")) or \(address.clientCall("FUNCTION", "KILL"))."
+            )
+        case .paused:
+            (
+                "holds commands back, because of CLIENT PAUSE or a shutdown.",
+                "Wait, or end the pause with \(address.clientCall("CLIENT", "UNPAUSE"))."
+            )
+        case .tooManyClients:
+            ("refuses connections, because it has reached maxclients.", "Close idle clients, or raise `maxclients`.")
+        case .staleReplica:
+            (
+                "refuses reads (MASTERDOWN), because it has no link to its primary.",
+                "Bring back the link, or run \(address.clientCall("CONFIG", "SET", "replica-serve-stale-data", "yes"))."
+            )
+        case .divergedReplica:
+            (
+                "could not apply a change of its primary, so its data differ.",
+                "Its log names the change. Remove the cause, such as a lower limit or an older version, and restart it."
+            )
+        case .forgottenNode:
+            (
+                "refuses commands (CLUSTERDOWN), because the cluster has forgotten it.",
+                "Bring it back with CLUSTER MEET on a member, or stop it."
+            )
+        default: nil
+        }
+    }
+
+    /// Reads INFO of a server that reports no findings. A setting is asked for only if it decides.
+    private static func inferredKinds(of node: Survey.Node, _ cluster: RemoteCluster) -> [FindingKind] {
+        func setting(_ name: String) -> String? {
+            try? cluster.connection(to: node).call("CONFIG", "GET", name).fields[name]?.text
+        }
+        let (info, takesWrites) = (node.info, !node.line.slots.isEmpty)
+        let failures = ["rdb_last_bgsave_status", "aof_last_write_status", "aof_last_bgrewrite_status"].map {
+            info[$0] == "err"
+        }
+        let stopsAfterSave = failures[0] && setting("save") != "" && setting("stop-writes-on-bgsave-error") != "no"
+        let refusesForDisk = takesWrites && (stopsAfterSave || failures[1])
+        let goodCount = Int(info["min_slaves_good_slaves"])
+        let lacksGood = goodCount.map { $0 < setting("min-replicas-to-write").flatMap { Int($0) } ?? 1 } ?? false
+        let quorum = takesWrites && !info["apus_version"].isEmpty ? setting("replica-write-quorum") : nil
+        let lacksQuorum = info.number("connected_slaves") < quorum.flatMap { Int($0) } ?? 0
+        let claims: [(FindingKind, Bool)] = [
+            (.failingDisk, refusesForDisk),
+            (.failedSave, failures.contains(true) && !refusesForDisk),
+            (.outOfMemory, takesWrites && isOutOfMemory(info)),
+            (.tooFewReplicas, takesWrites && (lacksGood || lacksQuorum)),
+            (.loading, node.isPrimary && info["loading"] == "1"),
+            (.paused, ["all", "write"].contains(info["paused_actions"])),
+            (.tooManyClients, (1...max(1, info.number("connected_clients"))).contains(info.number("maxclients"))),
+            (.staleReplica, !node.isPrimary && !node.isLinked && setting("replica-serve-stale-data") == "no"),
+            (.divergedReplica, info["replica_diverged"] == "1"),
+        ]
+        return claims.filter(\.1).map(\.0)
+    }
+
+    private static func isOutOfMemory(_ info: InfoFields) -> Bool {
+        let (limit, policy) = (info.number("maxmemory"), info["maxmemory_policy"])
+        let room = limit - info.number("used_memory") + info.number("mem_not_counted_for_evict")
+        guard FindingKind.isMemoryFull(roomBytes: room, limitBytes: limit) else { return false }
+        let databases = info.keyCounts.keys.map { info["db\($0)"] }
+        return policy == "noeviction"
+            || databases.allSatisfy { policy.hasPrefix("volatile") && $0.split(separator: ",").contains("expires=0") }
+    }
+}
+
+extension Survey.Node {
+    /// Why a node that runs has refused the survey; nil if it has answered, or is silent.
+    var refusal: FindingKind? {
+        guard let text = failure?.description else { return nil }
+        let signs: [(String, FindingKind)] = [
+            (": BUSY ", .slowScript), (": LOADING ", .loading), (": ERR max number of clients", .tooManyClients),
+            (": MASTERDOWN ", .staleReplica),
+        ]
+        return signs.first { text.contains($0.0) }?.1
+    }
+}

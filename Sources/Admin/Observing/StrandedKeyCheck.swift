@@ -1,0 +1,78 @@
+// Finds keys on a primary that does not own their slot. No client can reach them.
+
+internal import ApusCluster
+internal import ApusProtocol
+internal import ApusServer
+
+struct StrandedKeyCheck: Sendable {
+    private let cluster: RemoteCluster
+    private let survey: Survey
+
+    init(_ cluster: RemoteCluster, _ survey: Survey) { (self.cluster, self.survey) = (cluster, survey) }
+
+    var findings: [Finding] {
+        let holders = survey.witnesses.filter { $0.isPrimary && $0.info.keyCount > 0 && $0.info["loading"] != "1" }
+        do {
+            let found = concurrently(holders) { [self] node in
+                try hasOnlyOwnKeys(node) ? [:] : keyCounts(in: foreignSlots(of: node, survey), on: node)
+            }
+            return try zip(holders, found).compactMap { try confirm($1.get(), on: $0) }
+        } catch {
+            let remedy = "Use a user who may run CLUSTER COUNTKEYSINSLOT and SELECT."
+            return [Finding(.unchecked, "Keys in foreign slots were not searched. \(error)", remedy: remedy)]
+        }
+    }
+
+    /// Open and uncovered slots have findings of their own.
+    private func foreignSlots(of node: Survey.Node, _ survey: Survey) -> SlotSet {
+        let owned = SlotSet(0..<slotCount).subtracting(survey.uncoveredSlots)
+        return owned.subtracting(node.line.slots).subtracting(SlotSet(survey.openSlots.map(\.slot)))
+    }
+
+    /// One command spares thousands, if the server has it and the number of keys has not changed since the survey.
+    private func hasOnlyOwnKeys(_ node: Survey.Node) throws -> Bool {
+        let slots = try cluster.connection(to: node).attempt("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, slotCount - 1)
+        return slots.elements.reduce(0) { $0 &+ ($1[1].fields["key-count"]?.integer ?? 0) } == node.info.keyCount
+    }
+
+    /// Returns the number of keys in each of these slots that has any.
+    private func keyCounts(in slots: SlotSet, on node: Survey.Node) throws -> [Int: Int] {
+        let connection = try cluster.connection(to: node)
+        defer { try? connection.select(0) }
+        var counts: [Int: Int] = [:]
+        for database in node.info.keyCounts.keys where !slots.isEmpty {
+            try connection.select(database)
+            for (slot, reply) in zip(slots, try connection.callAll(slots.map { ["CLUSTER", "COUNTKEYSINSLOT", $0] })) {
+                if let count = reply.integer, count > 0 { counts[slot, default: 0] += min(count, 1 << 32) }
+            }
+        }
+        return counts
+    }
+
+    /// During a move and for a moment after it, both of its nodes have the keys. So only keys that stay count.
+    private func confirm(_ suspects: [Int: Int], on node: Survey.Node) throws -> Finding? {
+        var (counts, latest) = (suspects, survey)
+        let areGone = try poll(forSeconds: 1) {
+            guard !counts.isEmpty, try AtomicMover(cluster, node)?.isBusy != true else { return true }
+            latest = try cluster.survey()
+            guard let present = latest[node.id], present.isPrimary else { return true }
+            counts = try keyCounts(
+                in: foreignSlots(of: present, latest).intersection(SlotSet(counts.keys)),
+                on: present
+            )
+            return counts.isEmpty
+        }
+        guard !areGone, let slot = counts.keys.min(),
+            let owner = latest.owners.first(where: { $0.line.slots.contains(slot) })
+        else { return nil }
+        return Finding(
+            .strandedKeys,
+            "\(node.address) has \(counted(counts.values.reduce(0, +), "key")) in \(SlotSet(counts.keys).summary) "
+                + "of other nodes. No client can reach them.",
+            remedy: "To join them with the owner's keys, which win, run "
+                + "\(node.address.clientCall("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.id))"
+                + "\(counts.count > 1 ? ", the same for the other slots," : "") "
+                + "and then \(node.address.toolCall("check", "--fix")). Keys that clients have deleted since may return."
+        )
+    }
+}

@@ -1,0 +1,61 @@
+// The kinds of problems that `apus cluster`, the console and the metric `apus_finding` name.
+
+package enum FindingKind: String, Sendable, Encodable {
+    package enum Severity: String, Sendable, Encodable {
+        /// Clients or changes of the cluster may fail now.
+        case error
+        /// The cluster works, but a failure or a failover would hurt.
+        case warning
+    }
+
+    // A node knows these about itself.
+    case failingDisk = "failing-disk"
+    case failedSave = "failed-save"
+    case slowDisk = "slow-disk"
+    case outOfMemory = "out-of-memory"
+    case tooFewReplicas = "too-few-replicas"
+    case loading
+    case slowScript = "slow-script"
+    case paused
+    case tooManyClients = "too-many-clients"
+    case staleReplica = "stale-replica"
+    case divergedReplica = "diverged-replica"
+    case unlinkedReplica = "unlinked-replica"
+    case forgottenNode = "forgotten-node"
+    case clusterDown = "cluster-down"
+    case undecidedHandOver = "undecided-handover"
+    case noReplica = "no-replica"
+    case noElectableReplica = "no-electable-replica"
+    case tooFewVoters = "too-few-voters"
+
+    // Only a survey of all nodes shows these.
+    case unreachableNode = "unreachable-node"
+    case uncoveredSlots = "uncovered-slots"
+    case openSlot = "open-slot"
+    case strandedKeys = "stranded-keys"
+    case disagreement
+    case unknownNode = "unknown-node"
+    case oneZone = "one-zone"
+    case oneHost = "one-host"
+    case differentSetting = "different-setting"
+    case differentUser = "different-user"
+    case differentLibrary = "different-library"
+    case unchecked
+
+    package var severity: Severity {
+        switch self {
+        case .failingDisk, .outOfMemory, .tooFewReplicas, .loading, .slowScript, .paused, .tooManyClients,
+            .staleReplica, .divergedReplica, .forgottenNode, .clusterDown, .undecidedHandOver, .unreachableNode,
+            .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode:
+            .error
+        case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
+            .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked:
+            .warning
+        }
+    }
+
+    /// Whether so little of `maxmemory` is left that the buffers of the next clients use it up.
+    package static func isMemoryFull(roomBytes: Int, limitBytes: Int) -> Bool {
+        limitBytes > 0 && roomBytes < min(limitBytes / 50, 256 << 10)
+    }
+}
