@@ -36,6 +36,9 @@ static const unsigned char base_watch_js[] = {
 static const unsigned char base_widgets_js[] = {
 #embed "web/base/widgets.js"
 };
+static const unsigned char commands_consent_js[] = {
+#embed "web/commands/consent.js"
+};
 static const unsigned char commands_help_js[] = {
 #embed "web/commands/help.js"
 };
@@ -129,6 +132,7 @@ static const struct {
     PAGE("/base/standalone.js", base_standalone_js),
     PAGE("/base/watch.js", base_watch_js),
     PAGE("/base/widgets.js", base_widgets_js),
+    PAGE("/commands/consent.js", commands_consent_js),
     PAGE("/commands/help.js", commands_help_js),
     PAGE("/commands/page.js", commands_page_js),
     PAGE("/commands/syntax.js", commands_syntax_js),

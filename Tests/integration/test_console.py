@@ -4,11 +4,14 @@ import itertools
 import math
 import os
 import pathlib
+import re
+import subprocess
 
 import pytest
 
 from browser import ENTER, ESCAPE, TAB, UP, Browser
-from nodes import join, wait_for_cluster
+from fleets import Fleet
+from nodes import ROOT, free_port, join, wait_for_cluster
 from web import start_with_web
 from wire import wait_for, wait_for_value
 
@@ -37,6 +40,7 @@ def browser(chromium, request):
     yield chromium
     if folder := os.environ.get("APUS_SCREENSHOTS"):
         chromium.photograph(pathlib.Path(folder) / f"{request.node.name}.png")
+    chromium.send("/goog/cdp/execute", cmd="Emulation.clearDeviceMetricsOverride", params={})
     chromium.open("about:blank")
     assert chromium.errors() == []
 
@@ -205,6 +209,7 @@ def test_a_user_without_rights_sees_and_changes_nothing(start, browser):
 
     browser.click("nav a", "Commands")
     browser.type("[name=command]", "FLUSHALL" + ENTER)
+    browser.click("dialog button", "only")
     browser.wait_for(".transcript pre", "NOPERM")
     admin = node.client(password="secret")
     assert {("auth", "AUTH"), ("command", "flushall")} <= {(line["reason"], line["object"]) for line in admin.acl_log()}
@@ -334,3 +339,122 @@ def test_the_map_shows_members_that_run_redis(start, browser):
     browser.click(".map a.node", name(nodes[1]))
     browser.wait_for(".remark", "Redis 7")
     browser.wait_for(".chart:has(.line)", "Latency")
+
+
+def test_a_flush_asks_first_and_can_reach_all_primaries(start, browser):
+    first, second = nodes = cluster(start, 2)
+    assert first.call("SET", "b", 1) == second.call("SET", "a", 1) == "OK"
+    browser.open(first.web.url + "/#/commands")
+    for command in ('"flushdb" async', "SHUTDOWN NOSAVE", "cluster reset hard"):
+        browser.type("[name=command]", command + ENTER)
+        browser.wait_for("dialog", command)
+        browser.press(ENTER)  # Cancel has the focus.
+        wait_for_value([], lambda: browser.texts("dialog"))
+    assert [node.call("DBSIZE") for node in nodes] == [1, 1]
+
+    browser.type("[name=command]", "FLUSHALL" + ENTER)
+    browser.click("dialog button", "all primaries")
+    wait_for_value(["OK", "OK"], lambda: browser.texts(".transcript pre"))
+    browser.click("[name=node] option", "all primaries")
+    browser.type("[name=command]", "DBSIZE" + ENTER)
+    wait_for_value(["(integer) 0"] * 2, lambda: browser.texts(".transcript pre")[2:])
+    assert set(browser.texts(".transcript small")) == {name(first), name(second)}
+
+
+def test_the_map_shows_refused_writes_and_the_autopilot(start, browser):
+    port = free_port()
+    (node,) = Fleet(start, 1, "--cluster-autopilot-replicas", 0, seed_count=1).add(1, "--http-port", port)
+    browser.open(f"http://127.0.0.1:{port}")
+    browser.wait_for(".autopilot .badge", "on")
+    browser.wait_for(".tile.good", "Up")
+
+    node.call("CLUSTER", "AUTOPILOT", "PAUSE")
+    node.call("CONFIG", "SET", "min-replicas-to-write", 1)
+
+    browser.wait_for(".autopilot .badge", "paused")
+    browser.wait_for(".findings code", f"redis-cli -h 127.0.0.1 -p {node.port} CLUSTER AUTOPILOT RESUME")
+    browser.wait_for(".tile.bad", "Writes fail")
+    browser.wait_for(".findings .bad", "NOREPLICAS")
+
+
+def test_keys_of_a_silent_shard_are_unknown(start, browser):
+    first, second = nodes = cluster(start, 2)
+    first.call("CONFIG", "SET", "cluster-node-timeout", 60000)
+    first.call("SET", "b", "x" * 3000, "EX", 4 * 3600 + 600)
+    open_map(browser, nodes)
+    second.kill()
+
+    browser.wait_for(".tile", "1 + ?unknown in 1 silent shard")
+    browser.click("nav a", "Keys")
+    browser.wait_for(".problem", "The keys of 1 shard are unknown")
+    assert re.fullmatch(r"bstring · 3(\.\d)? KiB · expires in 4 h", *browser.texts(".keys li"))
+
+
+def test_a_dead_console_links_to_another(start, browser):
+    first, second = nodes = cluster(start, 2)
+    open_map(browser, nodes)
+    first.kill()
+
+    browser.wait_for(".tile.bad", "this console's node does not answer")
+    browser.click(".elsewhere a", name(second))
+    browser.wait_for(".whoami", name(second))
+
+
+def test_the_timeline_can_hide_handshakes(pair, browser):
+    open_map(browser, pair)
+    browser.wait_for(".timeline li", "sent MEET")
+    browser.click("[name=handshakes]")
+    entries = browser.texts(".timeline li")
+    assert any("became a member" in entry for entry in entries) and not re.search("MEET|PING|PONG", str(entries))
+
+
+def test_the_rate_of_a_replica_leaves_out_replication(start, browser):
+    primary, replica = nodes = cluster(start, 1, 1)
+    open_map(browser, nodes)
+
+    def shown_rate(node):
+        return int(browser.texts(f"tr[data-key='{node.id}'] td:nth-child(8)")[0].replace(",", ""))
+
+    def replicates_much():
+        with primary.wire() as wire:
+            wire.pipeline([("INCR", "a")] * 500)
+        return min(replica.client().info()["instantaneous_ops_per_sec"], shown_rate(primary)) > 200
+
+    wait_for(replicates_much, 40)
+    assert shown_rate(replica) == 0
+
+
+@pytest.mark.parametrize("page", ["", "node", "keys", "commands"])
+def test_a_page_fits_a_phone(pair, browser, page):
+    pair[0].call("SET", "{b}" + "long" * 40, 1)
+    screen = {"width": 360, "height": 1500, "deviceScaleFactor": 1, "mobile": False}
+    browser.send("/goog/cdp/execute", cmd="Emulation.setDeviceMetricsOverride", params=screen)
+    browser.open(f"{pair[0].web.url}/#/{page}/{pair[0].id}")
+    browser.wait_for({"": ".findings li", "node": ".chart", "keys": ".keys small", "commands": ".help *"}[page])
+
+    edges = (
+        "[...document.querySelectorAll('.card, header *, .bar *, form *')].map((e) => e.getBoundingClientRect().right)"
+    )
+    assert max(browser.evaluate(f"return {edges}")) <= 360
+
+
+def test_the_console_works_behind_nginx_with_the_recipe_of_the_manual(start, browser, tmp_path):
+    node, port = start_with_web(start, "--requirepass", "secret"), free_port()
+    recipe = re.search(r"```nginx\n(.*?)```", (ROOT / "docs/console.md").read_text(), re.DOTALL)[1]
+    ports = {"8443": f"127.0.0.1:{port}", "8000": str(node.web.port)}
+    server = re.sub("8443|8000", lambda found: ports[found[0]], recipe)
+    folders = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    settings = f"daemon off; master_process off; pid pid; events {{}} http {{ access_log off; {folders} {server} }}"
+    (tmp_path / "nginx.conf").write_text(settings)
+
+    with subprocess.Popen(["/usr/sbin/nginx", "-p", tmp_path, "-c", "nginx.conf", "-e", "stderr"]) as proxy:
+        try:
+            wait_for((tmp_path / "pid").exists)
+            browser.open(f"http://127.0.0.1:{port}/#/commands")
+            browser.type("[name=password]", "secret" + ENTER)
+            browser.type("[name=command]", "ECHO through" + ENTER)
+            browser.wait_for(".transcript pre", "through")
+            node.kill()
+            browser.wait_for(".problem", "The node of this console does not answer.")
+        finally:
+            proxy.terminate()

@@ -64,6 +64,11 @@ def test_other_sites_can_neither_act_nor_read(web, headers):
     assert web.get("/metrics", **headers).status == 403
 
 
+def test_a_proxy_that_drops_the_port_of_the_host_is_told_so(web):
+    answer = web.post("/api/login", {}, Host="localhost", Origin="http://localhost:8443")
+    assert answer.status == 403 and "proxy_set_header Host $http_host" in answer.text
+
+
 def test_a_form_cannot_post(web):
     assert web.request("POST", "/api/login", "{}", {"Content-Type": "text/plain"}).status == 400
 

@@ -1,6 +1,6 @@
 // Starts the console: logs in, draws the header, and shows the page that the address names.
 
-import { call, logIn, sessionEvents } from "./base/api.js";
+import { call, logIn, sessionEvents, Silence } from "./base/api.js";
 import { html, update } from "./base/dom.js";
 import { Watch } from "./base/watch.js";
 import { button, problem } from "./base/widgets.js";
@@ -51,12 +51,29 @@ function show(watch) {
     ["commands", () => commandsPage(watch, signal)],
   ]);
   const notice = html("div");
-  watch.observe(signal, () => update(notice, Boolean(watch.failure) && problem(watch.failure)));
+  watch.observe(signal, () => update(notice, Boolean(watch.failure) && problem(watch.failure), otherConsoles(watch)));
   drawHeader(watch.session, name === "node" ? "" : name);
   main.replaceChildren(notice, ...(pages.get(name) ?? home)());
   const field = main.querySelector("[autofocus]");
   (field instanceof HTMLElement ? field : main).focus({ preventScroll: true });
   scrollTo(0, 0);
+}
+
+/**
+ * Links to the consoles of other members, while this one is silent.
+ * @param {Watch} watch
+ */
+function otherConsoles({ failure, cluster, session }) {
+  if (!(failure instanceof Silence) || !cluster || !session.isCluster) return false;
+  const links = cluster.nodes
+    .filter(({ address, consolePort }) => consolePort && address !== session.address)
+    .slice(0, 5)
+    .map(({ address, consolePort }) => {
+      const href = `${location.protocol}//${address.replace(/\d+$/, String(consolePort))}/${location.hash}`;
+      return html("a", { href }, address);
+    });
+  const advice = links.length > 0 ? "Go on with the console of another node:" : "No other node has an http-port.";
+  return html("p", { class: "elsewhere" }, advice, links);
 }
 
 /**

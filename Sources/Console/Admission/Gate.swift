@@ -52,9 +52,17 @@ struct Gate {
         let host = request.headers[.host] ?? ""
         // A proxy may have removed the TLS.
         let origins = ["https://\(host)"] + (request.isEncrypted ? [] : ["http://\(host)"])
-        guard request.headers[.origin].map(origins.contains) ?? true,
-            request.headers[.fetchSite].map(["same-origin", "none"].contains) ?? true
-        else { throw HTTPError(.forbidden, "Requests of other web sites are refused.") }
+        let refusal = "Requests of other web sites are refused."
+        guard request.headers[.fetchSite].map(["same-origin", "none"].contains) ?? true else {
+            throw HTTPError(.forbidden, refusal)
+        }
+        guard request.headers[.origin].map(origins.contains) ?? true else {
+            throw HTTPError(
+                .forbidden,
+                "\(refusal) The headers Origin and Host differ. A proxy must pass on Host with its port; "
+                    + "for nginx, write: proxy_set_header Host $http_host;"
+            )
+        }
         // No form can send this type, and no script of another origin without a permission that is never given.
         guard request.method != "POST" || request.headers[.contentType] == "application/json" else {
             throw HTTPError(.badRequest, "The Content-Type must be application/json.")

@@ -13,17 +13,27 @@
 /** Gets the event `ended` when the node no longer accepts the session. */
 export const sessionEvents = new EventTarget();
 
+export class Silence extends Error {
+  constructor() {
+    super("The node of this console does not answer.");
+  }
+}
+
 /**
  * @param {string} name
  * @param {object} fields
+ * @param {AbortSignal} [signal]
  * @returns {Promise<any>}
  */
-export async function call(name, fields = {}) {
+export async function call(name, fields = {}, signal = undefined) {
   const response = await fetch(`api/${name}`, {
     method: "POST",
     headers: { "Content-Type": "application/json", "X-Apus-Proof": localStorage.getItem("proof") ?? "" },
     body: JSON.stringify(fields),
-  }).catch(() => Promise.reject(new Error("The node of this console does not answer.")));
+    signal,
+  }).catch(() => Promise.reject(new Silence()));
+  // The node's own errors are plain text, so this page is that of a proxy.
+  if (response.status > 501 && response.headers.get("Content-Type")?.includes("html")) throw new Silence();
   const text = await response.text();
   if (response.ok) return JSON.parse(text, keepLargeInteger);
   if (response.status === 401 && !["login", "session"].includes(name)) sessionEvents.dispatchEvent(new Event("ended"));
@@ -57,6 +67,16 @@ export async function ask(command, place = {}) {
   const [reply] = (await run([command], place)).replies;
   if (reply?.error) throw new Error(reply.error);
   return reply;
+}
+
+/**
+ * Returns the ids of the nodes that own slots.
+ * @returns {Promise<string[]>}
+ */
+export async function primaries() {
+  /** @type {[number, number, [string, number, string]][]} */
+  const ranges = await ask(["CLUSTER", "SLOTS"]);
+  return [...new Set(ranges.map(([, , [, , id]]) => id))];
 }
 
 /**

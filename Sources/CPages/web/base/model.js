@@ -27,6 +27,7 @@
  * @typedef {object} Details An `Overview.Member` in Sources/Console.
  * @property {string} run
  * @property {string} hostname
+ * @property {number} [consolePort]
  * @property {string} [failure]
  * @property {boolean} isSuspected
  * @property {boolean} hasFailed
@@ -36,10 +37,11 @@
  * @property {ClusterEvent[]} events
  *
  * @typedef {[first: number, last: number]} Range
- * @typedef {{severity: string, text: string, remedy: string}} Finding
+ * @typedef {{state: string, step: string, reason: string}} Autopilot
+ * @typedef {{kind: string, severity: string, text: string, remedy: string}} Finding
  * @typedef {{slotCount: number, slots: Range[], nodes: Status[]}} ShardStatus
- * @typedef {{state: string, coveredSlots: number, keys: number, shards: ShardStatus[], findings: Finding[]}}
- *   ClusterStatus
+ * @typedef {{state: string, coveredSlots: number, keys: number, shards: ShardStatus[], findings: Finding[],
+ *   autopilot?: Autopilot}} ClusterStatus
  * @typedef {{status: ClusterStatus, members: Record<string, Details>}} Overview
  *
  * @typedef {Status & Details & {condition: string, tone: string}} Member
@@ -119,6 +121,7 @@ function judged(status, details) {
   if (node.hasFailed) return { ...node, condition: "marked failed", tone: "warn" };
   if (node.isSuspected) return { ...node, condition: "suspected", tone: "warn" };
   if (node.health === "down") return { ...node, condition: "no answer", tone: "warn" };
+  if (node.health === "refusing") return { ...node, condition: "refuses writes", tone: "bad" };
   return node.health === "ok"
     ? { ...node, condition: "healthy", tone: "good" }
     : { ...node, condition: node.health, tone: "warn" };

@@ -11,6 +11,8 @@ import { standaloneOverview } from "./standalone.js";
 export const historyMilliseconds = 300_000;
 /** A node that has just joined brings old events. Those that are this much older than the newest are no news. */
 const newsMilliseconds = 10_000;
+/** A node that hangs leaves the connection open. */
+const patienceMilliseconds = 15_000;
 
 export class Watch extends EventTarget {
   /**
@@ -56,9 +58,11 @@ export class Watch extends EventTarget {
 
   async refresh() {
     const { isCluster, address } = this.session;
+    const patience = new AbortController();
+    setTimeout(() => patience.abort(), patienceMilliseconds);
     try {
       const overview = await (isCluster
-        ? call("overview", { cursors: this.journal.cursors })
+        ? call("overview", { cursors: this.journal.cursors }, patience.signal)
         : standaloneOverview(address));
       const events = this.journal.add(overview);
       const newest = this.journal.entries[this.journal.entries.length - 1]?.time ?? 0;
@@ -80,6 +84,11 @@ export class Watch extends EventTarget {
     const samples = this.history.get(node.id) ?? [];
     const previous = samples[samples.length - 1];
     const [hits, misses] = [node.hits - (previous?.hits ?? NaN), node.misses - (previous?.misses ?? NaN)];
+    // The rate of a replica includes the commands of its primary. Its clients only read, and reads are counted apart.
+    if (node.role === "replica") {
+      const reads = (1000 * (hits + misses)) / (Date.now() - (previous?.time ?? NaN));
+      node.commandsPerSecond = Math.min(node.commandsPerSecond, reads > 0 ? reads : 0);
+    }
     const lags = (node === shard.nodes[0] ? shard.nodes : [node]).flatMap((member) => member.lagBytes ?? []);
     const figures =
       node.health === "down"

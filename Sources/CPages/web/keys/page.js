@@ -1,7 +1,7 @@
 // Browses the keys of all primaries.
 
 import { html, update } from "../base/dom.js";
-import { counted, shortened, text } from "../base/format.js";
+import { bytes, counted, duration, shortened, text } from "../base/format.js";
 import { button, card, empty, form, labelled, problem, select } from "../base/widgets.js";
 import { readers } from "./readers.js";
 import { KeyScan } from "./scan.js";
@@ -39,30 +39,35 @@ export function keysPage(watch) {
     try {
       const keys = await asked.next();
       if (asked !== scan) return;
-      const entries = keys.map((key) => entry(key, asked.database));
-      list.append(
-        ...entries.sort((one, other) =>
-          String(one.textContent).localeCompare(String(other.textContent), "en", { numeric: true }),
-        ),
-      );
+      keys.sort((one, other) => text(one.key).localeCompare(text(other.key), "en", { numeric: true }));
+      list.append(...keys.map((key) => entry(key, asked.database)));
       const found = counted(list.childElementCount, "key") + (asked.isComplete ? "" : " so far");
-      update(status, html("p", { class: "remark" }, found), !asked.isComplete && button("More", () => more(asked)));
+      update(
+        status,
+        html("p", { class: "remark" }, found),
+        !asked.isComplete && button("More", () => more(asked)),
+        asked.failures.length > 0 &&
+          problem(`The keys of ${counted(asked.failures.length, "shard")} are unknown. ${asked.failures[0]}`),
+      );
     } catch (error) {
       if (asked === scan) update(status, problem(error));
     }
   }
 
   /**
-   * @param {import("../base/api.js").Word} key
+   * @param {import("./scan.js").Found} found
    * @param {number} number of its database
    */
-  function entry(key, number) {
+  function entry({ key, type, memoryBytes, seconds }, number) {
     const choice = button(shortened(text(key), 200) || "(empty name)", () => {
       list.querySelector("[aria-current]")?.removeAttribute("aria-current");
       choice.setAttribute("aria-current", "true");
       value.replaceChildren(...valueView(key, number));
+      value.scrollIntoView({ block: "nearest" });
     });
-    return html("li", {}, choice);
+    const expiry = seconds !== undefined && (seconds < 0 ? "no expiry" : `expires in ${duration(Number(seconds))}`);
+    const facts = type === "none" ? ["deleted"] : [type, memoryBytes && bytes(memoryBytes), expiry];
+    return html("li", {}, choice, html("small", {}, facts.filter(Boolean).join(" · ")));
   }
 
   search();

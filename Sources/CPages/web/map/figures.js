@@ -141,7 +141,7 @@ function card(node, role, shard) {
     role === "primary"
       ? counted(shard.slotCount, "slot")
       : node.lagBytes !== undefined && `lag ${bytes(node.lagBytes)}`;
-  const traffic = node.tone === "good" ? `${compact(node.commandsPerSecond)} ops/s` : node.condition;
+  const traffic = node.tone === "good" ? `${compact(Math.round(node.commandsPerSecond))} ops/s` : node.condition;
   return [
     ...frame(node.address, [role, duty].filter(Boolean).join(" · ")),
     svg(

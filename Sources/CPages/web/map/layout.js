@@ -9,6 +9,8 @@
 export const canvas = { width: 1000, height: 680 };
 export const cardSize = { width: 192, height: 70 };
 const greatestCardCount = 12;
+/** The text of cards would be too small to read here. */
+const phone = matchMedia("(width < 600px)");
 
 /**
  * @param {number} turn clockwise from the top, from 0 to 1
@@ -30,7 +32,7 @@ export function polar(turn, radius, verticalRadius = radius) {
  */
 export function arrange(shards, newcomers) {
   const count = shards.reduce((sum, shard) => sum + shard.nodes.length, newcomers.length);
-  if (count > greatestCardCount) {
+  if (count > greatestCardCount || phone.matches) {
     return asDots([
       ...shards.map((shard) => shard.nodes.map((node) => node.id)),
       ...newcomers.map((address) => [address]),

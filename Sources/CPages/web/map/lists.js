@@ -9,15 +9,18 @@ import { badge, empty, prose, table, tile } from "../base/widgets.js";
 /** @typedef {import("../base/model.js").Cluster} Cluster */
 
 const greatestFindingCount = 20;
+const handshakeKinds = ["meet", "ping", "pong"];
 
 /** @param {Cluster} cluster */
-export function tiles({ state, nodes, shards, keys, findings }) {
+export function tiles(cluster) {
+  const { nodes, shards, keys, findings } = cluster;
   const sum = (/** @type {"memoryBytes" | "commandsPerSecond" | "clients"} */ name) =>
     nodes.reduce((total, node) => total + node[name], 0);
   const healthyCount = nodes.filter((node) => node.tone === "good").length;
-  const [verdict, tone] =
-    state !== "ok" ? ["Down", "bad"] : healthyCount < nodes.length ? ["Degraded", "warn"] : ["Up", "good"];
+  const [verdict, tone] = judgement(cluster);
   const primaryCount = shards.filter((shard) => shard.nodes[0].role === "primary").length;
+  const silentCount = shards.filter(isSilent).length;
+  const known = keys < 1e6 ? count(keys) : compact(keys);
   return [
     tile("Cluster", verdict, findings.length > 0 ? counted(findings.length, "finding") : "no findings", tone),
     tile(
@@ -25,9 +28,41 @@ export function tiles({ state, nodes, shards, keys, findings }) {
       `${healthyCount} of ${nodes.length}`,
       `${primaryCount} ${primaryCount === 1 ? "primary" : "primaries"}`,
     ),
-    tile("Keys", keys < 1e6 ? count(keys) : compact(keys), "on primaries"),
+    silentCount > 0
+      ? tile("Keys", `${known} + ?`, `unknown in ${counted(silentCount, "silent shard")}`, "warn")
+      : tile("Keys", known, "on primaries"),
     tile("Memory", bytes(sum("memoryBytes")), "on all nodes"),
-    tile("Commands", `${compact(sum("commandsPerSecond"))}/s`, counted(sum("clients"), "client")),
+    tile("Commands", `${compact(Math.round(sum("commandsPerSecond")))}/s`, counted(sum("clients"), "client")),
+  ];
+}
+
+/**
+ * The tiles while the console gets no figures.
+ * @param {string} reason
+ */
+export function unknownTiles(reason) {
+  const others = ["Healthy nodes", "Keys", "Memory", "Commands"].map((label) => tile(label, "?", "unknown"));
+  return [tile("Cluster", "Unknown", reason, "bad"), ...others];
+}
+
+/** @param {import("../base/model.js").Shard} shard */
+const isSilent = (shard) => shard.slotCount > 0 && shard.nodes[0].health === "down";
+
+/** @param {Cluster} cluster */
+function judgement({ state, nodes, shards, findings }) {
+  const isDown = shards.some(isSilent) || findings.some(({ kind }) => kind === "cluster-down");
+  if (!isDown && nodes.some((node) => node.health === "refusing")) return ["Writes fail", "bad"];
+  if (state !== "ok") return ["Down", "bad"];
+  const isWell = nodes.every((node) => node.tone === "good") && findings.every(({ severity }) => severity !== "error");
+  return isWell ? ["Up", "good"] : ["Degraded", "warn"];
+}
+
+/** @param {import("../base/model.js").Autopilot} autopilot */
+export function autopilotLine({ state, step, reason }) {
+  return [
+    html("h2", {}, "Autopilot"),
+    state === "paused" ? badge("paused", "warn") : badge(`on · ${state}`, "good"),
+    html("p", {}, step && html("b", {}, `Next step: ${step} `), reason || (!step && "It has no step to take.")),
   ];
 }
 
@@ -51,10 +86,12 @@ export function findings(cluster) {
 /**
  * Newest first.
  * @param {import("../base/journal.js").Journal} journal
+ * @param {boolean} showsHandshakes
  */
-export function timeline(journal) {
-  if (journal.entries.length === 0) return [html("li", {}, html("p", {}, "Nothing has happened yet."))];
-  return [...journal.entries].reverse().map((entry) => {
+export function timeline(journal, showsHandshakes) {
+  const entries = journal.entries.filter(({ kind }) => showsHandshakes || !handshakeKinds.includes(kind));
+  if (entries.length === 0) return [html("li", {}, html("p", {}, "Nothing has happened yet."))];
+  return entries.reverse().map((entry) => {
     const witnesses = entry.witnesses.size > 1 ? ` · seen by ${entry.witnesses.size} nodes` : "";
     return html(
       "li",

@@ -1,11 +1,11 @@
 // The first page: the cluster as a picture, with its timeline and its nodes.
 
 import { meet, rebalance } from "../actions.js";
-import { call } from "../base/api.js";
+import { call, Silence } from "../base/api.js";
 import { html, update } from "../base/dom.js";
 import { bytes } from "../base/format.js";
 import { button, card, problem, segments } from "../base/widgets.js";
-import { findings, nodeTable, tiles, timeline } from "./lists.js";
+import { autopilotLine, findings, nodeTable, tiles, timeline, unknownTiles } from "./lists.js";
 import { Picture } from "./picture.js";
 
 /**
@@ -34,6 +34,9 @@ export function mapPage(watch, signal) {
     "aria-label": "Filter the nodes",
     oninput: () => render([]),
   });
+  const autopilot = html("section", { class: "card bar autopilot" });
+  const handshakes = html("input", { type: "checkbox", name: "handshakes", checked: true, onchange: () => render([]) });
+  const eventCard = card("Timeline", html("label", { class: "choice" }, handshakes, "Handshakes"), eventList);
   /** @type {import("./ring.js").Heat | undefined} */
   let heat;
   let choiceCount = 0;
@@ -65,9 +68,12 @@ export function mapPage(watch, signal) {
     if (!cluster) return;
     picture.draw(cluster, journal.entries, news, heat);
     findingCard.hidden = cluster.findings.length === 0;
-    update(figures, tiles(cluster));
+    const reason = watch.failure instanceof Silence ? "this console's node does not answer" : "the last refresh failed";
+    update(figures, watch.failure ? unknownTiles(reason) : tiles(cluster));
+    autopilot.hidden = !cluster.autopilot;
+    update(autopilot, cluster.autopilot && autopilotLine(cluster.autopilot));
     update(findingList, findings(cluster));
-    update(eventList, timeline(journal));
+    update(eventList, timeline(journal, handshakes.checked));
     update(nodes, nodeTable(cluster, filter.value.trim().toLowerCase()));
   }
 
@@ -86,11 +92,12 @@ export function mapPage(watch, signal) {
     "div",
     { class: "stack" },
     figures,
+    autopilot,
     html(
       "div",
       { class: "overview" },
       card("Map", tools, notice, picture.element, legend),
-      html("aside", {}, findingCard, card("Timeline", null, eventList)),
+      html("aside", {}, findingCard, eventCard),
     ),
     card("Nodes", filter, nodes),
   );
