@@ -106,6 +106,17 @@ def test_the_commands_of_a_guide_work(machine, guide):
         follow(machine, commands, shown)
 
 
+def test_run_ends_when_all_is_well(machine):
+    (machine.folder / "scripts").mkdir()
+    built = f"source {ROOT}/scripts/common.bash; root=$PWD; server=apus; build_release() {{ :; }}"
+    (machine.folder / "scripts/common.bash").write_text(built)
+
+    code, output = machine.run(f"cp {ROOT}/run . && ./run")
+
+    assert code == 0 and "Cluster ok: 3 shards, 6 nodes" in output, output
+    assert len(re.findall("replica +ok", output)) == 3 and "Warnings" not in output, output
+
+
 def test_the_server_accepts_the_configuration_in_the_guides(start):
     text = "".join((ROOT / f"docs/{guide}.md").read_text() for guide in GUIDES)
     blocks = re.findall(r"^```conf\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
