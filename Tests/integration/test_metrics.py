@@ -237,7 +237,7 @@ class TestTools:
     OMITTED = re.compile(
         r"redis_(exporter_|target_|last_|db_keys_cached|slowlog_last_id|config_io_threads"
         r"|cluster_(forget|handover|heartbeat|id$|meet|news|secret|stats_(bytes_\w+_|messages|module|pubsub)|topology"
-        r"|voters|voting))"
+        r"|voters|voting|findings|ready_obstacle|shard_copies))"
     )
 
     def test_promtool_accepts_the_text(self, node, shard):
