@@ -112,6 +112,30 @@ def test_a_replica_that_refuses_reads_is_found(start):
     assert "stale-replica" in metric_kinds(replica)
 
 
+def test_a_forgotten_node_is_found(start):
+    *members, forgotten = form(start, 3, *SECRET, replicas=2)
+    identifier = forgotten.id
+    forgotten.stop()
+    assert [member.call("CLUSTER", "FORGET", identifier) for member in members] == ["OK", "OK"]
+    forgotten.start()
+
+    wait_for(lambda: "forgotten-node" in findings(forgotten), 30)
+    assert "forgotten-node" in metric_kinds(forgotten)
+
+
+def test_a_primary_that_loads_is_found(start):
+    (node,) = form(start, 1, "--key-load-delay", 100_000, "--loading-process-events-interval-bytes", 1024)
+    tool.fill(node, 1000)
+    node.call("SAVE")
+    node.stop()
+    node.launch()
+
+    wait_for(
+        lambda: "(LOADING)" in subprocess.run(tool.command(["check", node]), capture_output=True, text=True).stdout
+    )
+    assert tool.status(node)["state"] == "fail"
+
+
 def test_a_shard_that_cannot_fail_over_is_mended_by_the_remedies(start):
     primary, *replicas = form(start, 3, *SECRET, "--cluster-replica-no-failover", "yes", replicas=2)
     expected = {"no-electable-replica", "too-few-voters"}
@@ -135,6 +159,7 @@ def test_a_failover_by_hand_is_advised_only_if_no_election_comes(start):
 
     remedy = findings(replica)["unreachable-node"]["remedy"]
     assert "An election is coming" in remedy and "failover" not in remedy.lower()
+    assert "too-few-voters" not in findings(replica)
     assert "0 keys, and unknown keys of 1 silent shard" in run("status", replica, code=2).stdout
 
     replica.call("CONFIG", "SET", "cluster-replica-no-failover", "yes")

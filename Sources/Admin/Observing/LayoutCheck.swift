@@ -159,6 +159,10 @@ struct LayoutCheck {
 
     /// A shard without a replica cannot fail over anyway, and has its own finding.
     private var voterFindings: [Finding] {
+        // An election that is coming brings a voter back.
+        guard !survey.owners.contains(where: { !$0.isUp && FailoverOutlook(for: $0, survey).electsReplica }) else {
+            return []
+        }
         let outlooks = survey.owners.filter(\.isUp).map { FailoverOutlook(for: $0, survey) }
         guard let outlook = outlooks.first(where: { !$0.replicas.isEmpty && !$0.hasVotes }) else { return [] }
         let rule = outlook.replicas[0].clusterInfo["cluster_voters_rule"]
