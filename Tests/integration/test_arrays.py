@@ -1,6 +1,7 @@
 """The commands on arrays reply as those of Redis 8.8. test_boxed_values.py has everything about their keys."""
 
 import random
+import re
 
 import pytest
 
@@ -192,3 +193,22 @@ def test_a_repeated_expression_follows_the_options_of_each_call(server):
     for _ in range(2):
         assert server.call("ARGREP", "k", "-", "+", "RE", "^fo+$") == [0]
         assert server.call("ARGREP", "k", "-", "+", "RE", "^fo+$", "NOCASE") == [0, 1]
+
+
+def test_alternatives_may_begin_with_any_bytes(server):
+    """Python's `re` gives the expected matches."""
+    generator = random.Random(SEED)
+
+    def word():
+        return "".join(generator.choices("aéüош错误", k=generator.randint(1, 3))).encode()
+
+    values = [word() + word() for _ in range(60)]
+    server.call("ARSET", "words", 0, *values)
+    for _ in range(300):
+        choice = b"|".join(word() for _ in range(generator.randint(2, 4)))
+        if generator.random() < 0.2:
+            choice = re.sub(rb"[\x80-\xff]", lambda found: b"\\x%02x" % found[0][0], choice)
+        pattern = generator.choice([b"%s", b"(%s)", b"^(%s)", b"(%s)$", b"(%s)+a", b"a(%s)", b"^(?:%s)|x"]) % choice
+
+        expected = [index for index, value in enumerate(values) if re.search(pattern, value)]
+        assert server.call("ARGREP", "words", "-", "+", "RE", pattern) == expected, (SEED, pattern)
