@@ -33,8 +33,9 @@ public final class ApusServer: Sendable {
     /// Many tasks may call at the same time, and a blocking command such as BLPOP delays no other call. Commands that
     /// depend on their connection, such as MULTI, SELECT and WAIT, need ``withConnection(_:)``.
     ///
-    /// - Throws: ``ApusError``, also for an error reply; `CancellationError` if the task is cancelled. That ends a
-    ///   blocking command, but another command may still run.
+    /// - Throws: ``ApusError``, also for an error reply; `CancellationError` if the task is cancelled. A blocking
+    ///   command has then taken nothing: if it was served first, the call returns its reply. Another command may still
+    ///   run.
     @discardableResult
     public func call(_ arguments: any ApusArgument...) async throws -> ApusReply {
         try await call(arguments: arguments)
@@ -77,7 +78,7 @@ public struct ApusConnection: Sendable {
     fileprivate let calls: CallPort
     fileprivate let id: PendingCall.ConnectionID
 
-    /// Runs a command and returns its reply. Cancelling a blocking command closes the connection.
+    /// Runs a command and returns its reply. Cancelling a command that is still blocked closes the connection.
     ///
     /// - Throws: as ``ApusServer/call(_:)`` does.
     @discardableResult

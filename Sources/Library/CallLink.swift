@@ -6,17 +6,22 @@ internal import Glibc
 
 /// Memory: owns its descriptor until `close`. Thread: `calls`.
 final class CallLink {
-    let transport: Transport
+    private let connection: InProcessConnection
     let token: Poller.Token
     /// Whether the link is closed after its first reply.
     var isForOneCall = false
     /// The calls in the order of their replies. Those before `firstWaiting` have one.
     private var calls: [(call: PendingCall, mayBlock: Bool)] = []
     private var firstWaiting = 0
+    /// The blocking calls that were cancelled. They end with their replies, or with the link.
+    private var cancelled: [PendingCall] = []
     private let output = ReplyBuffer(capacity: 1024)
     private var reader = ReplyParser()
 
-    init(_ transport: Transport, token: Poller.Token) { (self.transport, self.token) = (transport, token) }
+    init(_ connection: InProcessConnection, token: Poller.Token) { (self.connection, self.token) = (connection, token) }
+
+    var transport: Transport { connection.transport }
+    var isCancelling: Bool { !cancelled.isEmpty }
 
     /// The number of calls without a reply.
     var callCount: Int { calls.count - firstWaiting }
@@ -28,6 +33,14 @@ final class CallLink {
         call.write(to: output)
         flush()
     }
+
+    /// Asks the node to end the link, unless it has served the blocking `call`. Only the node knows which comes first.
+    func cancel(_ call: PendingCall) {
+        cancelled.append(call)
+        repeatCancellation()
+    }
+
+    func repeatCancellation() { connection.cancelWait() }
 
     /// Sends as much as the socket takes. `receive` reports an error.
     func flush() {
@@ -56,12 +69,18 @@ final class CallLink {
 
     func close(with error: ApusError) {
         transport.close()
+        let error = isCancelling ? .connectionLost("a blocking call on its connection was cancelled") : error
+        for call in cancelled { call.fail(CancellationError()) }
         while callCount > 0 { takeFirst().fail(error) }
     }
 
     private func takeFirst() -> PendingCall {
         let call = calls[firstWaiting].call
         firstWaiting += 1
+        if let index = cancelled.firstIndex(where: { $0 === call }) {
+            cancelled.remove(at: index)
+            if !isCancelling { connection.stopCancelling() }
+        }
         if firstWaiting >= callCount { calls.removeFirst(exchange(&firstWaiting, with: 0)) }
         return call
     }

@@ -16,6 +16,7 @@ final class CallThread: @unchecked Sendable {
     }
 
     private static let greatestSharedCount = 16
+    private static let cancellationMilliseconds: Int64 = 10
 
     let orders: Mailbox<Order>
     private let node: Node
@@ -25,6 +26,9 @@ final class CallThread: @unchecked Sendable {
     private var shared: [CallLink] = []
     /// The links of the open `ApusConnection`s.
     private var named: [PendingCall.ConnectionID: Result<CallLink, ApusError>] = [:]
+    /// The links that may have cancelled calls, and when their cancellation is repeated.
+    private var cancelling: [CallLink] = []
+    private var nextCancellation: Int64 = 0
     private var lastToken: Poller.Token = 0
     private var received = [UInt8](repeating: 0, count: 64 << 10)
 
@@ -51,7 +55,9 @@ final class CallThread: @unchecked Sendable {
             orders.takeAll(swapping: &mail)
             mail.forEach(carryOut)
             mail.removeAll(keepingCapacity: true)
-            let count = poller.wait(milliseconds: orders.prepareToSleep() ? -1 : 0)
+            if !cancelling.isEmpty { repeatCancellations() }
+            let patience = cancelling.isEmpty ? -1 : Self.cancellationMilliseconds
+            let count = poller.wait(milliseconds: orders.prepareToSleep() ? .init(patience) : 0)
             orders.didWake()
             for index in 0..<count {
                 if let event = poller.event(at: index), let link = links[event.token] { serve(link) }
@@ -64,14 +70,25 @@ final class CallThread: @unchecked Sendable {
         case .send(let call):
             do throws(ApusError) { try send(call) } catch { call.fail(error) }
         case .cancel(let call):
-            // Only the end of its connection ends a blocking command. Other commands run anyway.
-            let link = links.values.first { $0.isBlocked(by: call) }
-            call.fail(CancellationError())
-            if let link { close(link, with: .connectionLost("a blocking call on its connection was cancelled")) }
+            // A blocking command may have taken an element, so its call waits for the node. Other commands run anyway.
+            guard let link = links.values.first(where: { $0.isBlocked(by: call) }) else {
+                return call.fail(CancellationError())
+            }
+            link.cancel(call)
+            cancelling.append(link)
         case .open(let id): named[id] = Result { () throws(ApusError) in try connect() }
         case .close(let id):
             if case .success(let link) = named.removeValue(forKey: id) { close(link, with: Self.closed) }
         }
+    }
+
+    /// The node can end a command only after it has read it and made it wait.
+    private func repeatCancellations() {
+        let now = Clock.coarseMonotonicMilliseconds()
+        guard now >= nextCancellation else { return }
+        nextCancellation = now + Self.cancellationMilliseconds
+        cancelling.removeAll { !$0.isCancelling }
+        for link in cancelling { link.repeatCancellation() }
     }
 
     private static let closed = ApusError.connectionLost("its connection was closed")
@@ -102,7 +119,7 @@ final class CallThread: @unchecked Sendable {
     private func connect() throws(ApusError) -> CallLink {
         do throws(SystemError) {
             lastToken += 1
-            let link = CallLink(try node.connectInProcess(), token: lastToken)
+            let link = CallLink(try InProcessConnection(to: node), token: lastToken)
             guard poller.watch(link.transport.file, token: link.token) else {
                 defer { link.transport.close() }
                 throw SystemError("epoll_ctl")

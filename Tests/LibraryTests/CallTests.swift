@@ -112,6 +112,42 @@ import Testing
         }
     }
 
+    @Test(arguments: [1, 4])
+    func `that are cancelled while they are served lose no element`(workerCount: Int) async throws {
+        var configuration = ApusConfiguration()
+        configuration.directives.append(.init("io-threads", "\(workerCount)"))
+        let server = try await ApusServer.start(configuration)
+        var receivedCount = 0
+        for round in 0..<200 {
+            let pop = Task { try await server.call("BLPOP", "queue:\(round)", 0) }
+            if round % 2 == 0 { try await server.call("PING") }
+            let push = Task { try await server.call("RPUSH", "queue:\(round)", "job") }
+            for _ in 0..<round % 5 { await Task.yield() }
+            pop.cancel()
+            _ = try await push.value
+            if case .success = await pop.result { receivedCount += 1 }
+        }
+
+        let left = try await server.call("DBSIZE")
+        await server.shutdown()
+        #expect(left == .integer(200 - receivedCount))
+    }
+
+    @Test func `that are cancelled during a pause end at once`() async throws {
+        try await withServer { server in
+            try await server.call("RPUSH", "queue", "job")
+            try await server.call("CLIENT", "PAUSE", 100_000, "WRITE")
+            let pop = Task { try await server.call("BLPOP", "queue", 0) }
+            try await server.wait(for: "blocked_clients", toBe: "1")
+
+            pop.cancel()
+
+            await #expect(throws: CancellationError.self) { try await pop.value }
+            try await server.call("CLIENT", "UNPAUSE")
+            #expect(try await server.call("LLEN", "queue") == 1)
+        }
+    }
+
     @Test func `on one connection share its transaction and its database`() async throws {
         try await withServer { server in
             let (connection, reply) = try await server.withConnection { connection in

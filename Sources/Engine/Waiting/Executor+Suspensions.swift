@@ -66,6 +66,16 @@ extension Executor {
         waitingRoom.takeSessionsAwaitingConditions().forEach(resume)
     }
 
+    /// Makes sure that no thread serves the blocked command of a session, which the caller closes next.
+    ///
+    /// - Returns: false if the command was served already. Its reply will arrive.
+    public func withdrawWait(of session: Session) -> Bool {
+        guard case .keys(let wait) = session.suspension else { return true }
+        guard wait.tryEnd() else { return false }
+        unlist(.wait(wait))
+        return true
+    }
+
     /// Ends the wait, transaction, watches, subscriptions and tracking of a session whose client has disconnected.
     public func abandon(_ session: Session) {
         switch session.suspension.take() {

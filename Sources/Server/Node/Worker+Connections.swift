@@ -81,11 +81,14 @@ extension Worker {
     }
 
     /// Takes over a connection of the program around the node. The rules for strangers do not apply to it.
-    func adoptInProcess(_ transport: Transport) {
+    ///
+    /// - Returns: the id of the new client.
+    func adoptInProcess(_ transport: Transport) -> Int64? {
         node.clientDidOpen()
         let client = add(transport, peer: .inProcess, local: .inProcess, isUnixSocket: true)
         client?.setUser(node.defaultUser, isAuthenticated: true)
         client?.version = 3
+        return client?.id
     }
 
     /// Takes over a connection that the HTTP port has opened for `peer`. That port has its own limit of connections, so
