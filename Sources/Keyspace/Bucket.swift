@@ -1,7 +1,8 @@
 // The buckets of a `Table`, and arrays of buckets. A bucket is one cache line with up to seven entries and their tags.
 // A tag is one byte of an entry's hash.
 //
-//     word 0        bits 0–7: control (bit 0 chained, bit 1 may hold an entry with expiry, bits 2–7 unused)
+//     word 0        bits 0–7: control (bit 0 chained, bit 1 may hold an entry with expiry, bits 2–7 the same for
+//                   groups of buckets, see `BucketArray+Volatile`)
 //                   byte k = 1 … 7: tag of the entry in word k, 0 if there is none
 //     words 1 … 7   entries; in a chained bucket word 7 is the next bucket of the chain, and its tag is 0
 //
@@ -121,6 +122,15 @@ struct Bucket {
         get { metadata & Bucket.mayContainVolatile != 0 }
         nonmutating set {
             if newValue { metadata |= Bucket.mayContainVolatile } else { metadata &= ~Bucket.mayContainVolatile }
+        }
+    }
+
+    /// The like of `mayContainVolatile` for the group of `level` 1 … 6 that begins with this bucket. Level 0 is its chain.
+    subscript(volatileMark level: Int) -> Bool {
+        get { metadata & Bucket.mayContainVolatile << level != 0 }
+        nonmutating set {
+            let mark = Bucket.mayContainVolatile << level
+            if newValue { metadata |= mark } else { metadata &= ~mark }
         }
     }
 

@@ -135,6 +135,11 @@ extension Table {
                     !entry.hasExpiry || head.mayContainVolatile,
                     "a bucket with a volatile entry is not marked"
                 )
+                precondition(
+                    unsafe !entry.hasExpiry || buckets[index].words != head.words
+                        || buckets.areGroupsMarked(around: index),
+                    "a group of buckets with a volatile entry is not marked"
+                )
                 tally.entries += 1
                 if entry.hasExpiry { tally.volatile += 1 }
             }

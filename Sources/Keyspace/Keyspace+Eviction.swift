@@ -125,23 +125,39 @@ extension Keyspace {
         let table = self[database][slot]
         while shouldContinue(sampling), evictionPosition.bucket < table.chainCount {
             let chain = table.chain(evictionPosition.bucket)
+            if policy.isVolatileOnly, !chain.mayContainVolatile {
+                skipPermanentKeys(in: table, &sampling)
+                continue
+            }
             evictionPosition.bucket += 1
             sampling.bucketsLeft -= 1
             if evictionPosition.bucket < table.chainCount {
                 let next = table.chain(evictionPosition.bucket)
-                next.prefetchEntries(next.occupied)
+                if !policy.isVolatileOnly || next.mayContainVolatile { next.prefetchEntries(next.occupied) }
             }
-            if policy.isVolatileOnly, !chain.mayContainVolatile { continue }
+            var hasVolatile = false
             chain.forEachPosition { place in
+                if place.entry.hasExpiry { hasVolatile = true }
                 guard isEligible(place.entry, policy) else { return true }
                 sampling.keysLeft -= 1
                 offer(place.entry, slot: slot, in: database, policy)
                 return true
             }
+            if policy.isVolatileOnly, !hasVolatile { chain.mayContainVolatile = false }
         }
         if evictionPosition.bucket >= table.chainCount {
             (evictionPosition.slot, evictionPosition.bucket) = (slot + 1, 0)
         }
+    }
+
+    /// Advances `evictionPosition` from a chain without volatile keys to the next one that may have some.
+    private func skipPermanentKeys(in table: Table, _ sampling: inout Sampling) {
+        let start = evictionPosition.bucket
+        // The older array of a table that is being resized has no marks for groups.
+        evictionPosition.bucket =
+            start < table.buckets.count ? table.buckets.firstVolatileChain(from: start) : start + 1
+        // A long skip reads only a few dozen buckets, but hardly any of them is in the processor's cache.
+        sampling.bucketsLeft -= min(evictionPosition.bucket - start, Keyspace.mostBuckets / 2)
     }
 
     private func offer(_ entry: Entry, slot: Int, in database: Int, _ policy: EvictionPolicy) {

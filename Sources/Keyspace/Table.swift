@@ -124,7 +124,7 @@ struct Table {
         if hadExpiry { volatileCount -= 1 }
         if entry.hasExpiry {
             volatileCount += 1
-            place.head.mayContainVolatile = true
+            if !place.head.mayContainVolatile { buckets.markVolatile(place.head) }
         }
     }
 
@@ -161,7 +161,7 @@ extension Table {
     /// Inserts `entry` into the chain of `hash` in the newer array.
     private mutating func place(_ entry: Entry, hash: UInt64, in environment: TableEnvironment) {
         let head = buckets[hash]
-        if entry.hasExpiry { head.mayContainVolatile = true }
+        if entry.hasExpiry, !head.mayContainVolatile { buckets.markVolatile(head) }
         var last = head
         while let child = last.child { last = child }
         if let position = last.vacant.first { return last.put(entry, tag: Bucket.tag(of: hash), at: position) }

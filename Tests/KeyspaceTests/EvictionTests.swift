@@ -143,6 +143,23 @@ private func policy(_ order: EvictionPolicy.Order, volatileOnly: Bool = false, s
         keyspace.checkInvariants()
     }
 
+    @Test(arguments: 0..<5)
+    func `finds each of a few volatile keys while the table grows`(seed: Int) {
+        let keyspace = Keyspace(databaseCount: 1, usesHashSlots: false, seed: 4711)
+        keyspace.evictionPolicy = policy(.idleTime, volatileOnly: true)
+        var volatile: Set<Int> = []
+        for number in 0..<20_000 {
+            keyspace.set("key:\(number)", "value", expiry: .discard, in: 0)
+            guard number % (97 + seed) == 0 else { continue }
+            keyspace.set("key:\(number / 2)", "value", expiry: .at(100_000_000), in: 0)
+            volatile.insert(number / 2)
+            guard volatile.count == 10 else { continue }
+            keyspace.checkInvariants()
+            #expect(Set(keyspace.evicted(20)) == volatile)
+            volatile = []
+        }
+    }
+
     @Test func `in random order removes keys of all ages`() {
         let keyspace = filled(1000)
         keyspace.evictionPolicy = policy(.random)

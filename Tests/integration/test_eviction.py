@@ -271,6 +271,35 @@ def test_other_partitions_lose_keys_if_one_has_none_to_evict(node, workers):
     assert info(node, "evicted_keys") > 5_000
 
 
+@pytest.mark.apus_only
+@pytest.mark.apus_only
+def test_no_write_is_refused_while_the_only_partition_with_keys_to_evict_is_busy(start):
+    # In a cluster, a script locks only the partition of its slot. With this tenacity, eviction has no time limit.
+    node = start("apus", "--maxmemory-eviction-tenacity", 100, cluster=True, workers=2)
+    node.add_slots(0, 16383)
+    wait_for_value("ok", lambda: node.info()["cluster_state"])
+    pipeline(node, [["SET", f"{{a}}{number}", "x" * 50_000, "EX", 10**5] for number in range(600)])
+    limit(node, 0, "volatile-lru")
+
+    with node.wire() as busy, node.wire() as writer:
+        for number in range(3):
+            busy.send(command("EVAL", "local x = 0 for i = 1, 1e7 do x = x + i % 7 end return 1", 1, "{a}"))
+            replies = {writer.call("SET", f"{{b}}{number}:{part}", "x" * 200_000) for part in range(30)}
+            assert replies == {"OK"} and busy.read() == 1
+
+
+@pytest.mark.apus_only
+def test_few_volatile_keys_are_found_among_many_others(node):
+    node.call("DEBUG", "POPULATE", 50_000)
+    pipeline(node, [["PEXPIRE", f"key:{number}", 10**8] for number in range(0, 50_000, 500)])
+    pipeline(node, [["SET", f"new:{number}", "x", "EX", 10**5] for number in range(100)])
+
+    node.call("CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", 1)
+
+    wait_for_value(49_900, lambda: node.call("DBSIZE"))
+    assert info(node, "evicted_keys") == 200
+
+
 def test_an_evicted_watched_key_cancels_the_transaction(node):
     node.call("SET", "watched", "x" * 1000)
     with node.wire() as wire:

@@ -149,7 +149,7 @@ extension Executor {
     /// take turns, because keys are spread evenly over them.
     private func reclaim(until deadline: UInt64) -> Room {
         guard mayReclaim else { return .enough }
-        var (room, fruitless, steps) = (Room.enough, 0, 0)
+        var (room, fruitless, steps) = (Room.enough, PartitionSet.none, 0)
         var wasBusy = false
         while core.memory.room < 0 {
             if core.memory.mayHaveImports, wasBusy || !core.memory.isFreeing, host.giveUpImports() {
@@ -178,8 +178,13 @@ extension Executor {
             guard mustReclaim else { break }
             // A slow script may keep the partition with the removed values for a long time.
             wasBusy = !isFree && !adopted.slowScripts.isEmpty
-            if isFree { fruitless = hasFreed ? 0 : fruitless + 1 }
-            if fruitless >= core.partitions.count {
+            // A partition that is busy for a moment may have all the keys that can be evicted.
+            if hasFreed {
+                fruitless = .none
+            } else if isFree || wasBusy || !settings.mayEvict {
+                fruitless.insert(partition)
+            }
+            if fruitless.count >= core.partitions.count {
                 room = .exhausted
                 break
             }
