@@ -39,13 +39,12 @@ final class ServerProcess: Sendable {
             lifecycle.withLock { $0 = node.lifecycle }
             // This comes before the start is logged, because some tools connect as soon as the log shows the process id.
             try node.loadCredentials()
-            writePIDFile(configuration)
             logStart(configuration, warnings)
             supervisor.reportStart(log)
             oomScore.adopt(configuration)
             stallReporter.adopt(configuration, node.lifecycle, log)
             let console = try Console(node)
-            try node.start()
+            try node.start(didListen: { writePIDFile(configuration) })
             try console?.start()
             handleSignals(&signals, for: node)
         } catch {
@@ -169,7 +168,8 @@ extension ServerProcess: NodeHost {
     func nodeDidEnd(failure: String?) {
         guard failure == nil else { _exit(1) }
         supervisor.reportEnd(log)
-        if let path = pidFilePath.withLock({ $0 }) {
+        // Another server may have been started with the same path since.
+        if let path = pidFilePath.withLock({ $0 }), Files.read(path) == Array("\(getpid())\n".utf8) {
             log.notice("Removing the pid file.")
             Files.remove(path)
         }

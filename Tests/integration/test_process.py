@@ -279,6 +279,23 @@ class TestEnd:
         node.stop()
         assert not file.exists()
 
+    @pytest.mark.parametrize("has_same_port", [True, False])
+    def test_a_second_start_leaves_the_pid_file_alone(self, start, has_same_port):
+        node = start("apus", "--pidfile", "server.pid", cluster=True)
+        file, port = node.folder / "server.pid", node.port if has_same_port else None
+
+        second = start("apus", "--dir", node.folder, "--pidfile", file, cluster=True, port=port, start=False)
+
+        assert second.launch().wait() == 1
+        assert file.read_text() == f"{node.process.pid}\n"
+
+    def test_the_pid_file_of_another_server_is_not_removed(self, start, tmp_path):
+        first, second = (start("apus", "--pidfile", tmp_path / "server.pid") for _ in range(2))
+
+        first.stop()
+
+        assert (tmp_path / "server.pid").read_text() == f"{second.process.pid}\n"
+
     def test_the_parent_of_a_daemon_ends_at_once(self, start):
         node = start("apus", "--daemonize", "yes", "--pidfile", "server.pid", "--logfile", "log.txt", start=False)
         node.launch()

@@ -46,12 +46,18 @@ extension Node {
 
     /// Opens the listening sockets, and starts the workers and the loading. The host learns when the node is ready.
     ///
-    /// - Parameter chosen: sockets that were opened in advance.
-    package func start(listeningOn chosen: ChosenPorts = ChosenPorts()) throws(StartFailure) {
+    /// - Parameters:
+    ///   - chosen: sockets that were opened in advance.
+    ///   - didListen: called when the node has its ports and its nodes.conf, so that it is no second start of a server.
+    package func start(
+        listeningOn chosen: ChosenPorts = ChosenPorts(),
+        didListen: () -> Void = {}
+    ) throws(StartFailure) {
         var configuration = configuration.current
         try adjustFileLimit(&configuration)
         try listenForClients(configuration, chosen)
         if let cluster { try startClusterThread(cluster, configuration, chosen) }
+        didListen()
         core.memory.noteBase(host.heapByteCount ?? 0, isFirst: true)
         workers[0].executor.withPartitions(core.partitions.all) { storage.beginLoading(workers[0].executor) }
         for worker in workers where !worker.start() { throw StartFailure(lackingThread: "worker-\(worker.index)") }
