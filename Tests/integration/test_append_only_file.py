@@ -1,5 +1,6 @@
 """The append-only file: recovery after a kill, rewrites, full disks, and compatibility with Redis and Valkey."""
 
+import os
 import random
 import re
 import resource
@@ -11,8 +12,9 @@ import time
 
 import pytest
 
+from nodes import preloading
 from test_saving import DATA, contents, fill
-from wire import Closed, Error, wait_for
+from wire import Closed, Error, command, wait_for
 
 ALWAYS = ("--appendonly", "yes", "--appendfsync", "always")
 
@@ -381,6 +383,62 @@ def test_the_single_file_of_an_old_server_becomes_the_base(start):
     node.call("SET", "b", 2)
     node.restart()
     assert (node.call("GET", "a"), node.call("GET", "b")) == (b"1", b"2")
+
+
+#: A file system without hard links. `rename` of the old file fails with the given error, or ends the process.
+WITHOUT_LINKS = """
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+int link(const char *from, const char *to) { errno = EPERM; return -1; }
+int rename(const char *from, const char *to) {
+    const char *fault = getenv("FAULT"), *name = strrchr(from, '/');
+    if (!*fault || !name || strcmp(name, "/appendonly.aof")) return renameat(AT_FDCWD, from, AT_FDCWD, to);
+    if (!strcmp(fault, "crash")) _exit(9);
+    errno = EXDEV;
+    return -1;
+}
+"""
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("fault", ["", "other device", "crash"])
+def test_the_single_file_of_an_old_server_needs_no_hard_link(start, tmp_path, fault):
+    node = start("apus", "--appendonly", "yes", start=False)
+    node.folder.mkdir(parents=True, exist_ok=True)
+    (node.folder / "appendonly.aof").write_bytes(command("SET", "old", "x" * 3_000_000))
+    environment = preloading(WITHOUT_LINKS, tmp_path) | {"FAULT": fault}
+    if fault == "crash":
+        assert node.launch(env=environment).wait() == 9
+        environment["FAULT"] = ""
+
+    node.start(env=environment)
+    node.call("APPEND", "old", "y")
+
+    assert node.restart().call("STRLEN", "old") == 3_000_001
+    assert not (node.folder / "appendonly.aof").exists()
+
+
+@pytest.mark.parametrize("obstacle", ["dir", "appendonlydir", "file"])
+def test_the_aof_cannot_be_switched_on_without_a_writable_folder(start, obstacle):
+    node = start("apus", start=False)
+    node.prefix = ["setpriv", "--bounding-set", "-dac_override"] if os.geteuid() == 0 else []
+    node.start()
+    if obstacle == "dir":
+        node.folder.chmod(0o555)
+    elif obstacle == "appendonlydir":
+        (node.folder / "appendonlydir").mkdir(0o555)
+    else:
+        (node.folder / "appendonlydir").touch()
+
+    reply = node.call("CONFIG", "SET", "appendonly", "yes")
+
+    node.folder.chmod(0o755)
+    assert isinstance(reply, Error) and "appendonly" in reply
+    assert persistence(node)["aof_enabled"] == 0 and node.call("SET", "key", 1) == "OK"
 
 
 def test_the_single_file_of_an_old_server_may_end_within_a_command(start):

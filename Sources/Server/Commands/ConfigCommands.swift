@@ -230,6 +230,12 @@ extension Node {
                 if Directive.named(name)?.isEffective == false { log.warning(Directive.warning(withoutEffect: name)) }
             }
         }
+        if new.isAppendOnly, !old.isAppendOnly {
+            do throws(SystemError) { try AppendOnlyFile.checkFolder(new) } catch {
+                log.warning("The append-only file cannot be turned on: \(error)")
+                throw ApplyError(directive: "appendonly", reason: "Unable to turn on AOF. Check server logs.")
+            }
+        }
         if let name = changed.first(where: { $0.hasPrefix("tls-") }), (try? encryption.configure(new.tls)) == nil {
             throw ApplyError(directive: name, reason: "Unable to update TLS configuration. Check server logs.")
         }

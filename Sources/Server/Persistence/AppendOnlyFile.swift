@@ -94,6 +94,14 @@ final class AppendOnlyFile: @unchecked Sendable {
 
     deinit { if disk.file >= 0 { close(disk.file) } }
 
+    /// Throws if the permissions or the file system forbid new files in the folder of `configuration`.
+    static func checkFolder(_ configuration: Configuration) throws(SystemError) {
+        let folder = folder(configuration)
+        if unsafe access(folder + "/.", W_OK) == 0 { return }
+        guard errno == ENOENT else { throw SystemError("write to \(folder)") }
+        guard unsafe access(configuration.directory, W_OK) == 0 else { throw SystemError("create \(folder)") }
+    }
+
     private static func folder(_ configuration: Configuration) -> String {
         "\(configuration.directory)/\(configuration.appendFolderName)"
     }

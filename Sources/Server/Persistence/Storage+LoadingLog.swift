@@ -72,9 +72,10 @@ extension Storage {
     }
 
     /// Adopts a single append-only file from before Redis 7 as the base. The file is hard-linked into the folder, so
-    /// that it exists at every moment.
+    /// that it exists at every moment. Without hard links, it is moved when the manifest names it. If a crash prevents
+    /// the move, the next start makes it.
     ///
-    /// - Returns: whether a file was linked. The caller then removes its old path.
+    /// - Returns: whether a file was adopted. The caller then removes its old path.
     private func adoptOldFile(_ configuration: Configuration) throws(LoadingFailure) -> Bool {
         let (log, name) = (appendOnlyFile, configuration.appendFileName)
         let (oldPath, newPath) = ("\(configuration.directory)/\(name)", "\(log.folder)/\(name)")
@@ -83,11 +84,11 @@ extension Storage {
             return false
         }
         // The link exists already if an earlier start has crashed here.
-        if !Files.areSame(oldPath, newPath) {
+        var isLinked = Files.areSame(oldPath, newPath)
+        if !isLinked {
             guard unsafe access(newPath, F_OK) != 0 else { return false }
-            guard unsafe link(oldPath, newPath) == 0 else { throw .system(SystemError("link \(newPath)")) }
+            isLinked = unsafe link(oldPath, newPath) == 0
         }
-        self.log.notice("Successfully migrated an old-style AOF into the AOF directory")
         if manifest.base == nil {
             log.manifest.withLock { manifest in
                 let first = manifest.increments.first ?? manifest.addIncrement(for: log.fileName)
@@ -99,6 +100,13 @@ extension Storage {
                 throw .system(error)
             }
         }
+        do throws(SystemError) {
+            let temporary = "\(log.folder)/temp-rewriteaof-old.aof"
+            if !isLinked { try Files.move(oldPath, to: newPath, copyingThrough: temporary) }
+        } catch {
+            throw .system(error)
+        }
+        self.log.notice("Successfully migrated an old-style AOF into the AOF directory")
         return true
     }
 

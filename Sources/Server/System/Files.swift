@@ -77,6 +77,35 @@ package enum Files {
         }
     }
 
+    /// Renames a file, and syncs the new name. A file that cannot be renamed, as on another file system, is copied by way
+    /// of `temporary`, and stays.
+    static func move(_ path: String, to target: String, copyingThrough temporary: String) throws(SystemError) {
+        if unsafe rename(path, target) != 0 {
+            defer { remove(temporary) }
+            try copy(path, to: temporary)
+            guard unsafe rename(temporary, target) == 0 else { throw SystemError("rename \(temporary)") }
+        }
+        try syncFolder(of: target)
+    }
+
+    /// Copies a file with its permissions, and syncs the copy.
+    private static func copy(_ path: String, to target: String) throws(SystemError) {
+        let source = unsafe open(path, O_RDONLY | O_CLOEXEC)
+        guard source >= 0 else { throw SystemError("open \(path)") }
+        defer { close(source) }
+        var status = stat()
+        guard unsafe fstat(source, &status) == 0 else { throw SystemError("stat \(path)") }
+        let file = unsafe open(target, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, status.st_mode & 0o777)
+        guard file >= 0 else { throw SystemError("open \(target)") }
+        defer { close(file) }
+        var chunk = [UInt8](repeating: 0, count: 1 << 20)
+        while case let count = unsafe Glibc.read(source, &chunk, chunk.count), count != 0 {
+            guard count > 0 || errno == EINTR else { throw SystemError("read \(path)") }
+            try chunk.withBytes { (bytes) throws(SystemError) in try write(bytes[0..<max(0, count)], to: file) }
+        }
+        guard fsync(file) == 0 else { throw SystemError("fsync \(target)") }
+    }
+
     package static func remove(_ path: String) { unsafe unlink(path) }
 
     /// Sets the group that owns a file. Thread: one at a time, because `getgrnam` is not thread-safe.
