@@ -96,6 +96,12 @@ private struct Loader {
     private static func doubt(about line: [UInt8], _ name: String, _ arguments: [[UInt8]]) -> String? {
         if arguments.count > 1, name != "user" { return SavedText.likelyCauseOfRefusal(line) }
         if let mistake = SavedText.likelyMistake(in: line) { return mistake }
+        // The line has escapes instead of the quotes if it comes from the command line.
+        let secrets =
+            name == "user"
+            ? arguments.filter { $0.first == UInt8(ascii: ">") }.map { Array($0.dropFirst()) }
+            : Directive.named(name)?.traits.contains(.sensitive) == true ? arguments : []
+        if secrets.contains(where: SavedText.hasCurlyQuotes) { return "The secret \(SavedText.curlyQuotesText)." }
         guard let directive = Directive.named(name), !directive.traits.contains(.sensitive),
             let value = arguments.first, value.first.map({ $0 > UInt8(ascii: "9") }) == true, memorySize(value) == 0,
             directive.shown(.standard).first.map({ $0 <= UInt8(ascii: "9") }) == true

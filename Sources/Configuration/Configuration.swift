@@ -167,7 +167,7 @@ public struct Configuration: Sendable {
     public var singleShard = SingleShardOptions()
     public var clusterSecretFile = ""
     /// The lines of `clusterSecretFile`, which the server reads.
-    public var clusterSecretLines: [[UInt8]] = []
+    public var clusterSecretFileContent = SecretFile()
     /// A secret that members may use until they have the present one.
     public var previousClusterSecret: [UInt8] = []
     /// Whether members are cut off that have no secret yet.

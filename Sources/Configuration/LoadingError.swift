@@ -61,26 +61,8 @@ public enum LoadingError: Error, Equatable {
 
     /// Returns the directive that differs least from `name`; nil if that is `name` itself, or all differ too much.
     private static func nearestName(to name: String) -> String? {
-        guard name.utf8.count <= 100 else { return nil }
         let names =
             Directive.all.flatMap { [$0.name] + $0.aliases } + ["include", "rename-command", "user", "loadmodule"]
-        let nearest = names.map { (name: $0, distance: distance(Array(name.utf8), Array($0.utf8))) }
-            .min { $0.distance < $1.distance }
-        return nearest.flatMap { (1...max(1, name.utf8.count / 3)).contains($0.distance) ? $0.name : nil }
-    }
-
-    /// Returns how many bytes must be inserted, removed, replaced or swapped with a neighbour to get `b` from `a`.
-    private static func distance(_ a: [UInt8], _ b: [UInt8]) -> Int {
-        var rows = [Array(0...b.count)]
-        for i in a.indices {
-            var row = [i + 1]
-            for j in b.indices {
-                var least = min(rows[i][j + 1] + 1, row[j] + 1, rows[i][j] + (a[i] == b[j] ? 0 : 1))
-                if i > 0, j > 0, a[i] == b[j - 1], a[i - 1] == b[j] { least = min(least, rows[i - 1][j - 1] + 1) }
-                row.append(least)
-            }
-            rows.append(row)
-        }
-        return rows[a.count][b.count]
+        return SavedText.nearest(to: name, among: names)
     }
 }

@@ -1,6 +1,6 @@
 // Reads text files as editors save them, and finds what a person may have typed by mistake.
 
-/// The functions for the text of redis.conf and of the ACL file.
+/// The functions for the text of redis.conf, of the ACL file, and of files with a password or a secret.
 public enum SavedText {
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
     private static let (lineFeed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
@@ -50,6 +50,59 @@ public enum SavedText {
         // A password's hash in an ACL rule is the only word that begins with `#`.
         let hasComment = line.split(whereSeparator: isBlank).contains { $0.first == UInt8(ascii: "#") && $0.count < 64 }
         return hasComment ? "A comment must have a line of its own." : likelyMistake(in: line)
+    }
+
+    /// Returns the line without spaces and tabs at its ends.
+    public static func withoutOuterBlanks(_ line: [UInt8]) -> [UInt8] {
+        var rest = line.drop(while: isBlank)
+        while rest.last.map(isBlank) == true { rest.removeLast() }
+        return Array(rest)
+    }
+
+    /// Whether a password begins or ends with a curly quote, in UTF-8 or in Windows-1252.
+    public static func hasCurlyQuotes(around secret: [UInt8]) -> Bool {
+        let secret = withoutOuterBlanks(secret)
+        guard let scalars = String(validating: secret, as: UTF8.self)?.unicodeScalars else {
+            return [secret.first, secret.last].allSatisfy { (0x91...0x94).contains($0 ?? 0) }
+        }
+        return [scalars.first, scalars.last].contains { (0x2018...0x201F).contains($0?.value ?? 0) }
+    }
+
+    /// Completes "The password …" with something that may have got into it by mistake; nil if there is nothing.
+    public static func likelyMistake(inSecret secret: [UInt8]) -> String? {
+        if hasCurlyQuotes(around: secret) { return curlyQuotesText }
+        let scalars = String(decoding: secret, as: UTF8.self).unicodeScalars
+        for (verb, end) in [("ends", scalars.last), ("begins", scalars.first)] {
+            guard let end, end.properties.isWhitespace || isUnusualSpace(end) else { continue }
+            return "\(verb) with a space or a similar character, which counts as a part of it"
+        }
+        let isQuoted = secret.count > 2 && secret.first == secret.last && "\"'".utf8.contains(secret[0])
+        return isQuoted ? "has quotes around it, which count as a part of it" : nil
+    }
+
+    public static let curlyQuotesText = "has curly quotes, which count as a part of it"
+
+    /// Returns the name that differs least from `word`; nil if that is `word` itself, or all differ too much.
+    public static func nearest(to word: String, among names: [String]) -> String? {
+        guard word.utf8.count <= 100 else { return nil }
+        let nearest = names.map { (name: $0, distance: distance(Array(word.utf8), Array($0.utf8))) }
+            .min { $0.distance < $1.distance }
+        return nearest.flatMap { (1...max(1, word.utf8.count / 3)).contains($0.distance) ? $0.name : nil }
+    }
+
+    /// Returns how many bytes must be inserted, removed, replaced or swapped with a neighbour to get `b` from `a`.
+    private static func distance(_ a: [UInt8], _ b: [UInt8]) -> Int {
+        var rows = [Array(0...b.count)]
+        for i in a.indices {
+            var row = [i + 1]
+            for j in b.indices {
+                var least = min(rows[i][j + 1] + 1, row[j] + 1, rows[i][j] + (a[i] == b[j] ? 0 : 1))
+                if i > 0, j > 0, a[i] == b[j - 1], a[i - 1] == b[j] { least = min(least, rows[i - 1][j - 1] + 1) }
+                row.append(least)
+            }
+            rows.append(row)
+        }
+        return rows[a.count][b.count]
     }
 
     private static func isBlank(_ byte: UInt8) -> Bool { byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t") }

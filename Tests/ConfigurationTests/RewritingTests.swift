@@ -166,7 +166,7 @@ import Testing
 }
 
 /// The generator SplitMix64. The same seed repeats a test.
-private struct SeededGenerator: RandomNumberGenerator {
+struct SeededGenerator: RandomNumberGenerator {
     private var state: UInt64
 
     init(seed: UInt64) { state = seed }

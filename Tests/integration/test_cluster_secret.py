@@ -123,6 +123,34 @@ def test_restarts_change_it_node_by_node(node, first, transition):
     wait_for(lambda: has_settled(nodes))
 
 
+@pytest.mark.parametrize(
+    "saved", [f"{SECRET}\r\n".encode("utf-16"), f"{SECRET}\n".encode("utf-16-be"), f" {SECRET} \t\n \n".encode()]
+)
+def test_the_file_may_come_from_any_editor(node, tmp_path, saved):
+    (tmp_path / "secret").write_bytes(saved)
+    nodes = [node("--cluster-secret-file", tmp_path / "secret"), node("--cluster-secret", SECRET)]
+
+    form(nodes, [])
+
+    wait_for(lambda: has_settled(nodes))
+
+
+def test_a_member_that_takes_the_spaces_for_a_part_of_the_secret_stays(node, tmp_path):
+    """Apus 1.0 reads a file like this."""
+    (tmp_path / "secret").write_text(f"{SECRET}  \n")
+    nodes = [node("--cluster-secret-file", tmp_path / "secret"), node("--cluster-secret", f"{SECRET}  ")]
+
+    form(nodes, [])
+
+    wait_for(lambda: has_settled(nodes))
+    (tmp_path / "secret").write_text("another secret\n")
+    assert nodes[0].call("CONFIG", "SET", "cluster-secret-file", str(tmp_path / "secret")) == "OK"
+    assert nodes[1].call("CONFIG", "SET", "cluster-secret", "another secret") == "OK"
+    wait_for(lambda: has_settled(nodes))
+    stranger = node("--cluster-secret", f"{SECRET}  ")
+    wait_for(lambda: stranger.meet(nodes[0]) or refusals(nodes[0]) > 0, every=0.2)
+
+
 def test_a_bad_file_is_refused(node, tmp_path):
     (tmp_path / "empty").write_text("\n")
     (tmp_path / "good").write_text(SECRET)

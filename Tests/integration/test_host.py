@@ -338,6 +338,38 @@ def test_an_error_in_the_acl_file_names_the_rule_and_the_cause(start, tmp_path):
     assert "A comment must have" in node.log()
 
 
+def test_an_error_in_the_acl_file_names_the_word_but_no_password(start, tmp_path):
+    lines = {
+        "user a on allkyes": ":1: Syntax error ('allkyes', perhaps for 'allkeys')",
+        "user b on %X~key": ":2: Syntax error ('%X~key')",
+        "user c on >my hidden ~*": ":3: Syntax error (word 5,",
+        "user d (~key >hidden)": ":4: Syntax error (word 3,",
+        "usr e on": "username ('usr', perhaps for 'user')",
+        ">hidden": "username (word 1,",
+        "user f <hidden": "does not exist (word 3,",
+    }
+    (tmp_path / "users.acl").write_text("\n".join(lines))
+
+    node = start("apus", "--aclfile", tmp_path / "users.acl", start=False).launch()
+
+    assert node.wait() == 1 and "hidden" not in node.log()
+    assert [text for text in lines.values() if text not in node.log()] == []
+
+
+def test_curly_quotes_around_a_secret_get_a_warning(start, tmp_path):
+    (tmp_path / "secret").write_text("“hidden”\n")
+    node = start("apus", "--masterauth", "“hidden”", "--cluster-secret-file", tmp_path / "secret", cluster=True)
+    assert node.log().count("curly quotes") == 2
+
+    with node.wire() as wire:
+        assert wire.call("ACL", "SETUSER", "ann", ">‘hidden’", ">it’s hidden") == "OK"
+        assert wire.call("ACL", "SETUSER", "bob", ">it’s hidden") == "OK"
+        assert wire.call("CONFIG", "SET", "requirepass", "“hidden”".encode("cp1252")) == "OK"
+
+    wait_for(lambda: "'requirepass' has curly quotes" in node.log())
+    assert node.log().count("curly quotes") == 4 and "hidden" not in node.log()
+
+
 def test_the_text_of_a_client_adds_no_line_to_info_or_the_log(start):
     node = start("apus", "--availability-zone", "zone-a")
 

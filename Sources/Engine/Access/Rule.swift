@@ -51,6 +51,27 @@ extension Rule {
     var words: [Rule] { split(separator: UInt8(ascii: " ")).map { Rule($0) } }
 }
 
+extension Rule {
+    private static let keywords = [
+        "user", "on", "off", "nopass", "resetpass", "reset", "clearselectors", "sanitize-payload",
+        "skip-sanitize-payload", "allkeys", "resetkeys", "allchannels", "resetchannels", "allcommands", "nocommands",
+        "alldbs", "resetdbs",
+    ]
+
+    /// Names a rule of a file in a message. A word that is like no rule may be a password without its `>`, or a part of
+    /// one, so only its position in the line is told.
+    func mention(at position: Int) -> String {
+        if let meant = SavedText.nearest(to: keyword, among: Self.keywords) {
+            return "'\(shown)', perhaps for '\(meant)'"
+        }
+        let isHarmless = (opensSelector ? Rule(dropFirst().dropLast()).words : [self]).allSatisfy { word in
+            "+-~%&".utf8.contains(word.first ?? 0) || word.keyword.hasPrefix("db=")
+                || Self.keywords.contains(word.keyword)
+        }
+        return isHarmless ? "'\(shown)'" : "word \(position), which is not shown because it may be a password"
+    }
+}
+
 extension Array<Rule> {
     /// The rules with spaces between them.
     public var line: [UInt8] { [UInt8](joined(separator: [UInt8(ascii: " ")])) }

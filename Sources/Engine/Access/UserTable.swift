@@ -94,17 +94,17 @@ public struct UserTable: Sendable {
             let place = "\(context.configuration.usersFile):\(number)"
             var hint: String { SavedText.likelyCauseOfRefusal(line).map { "Hint: \($0) " } ?? "" }
             if first != Rule(word: "user") || words.count < 2 {
-                errors += "\(place) should start with user keyword followed by the username. \(hint)"
+                let culprit = first == Rule(word: "user") ? "" : " (\(first.mention(at: 1)))"
+                errors += "\(place) should start with user keyword followed by the username\(culprit). \(hint)"
             } else if users[words[1]] != nil {
                 errors += "WARNING: Duplicate user '\(words[1].shown)' found on line \(number). "
             } else {
                 do { users[words[1]] = try user(declaredBy: Array(words.dropFirst()), context) } catch {
-                    // Other rules than those for commands may contain a password.
-                    let rule = error.rule.flatMap {
-                        [UInt8(ascii: "+"), UInt8(ascii: "-")].contains($0.first) ? $0 : nil
+                    let culprit = error.rule.map { rule in
+                        let position = words.dropFirst(2).firstIndex { $0 == rule.words.first } ?? 1
+                        return " (\(rule.mention(at: position + 1)))"
                     }
-                    let culprit = rule.map { " ('\($0.shown)')" } ?? ""
-                    errors += "\(place): \(error.reason)\(culprit). \(hint)"
+                    errors += "\(place): \(error.reason)\(culprit ?? ""). \(hint)"
                 }
             }
         }

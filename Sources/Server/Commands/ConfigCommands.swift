@@ -236,6 +236,8 @@ extension Node {
                 throw ApplyError(directive: "appendonly", reason: "Unable to turn on AOF. Check server logs.")
             }
         }
+        for doubt in new.doubts(aboutSecrets: changed) { log.warning(doubt) }
+        if changed.contains("cluster-secret-file") { warnOfSecretFile(new) }
         if let name = changed.first(where: { $0.hasPrefix("tls-") }), (try? encryption.configure(new.tls)) == nil {
             throw ApplyError(directive: name, reason: "Unable to update TLS configuration. Check server logs.")
         }

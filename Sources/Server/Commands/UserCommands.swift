@@ -43,6 +43,7 @@ enum UserCommands {
         let context = RuleContext(call.node.core.table, call.configuration)
         do throws(Refusal) {
             try call.node.users.withLock { users throws(Refusal) in try users.change(name, by: rules, context) }
+            call.node.warnOfPasswords(in: rules)
             updateClients(of: [name], call) { $0.ok() }
         } catch {
             call.reply.error("ERR " + error.reason)

@@ -16,19 +16,24 @@ struct ClusterSecrets: Equatable, Sendable {
     private var configured: [[UInt8]?]
     /// The former secrets that CONFIG SET has replaced, newest first.
     private var replaced: [[UInt8]?] = []
+    /// Other bytes that stand for some of these secrets.
+    private var spellings: [SecretFile.Spelling]
     private var changeEnd: Int64 = 0
 
     init(_ configuration: Configuration) {
-        let lines = configuration.clusterSecretLines
+        let lines = configuration.clusterSecretFileContent.secrets
+        spellings = configuration.clusterSecretFileContent.spellings
         present = lines.first ?? (configuration.clusterSecret.isEmpty ? nil : configuration.clusterSecret)
         configured = (lines.dropFirst() + [configuration.previousClusterSecret]).filter { !$0.isEmpty }
         if !configuration.requiresClusterSecret { configured.append(nil) }
     }
 
-    /// The secrets to offer, the present one first.
+    /// The secrets to offer, the present one first. A link carries only a few, so those that older versions know lead.
     var offered: [[UInt8]] {
-        ([present] + replaced + configured).reduce(into: []) { secrets, secret in
-            if let secret, !secrets.contains(secret) { secrets.append(secret) }
+        let valid = ([present] + replaced + configured).compactMap { $0 }
+        let spelled = valid.map { secret in spellings.first { $0.secret == secret }?.bytes ?? secret }
+        return (spelled + valid + spellings.map(\.bytes)).reduce(into: []) { secrets, secret in
+            if !secrets.contains(secret) { secrets.append(secret) }
         }
     }
 
@@ -36,6 +41,7 @@ struct ClusterSecrets: Equatable, Sendable {
 
     /// - Parameter proven: the secrets that the other end has proved; none for a link without a secret.
     func standing(of proven: [[UInt8]]) -> Standing {
+        let proven = proven + spellings.filter { proven.contains($0.bytes) }.map(\.secret)
         guard let present, !proven.contains(present) else { return .present }
         let isFormer = (replaced + configured).contains { $0.map(proven.contains) ?? proven.isEmpty }
         return isFormer ? .former : .invalid
@@ -45,6 +51,8 @@ struct ClusterSecrets: Equatable, Sendable {
     mutating func adopt(_ configuration: Configuration, at now: Int64) {
         let new = ClusterSecrets(configuration)
         configured = new.configured
+        spellings = new.spellings + spellings.filter { !new.spellings.contains($0) }
+        defer { dropUnusedSpellings() }
         guard new.present != present else { return }
         replaced = Array(([present] + replaced).prefix(SecretSession.secretLimit - 1))
         (present, changeEnd) = (new.present, now + Self.longestChangeMilliseconds)
@@ -54,6 +62,12 @@ struct ClusterSecrets: Equatable, Sendable {
     mutating func endChange(at now: Int64, isComplete: () -> Bool) {
         guard !replaced.isEmpty, now >= changeEnd || present != nil && isComplete() else { return }
         replaced = []
+        dropUnusedSpellings()
+    }
+
+    private mutating func dropUnusedSpellings() {
+        let valid = [present] + replaced + configured
+        spellings.removeAll { !valid.contains($0.secret) }
     }
 }
 
@@ -63,20 +77,18 @@ extension Configuration {
     /// Reads `cluster-secret-file`: the secret, and perhaps the previous one in a second line.
     mutating func readClusterSecretFile() throws(ApplyError) {
         func refusal(_ reason: String) -> ApplyError { ApplyError(directive: "cluster-secret-file", reason: reason) }
-        clusterSecretLines = []
+        clusterSecretFileContent = SecretFile()
         guard !clusterSecretFile.isEmpty else { return }
         guard clusterSecret.isEmpty else { throw refusal("cluster-secret and cluster-secret-file are both set") }
         guard (1...Self.longestSecretFile).contains(Files.size(clusterSecretFile)) else {
             throw refusal("\(clusterSecretFile) is missing, empty, or larger than 64 KiB")
         }
         guard let bytes = Files.read(clusterSecretFile) else { throw refusal("\(SystemError(clusterSecretFile))") }
-        let text = bytes.starts(with: "\u{feff}".utf8) ? bytes.dropFirst(3) : bytes[...]
-        let lines = text.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }
-        guard (1...2).contains(lines.count) else {
+        guard let content = SecretFile(bytes) else {
             throw refusal(
                 "\(clusterSecretFile) must have one line with the secret, and may have one with the previous secret"
             )
         }
-        clusterSecretLines = lines.map(Array.init)
+        clusterSecretFileContent = content
     }
 }

@@ -167,6 +167,7 @@ extension Node {
         }
         busListeners?.add(try sockets(on: configuration.busPort, .tcp, configuration, chosen), kind: .tcp)
         warnOfOpenBus(configuration)
+        warnOfSecretFile(configuration)
         thread.open()
         guard thread.start() else { throw StartFailure(lackingThread: "cluster") }
     }

@@ -45,6 +45,12 @@ extension Node {
         )
     }
 
+    func warnOfSecretFile(_ configuration: Configuration) {
+        for doubt in configuration.clusterSecretFileContent.secrets.compactMap(SavedText.likelyMistake(inSecret:)) {
+            log.warning("A secret in \(configuration.clusterSecretFile) \(doubt).")
+        }
+    }
+
     /// The number of descriptors that are reserved in addition to those for clients.
     static let reservedFiles = 32
 

@@ -39,6 +39,13 @@ extension Node {
         }
     }
 
+    /// Logs a warning if the rules of ACL SETUSER add a password in curly quotes.
+    func warnOfPasswords(in rules: [Rule]) {
+        let passwords = rules.filter { $0.first == UInt8(ascii: ">") }.map { Array($0.dropFirst()) }
+        guard passwords.contains(where: SavedText.hasCurlyQuotes) else { return }
+        log.warning("A password of ACL SETUSER \(SavedText.curlyQuotesText).")
+    }
+
     func saveUsers(to path: String) throws(SystemError) {
         try usersFileLock.withLock { _ throws(SystemError) in try Files.replace(path, with: users.withLock { $0.file })
         }

@@ -76,6 +76,7 @@ enum SharedChange: Sendable {
             } catch {
                 throw Invalid(error.reason)
             }
+            node.warnOfPasswords(in: rules)
             return [key: users[name].map { Array($0.declaration.dropFirst()).line }]
         case .userDeletion(let names):
             guard !names.contains(User.defaultName) else { throw Invalid("The 'default' user cannot be removed") }

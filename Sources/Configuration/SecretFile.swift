@@ -1,0 +1,39 @@
+// The content of `cluster-secret-file`, as an editor may have saved it.
+
+/// The secret, and perhaps the previous one in a second line.
+public struct SecretFile: Equatable, Sendable {
+    /// The bytes that Apus 1.0 takes for a secret: a line with its spaces, and in the encoding of the file.
+    public struct Spelling: Equatable, Sendable {
+        public let secret: [UInt8]
+        public let bytes: [UInt8]
+    }
+
+    /// The lines as UTF-8, without spaces and tabs at their ends.
+    public private(set) var secrets: [[UInt8]] = []
+    /// The spellings that differ from their secrets. A member with an older version knows only these.
+    public private(set) var spellings: [Spelling] = []
+
+    public init() {}
+
+    /// Returns nil unless the file has one or two lines that are not empty.
+    public init?(_ file: [UInt8]) {
+        let unmarked = file.starts(with: "\u{feff}".utf8) ? file.dropFirst(3) : file[...]
+        let saved = unmarked.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }.map(Array.init)
+        secrets = SavedText.lines(of: file, hasQuotes: false).map(SavedText.withoutOuterBlanks).filter { !$0.isEmpty }
+        if secrets.isEmpty, file.allSatisfy(" \t\r\n".utf8.contains) { secrets = saved }
+        guard (1...2).contains(secrets.count) else { return nil }
+        guard saved.count <= 2 else { return }
+        // A blank line, or the rest of a line end in UTF-16, must not open the bus.
+        let filled = saved.filter { !$0.allSatisfy(" \t\0".utf8.contains) }
+        spellings = zip(secrets, filled).filter { $0 != $1 }.map { Spelling(secret: $0, bytes: $1) }
+    }
+}
+
+extension Configuration {
+    /// Returns a warning for each of these directives whose value is a secret in curly quotes.
+    public func doubts(aboutSecrets names: [String]) -> [String] {
+        names.compactMap(Directive.named)
+            .filter { $0.traits.contains(.sensitive) && SavedText.hasCurlyQuotes(around: $0.shown(self)) }
+            .map { "The value of '\($0.name)' \(SavedText.curlyQuotesText)." }
+    }
+}
