@@ -9,7 +9,8 @@ extension ClusterState {
         self.now = now
         // Other nodes would close the link. 4096 bytes are enough for the packet's header.
         guard publication.channel.count + publication.message.count + 4096 <= BusInbox.longestPublication else {
-            return log(.warning, "A published message is too large for the cluster bus. Other nodes do not get it")
+            let limit = "the cluster bus (\(BusInbox.longestPublication >> 20) MiB)"
+            return log(.warning, "A published message is too large for \(limit). Other nodes do not get it")
         }
         let body: BusBody = sharded ? .publishShard(publication) : .publish(publication)
         // The packet is encoded at most once with the light (short) header, and once with the full header.

@@ -96,7 +96,7 @@ final class HandshakeThread: @unchecked Sendable {
                 poller.unwatch(handshake.file)
                 handshake.done(Transport(file: handshake.file, tls: handshake.tls))
             } else if handshake.tls.hasMoreInput {
-                drop(token, because: "TLS handshake is too large")
+                drop(token, because: "TLS handshake is too large: over \(RecordStream.bytesPerOperation >> 10) KiB")
             }
         } catch {
             drop(token, because: error.description)

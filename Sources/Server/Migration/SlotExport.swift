@@ -130,7 +130,9 @@ final class SlotExport: Sendable {
         let words = migration.beginning + (request.checksOwnID ? ["TARGET", "\(request.target)"] : [])
         let reply = try ask(words.map { Array($0.utf8) }, on: connection)
         guard reply == "+OK" else {
-            throw SlotMigrationFailure("Received error during handshake to target: \(reply)")
+            // A server refuses a long command of a stranger for its size.
+            let cause = reply.contains("unauthenticated") ? ". The target needs a password: set masterauth here" : ""
+            throw SlotMigrationFailure("Received error during handshake to target: \(reply)\(cause)")
         }
         return MigrationConnection(connection)
     }

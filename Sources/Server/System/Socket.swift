@@ -80,7 +80,8 @@ package enum Socket {
         }
         guard fits else {
             close(file)
-            throw SystemError("the Unix socket's path is too long", code: ENAMETOOLONG)
+            let limit = MemoryLayout.size(ofValue: address.sun_path) - 1
+            throw SystemError("the Unix socket's path is longer than \(limit) bytes", code: ENAMETOOLONG)
         }
         let bound = unsafe withUnsafePointer(to: &address) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {

@@ -85,7 +85,7 @@ enum EverywhereCommand {
         let limit = caller.node.configuration.current.clusterLinkSendBufferLimit
         guard limit == 0 || values.values.reduce(0, { $0 + ($1?.count ?? 0) }) <= limit / 2 else {
             return caller.answer {
-                $0.error("ERR A shared change may have at most half of cluster-link-sendbuf-limit.")
+                $0.error("ERR A shared change may have at most half of cluster-link-sendbuf-limit: \(limit / 2) bytes.")
             }
         }
         do throws(SharingRefusal) {

@@ -25,7 +25,7 @@ final class RecordStream {
 
     /// The limit of buffered output. It stops a peer that provokes alerts and never reads them.
     private static let mostUnsentBytes = 1 << 20
-    private static let bytesPerOperation = 128 << 10
+    static let bytesPerOperation = 128 << 10
 
     var hasUnsentBytes: Bool { unsent != nil }
     var bufferByteCount: Int { unsent?.allocatedByteCount ?? 0 }
