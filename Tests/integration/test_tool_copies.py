@@ -179,6 +179,12 @@ def test_a_damaged_backup_changes_nothing(start, tmp_path):
         (manifest, text[:-20].encode(), "is damaged"),
         (manifest, text.replace("0-8191", "0-8190").encode(), "is damaged"),
         (manifest, text.replace("shard-1", "../shard-1").encode(), "is damaged"),
+        (manifest, text.replace("0-8191", "0-8190").encode(), "no field slots has slot 8191"),
+        (manifest, text.replace("0-8191", "0-8192").encode(), "shards[1].slots repeats slot 8192"),
+        (manifest, text.replace("0-8191", "0-x").encode(), "shards[0].slots must have ranges"),
+        (manifest, text.replace('"sha256"', '"sha"').encode(), "the field shards[0].sha256 is missing"),
+        (manifest, text.replace('"keys" : ', '"keys" : -').encode(), "shards[0].keys must be from 0"),
+        (manifest, text.replace('"format" : 1', '"format" : "1"').encode(), "format has a value of the wrong type"),
         (manifest, text.replace('"format" : 1', '"format" : 2').encode(), "has format 2"),
     ]
     for file, damaged, message in cases:

@@ -46,10 +46,10 @@ package struct BackupManifest: Codable, Sendable {
                 "The backup has format \(header.format), and this version of Apus reads only \(Self.newestFormat)."
             )
         }
-        guard let manifest = try? JSONDecoder().decode(Self.self, from: Data(bytes)), manifest.isConsistent else {
-            throw AdminError("\(path) is damaged.")
+        do { self = try JSONDecoder().decode(Self.self, from: Data(bytes)) } catch let error as DecodingError {
+            throw AdminError("\(path) is damaged: \(error.fault).")
         }
-        self = manifest
+        if let inconsistency { throw AdminError("\(path) is damaged: \(inconsistency).") }
     }
 
     package var keyCount: Int { shards.reduce(0) { $0 + $1.keys } }
@@ -63,14 +63,43 @@ package struct BackupManifest: Codable, Sendable {
         try Files.replace(Self.path(in: folder), with: Array(try encoder.encode(self)) + [UInt8(ascii: "\n")])
     }
 
-    /// Whether the shards have each slot once, and plausible names and numbers.
-    private var isConsistent: Bool {
-        let sets = shards.compactMap(\.slotSet)
-        return sets.count == shards.count && sets.reduce(0) { $0 + $1.count } == slotCount
-            && sets.reduce(into: SlotSet()) { $0.formUnion($1) }.count == slotCount
-            && shards.allSatisfy { shard in
-                !shard.slots.isEmpty && !shard.file.utf8.contains(UInt8(ascii: "/"))
-                    && [shard.bytes, shard.keys].allSatisfy((0...1 << 48).contains)
+    /// Nil if the shards have each slot once, and plausible names and numbers.
+    private var inconsistency: String? {
+        var covered = SlotSet()
+        for (index, shard) in shards.enumerated() {
+            let field = "the field shards[\(index)]"
+            guard let slots = shard.slotSet, !slots.isEmpty else {
+                return "\(field).slots must have ranges within 0-\(slotCount - 1)"
             }
+            guard !slots.overlaps(covered) else {
+                return "\(field).slots repeats \(slots.intersection(covered).summary)"
+            }
+            covered.formUnion(slots)
+            guard !shard.file.utf8.contains(UInt8(ascii: "/")) else { return "\(field).file must be a name without /" }
+            for (name, number) in [("bytes", shard.bytes), ("keys", shard.keys)] where !(0...1 << 48).contains(number) {
+                return "\(field).\(name) must be from 0 to \(1 << 48)"
+            }
+        }
+        let missing = SlotSet(0..<slotCount).subtracting(covered)
+        return missing.isEmpty ? nil : "no field slots has \(missing.summary)"
+    }
+}
+
+extension DecodingError {
+    /// Names the field that is wrong, or the place at which the text is no JSON.
+    fileprivate var fault: String {
+        func field(_ path: [any CodingKey]) -> String {
+            let steps = path.map { key in key.intValue.map { "[\($0)]" } ?? ".\(key.stringValue)" }
+            return path.isEmpty ? "the whole text" : "the field \(steps.joined().dropFirst())"
+        }
+        switch self {
+        case .keyNotFound(let key, let context): return "\(field(context.codingPath + [key])) is missing"
+        case .valueNotFound(_, let context): return "\(field(context.codingPath)) is null"
+        case .typeMismatch(_, let context): return "\(field(context.codingPath)) has a value of the wrong type"
+        case .dataCorrupted(let context):
+            let place = context.underlyingError.map { " (\($0))" } ?? ""
+            return "\(field(context.codingPath)) is no valid JSON\(place)"
+        @unknown default: return "\(self)"
+        }
     }
 }
