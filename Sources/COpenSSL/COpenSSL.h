@@ -27,6 +27,10 @@ static inline const ASN1_STRING *apus_uri_at(const GENERAL_NAMES *names, int ind
     return name->type == GEN_URI ? name->d.uniformResourceIdentifier : NULL;
 }
 
+static inline long apus_set_server_name(SSL *connection, const char *name) {
+    return SSL_set_tlsext_host_name(connection, name);
+}
+
 /// Returns a context for HMAC-SHA-256 with this key, or NULL.
 static inline EVP_MAC_CTX *apus_new_hmac(const unsigned char *key, size_t length) {
     EVP_MAC *algorithm = EVP_MAC_fetch(NULL, "HMAC", NULL);

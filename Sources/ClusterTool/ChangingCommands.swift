@@ -11,13 +11,14 @@ struct Create: ClusterCommand {
             "A primary and its replicas get different hosts and zones (`availability-zone`) where that is possible."
     )
 
-    @Argument(help: .init("The nodes, each as host:port.", valueName: "address")) var addresses: [NodeAddress]
+    @Argument(help: .init("The nodes, each as host:port.", valueName: "address")) var addresses: [Endpoint]
     @Option(help: .init("The number of replicas for each primary.", valueName: "n")) var replicas = 0
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
-        try consent.carryOut(options.cluster(at: addresses[0]).creating(addresses, replicas: replicas), terminal)
+        let cluster = try options.cluster(at: addresses[0], and: addresses)
+        try consent.carryOut(cluster.creating(addresses.map { try $0.address }, replicas: replicas), terminal)
     }
 }
 
@@ -26,17 +27,18 @@ struct Add: ClusterCommand {
         abstract: "Adds empty nodes, as primaries without slots or as replicas."
     )
 
-    @Argument(help: .init("The new nodes.", valueName: "address")) var addresses: [NodeAddress]
+    @Argument(help: .init("The new nodes.", valueName: "address")) var addresses: [Endpoint]
     @Flag(help: "Make them replicas of the shards that need one most.") var replica = false
     @Option(help: .init("Make them replicas of this primary.", valueName: "node")) var replicaOf: String?
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
-        try consent.carryOut(
-            options.cluster().adding(addresses, asReplicas: replica || replicaOf != nil, of: replicaOf),
-            terminal
+        let cluster = try options.cluster(
+            and: addresses + [replicaOf.flatMap(Endpoint.init(naming:))].compactMap { $0 }
         )
+        let (nodes, primary) = (try addresses.map { try $0.address }, try replicaOf.map(Endpoint.plainName))
+        try consent.carryOut(cluster.adding(nodes, asReplicas: replica || primary != nil, of: primary), terminal)
     }
 }
 
@@ -55,7 +57,7 @@ struct Remove: ClusterCommand {
 
     func run(_ terminal: Terminal) throws {
         try consent.carryOut(
-            options.cluster(or: NodeAddress(naming: names[0])).removing(names, wholeShards: shard),
+            options.cluster(or: Endpoint(naming: names[0])).removing(names.map(Endpoint.plainName), wholeShards: shard),
             terminal
         )
     }
@@ -64,7 +66,7 @@ struct Remove: ClusterCommand {
 struct Rebalance: ClusterCommand {
     static let configuration = CommandConfiguration(abstract: "Moves slots until all primaries have equal shares.")
 
-    @Argument(help: "Any node of the cluster, as with --node.") var address: NodeAddress?
+    @Argument(help: "Any node of the cluster, as with --node.") var address: Endpoint?
     @Option(name: .customLong("by"), help: .init("What is shared.", valueName: "measure")) var measure = SlotMeasure
         .slots
     @Option(help: "How long the load is measured.") var seconds = 5
@@ -109,7 +111,8 @@ struct Move: ClusterCommand {
             }
             wanted.formUnion(range)
         }
-        try consent.carryOut(options.cluster(or: NodeAddress(naming: target)).moving(wanted, to: target), terminal)
+        let cluster = try options.cluster(or: Endpoint(naming: target))
+        try consent.carryOut(cluster.moving(wanted, to: Endpoint.plainName(target)), terminal)
     }
 }
 
@@ -124,14 +127,7 @@ struct Failover: ClusterCommand {
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
-        try consent.carryOut(options.cluster(or: NodeAddress(naming: replica)).promoting(replica), terminal)
-    }
-}
-
-extension NodeAddress {
-    /// Returns nil if the name of a node is an id.
-    fileprivate init?(naming name: String) {
-        guard name.count < 6 || !name.allSatisfy(\.isHexDigit) else { return nil }
-        self.init(name)
+        let cluster = try options.cluster(or: Endpoint(naming: replica))
+        try consent.carryOut(cluster.promoting(Endpoint.plainName(replica)), terminal)
     }
 }

@@ -6,7 +6,18 @@ internal import Glibc
 
 package enum ClusterTool {
     /// Runs the tool and exits. `arguments` are the words after `cluster`.
-    package static func run(_ arguments: [String]) -> Never { Root.main(arguments); exit(0) }
+    package static func run(_ arguments: [String]) -> Never { Root.main(withLongOptions(arguments)); exit(0) }
+
+    /// Spells out -a and -u of redis-cli. As short options, they would also be found within words such as `-@all`.
+    private static func withLongOptions(_ arguments: [String]) -> [String] {
+        var words: [String] = []
+        for (index, word) in arguments.enumerated() {
+            let isValue = words.last == "--pass"
+            guard isValue || word != "--" else { return words + arguments[index...] }
+            words.append(isValue ? word : ["-a": "--pass", "-u": "--node"][word] ?? word)
+        }
+        return words
+    }
 
     private struct Root: ParsableCommand {
         static let configuration = CommandConfiguration(

@@ -1,19 +1,31 @@
 // The options that say where the cluster is, and how to log in.
 
 internal import ApusAdmin
-internal import ApusServer
 internal import ArgumentParser
 internal import Glibc
 
 struct CommonOptions: ParsableArguments {
     @Option(
         name: .shortAndLong,
-        help: .init("Any node of the cluster. (default: $APUS_NODE, or 127.0.0.1:6379)", valueName: "address")
+        help: .init(
+            "Any node of the cluster, as host:port or a redis:// or rediss:// URL; also -u. (default: $APUS_NODE, or 127.0.0.1:6379)",
+            valueName: "address"
+        )
     )
-    var node: NodeAddress?
+    var node: Endpoint?
 
     @Option(help: "The ACL user. The password is read from $APUS_PASSWORD, $REDISCLI_AUTH or --password-file.")
     var user: String?
+
+    @Option(
+        parsing: .unconditional,
+        help: .init("The password; also -a. Other users of this machine can see it.", valueName: "password")
+    )
+    var pass: String?
+
+    /// The tool gives no such warning, but scripts for redis-cli pass the flag.
+    @Flag(help: .hidden)
+    var noAuthWarning = false
 
     @Option(help: .init("A file whose first line is the password.", valueName: "file"), completion: .file())
     var passwordFile: String?
@@ -33,6 +45,12 @@ struct CommonOptions: ParsableArguments {
     @Option(help: .init("The private key of this client.", valueName: "file"), completion: .file())
     var key: String?
 
+    @Flag(help: "Check that the certificate of each node has its host name or IP address, or the name of --sni.")
+    var verifyHostname = false
+
+    @Option(help: .init("The name under which all nodes are called with TLS.", valueName: "host"))
+    var sni: String?
+
     @Option(help: .init("How long a node may take to answer.", valueName: "seconds"))
     var timeout = 30
 
@@ -43,53 +61,31 @@ struct CommonOptions: ParsableArguments {
         guard (1...86400).contains(timeout) else { throw ValidationError("--timeout must be from 1 to 86400.") }
     }
 
-    /// - Parameter fallback: the entry node if neither `--node` nor the environment names one.
-    func cluster(at explicit: NodeAddress? = nil, or fallback: NodeAddress? = nil) throws -> RemoteCluster {
+    /// - Parameters:
+    ///   - fallback: the entry node if neither `--node` nor the environment names one.
+    ///   - others: further nodes of the command line, whose URLs may have the password.
+    func cluster(at explicit: Endpoint? = nil, or fallback: Endpoint? = nil, and others: [Endpoint] = []) throws
+        -> RemoteCluster
+    {
         let inherited = try environment("APUS_NODE").map { text in
-            guard let address = NodeAddress(text) else {
+            guard let endpoint = Endpoint(argument: text) else {
                 throw ValidationError("APUS_NODE is no address such as host:port.")
             }
-            return address
+            return endpoint
         }
-        let password =
-            try Login.password(in: passwordFile)
-            ?? (environment("APUS_PASSWORD") ?? environment("REDISCLI_AUTH")).map { Array($0.utf8) }
-        let access = try Login(user: user, password: password, tls: tls, cacert: cacert, cert: cert, key: key).access(
-            timeout: timeout
+        var login = Login(
+            user: user,
+            password: pass,
+            passwordFile: passwordFile,
+            variables: ["APUS_PASSWORD", "REDISCLI_AUTH"]
         )
+        (login.tls, login.cacert, login.cert, login.key) = (tls, cacert, cert, key)
+        (login.sni, login.verifiesHostname) = (sni, verifyHostname)
+        let named = [explicit ?? node ?? inherited, fallback].compactMap { $0 }
         return RemoteCluster(
-            entry: explicit ?? node ?? inherited ?? fallback ?? NodeAddress(host: "127.0.0.1", port: 6379),
-            access
+            entry: try named.first?.address ?? NodeAddress(host: "127.0.0.1", port: 6379),
+            try login.access(to: named + others, timeout: timeout)
         )
-    }
-}
-
-struct Login {
-    let user: String?
-    let password: [UInt8]?
-    let tls: Bool
-    let cacert: String?
-    let cert: String?
-    let key: String?
-
-    static func password(in path: String?) throws -> [UInt8]? {
-        guard let path else { return nil }
-        guard let bytes = Files.read(path) else {
-            throw AdminError("Cannot read \(path): \(SystemError("open").reason).")
-        }
-        let text = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? bytes.dropFirst(3) : bytes[...]
-        return Array(text.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") })
-    }
-
-    func access(timeout: Int) throws -> Access {
-        var access = Access()
-        (access.user, access.password, access.timeoutMilliseconds) = (user, password, timeout * 1000)
-        guard tls || cacert != nil || cert != nil || key != nil else { return access }
-        guard let cacert else {
-            throw ValidationError("TLS needs the authority's certificate (--cacert or --source-cacert).")
-        }
-        access.connector = try Connector(authorityFile: cacert, certificateFile: cert ?? "", keyFile: key ?? cert ?? "")
-        return access
     }
 }
 
@@ -97,10 +93,6 @@ struct Login {
 func environment(_ name: String) -> String? {
     guard let value = unsafe getenv(name), unsafe value.pointee != 0 else { return nil }
     return unsafe String(cString: value)
-}
-
-extension NodeAddress: ExpressibleByArgument {
-    package init?(argument: String) { self.init(argument) }
 }
 
 extension SlotMeasure: ExpressibleByArgument {}

@@ -58,23 +58,19 @@ struct Import: ClusterCommand {
         @Option(help: .init("Connect with TLS, and trust this authority.", valueName: "file")) var sourceCacert: String?
         @Option(help: .init("The certificate of this client.", valueName: "file")) var sourceCert: String?
         @Option(help: .init("The private key of this client.", valueName: "file")) var sourceKey: String?
+        @Flag(help: "Check the host name in each certificate.") var sourceVerifyHostname = false
+        @Option(help: .init("The name under which the source is called.", valueName: "host")) var sourceSni: String?
 
-        func access(timeout: Int) throws -> Access {
-            let password =
-                try Login.password(in: sourcePasswordFile) ?? environment("APUS_SOURCE_PASSWORD").map { Array($0.utf8) }
-            return try Login(
-                user: sourceUser,
-                password: password,
-                tls: false,
-                cacert: sourceCacert,
-                cert: sourceCert,
-                key: sourceKey
-            )
-            .access(timeout: timeout)
+        func access(to source: Endpoint, timeout: Int) throws -> Access {
+            var login = Login(user: sourceUser, passwordFile: sourcePasswordFile, variables: ["APUS_SOURCE_PASSWORD"])
+            (login.cacert, login.cert, login.key) = (sourceCacert, sourceCert, sourceKey)
+            (login.sni, login.verifiesHostname) = (sourceSni, sourceVerifyHostname)
+            return try login.access(to: [source], timeout: timeout)
         }
     }
 
-    @Argument(help: "The server to copy, or any node of its cluster.") var address: NodeAddress
+    @Argument(help: .init("The server to copy, or any node of its cluster.", valueName: "address")) var endpoint:
+        Endpoint
     @OptionGroup var copying: CopyingOptions
     @Flag(help: "End when all data are copied and the source has had no write for two seconds.") var untilIdle = false
     @OptionGroup var consent: Consent
@@ -82,7 +78,7 @@ struct Import: ClusterCommand {
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
-        let access = try source.access(timeout: options.timeout)
+        let (address, access) = (try endpoint.address, try source.access(to: endpoint, timeout: options.timeout))
         try consent.carryOut(
             options.cluster().importing(from: address, access, copying.options, untilIdle: untilIdle, terminal),
             terminal

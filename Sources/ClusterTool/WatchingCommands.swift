@@ -11,7 +11,7 @@ struct Status: ClusterCommand {
         discussion: "The exit code is 2 if the cluster does not serve reads and writes of all slots."
     )
 
-    @Argument(help: "Any node of the cluster, as with --node.") var address: NodeAddress?
+    @Argument(help: "Any node of the cluster, as with --node.") var address: Endpoint?
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
@@ -25,7 +25,7 @@ struct Status: ClusterCommand {
 struct Top: ClusterCommand {
     static let configuration = CommandConfiguration(abstract: "Shows the status again and again.")
 
-    @Argument(help: "Any node of the cluster, as with --node.") var address: NodeAddress?
+    @Argument(help: "Any node of the cluster, as with --node.") var address: Endpoint?
     @Option(help: .init("The time between two pictures.", valueName: "seconds")) var interval = 1.0
     @Option(help: .init("End after this many pictures.", valueName: "n")) var count: Int?
     @OptionGroup(title: "Connection options") var options: CommonOptions
@@ -61,7 +61,7 @@ struct Check: ClusterCommand {
         let findings: [Finding]
     }
 
-    @Argument(help: "Any node of the cluster, as with --node.") var address: NodeAddress?
+    @Argument(help: "Any node of the cluster, as with --node.") var address: Endpoint?
     @Flag(help: "Close open slots, give uncovered slots an owner, and let members meet.") var fix = false
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Connection options") var options: CommonOptions

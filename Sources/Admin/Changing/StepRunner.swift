@@ -63,7 +63,9 @@ struct StepRunner {
             }
         }
         var pairs = working.filter { ids.contains($0.id) && $0.id != host.id }.map { (host, $0) }
-        for _ in 0..<Self.patienceSeconds / 2 {
+        var watch = MeetingWatch(cluster)
+        for round in 0..<Self.patienceSeconds / 2 {
+            let asked = pairs
             for (node, other) in pairs {
                 let port = other.line.address.port
                 try cluster.connection(to: node).call("CLUSTER", "MEET", other.ip, port, other.line.busPort)
@@ -75,6 +77,10 @@ struct StepRunner {
                 return pairs.isEmpty
             }
             if haveMet { return }
+            let failed = asked.filter { node, other in pairs.contains { $0.id == node.id && $1.id == other.id } }
+            try watch.check(failed)
+            guard round % 5 == 1, let (node, other) = failed.first else { continue }
+            reporter.note("Waiting for \(node.address) to meet \(other.address) on the bus port \(other.line.busPort).")
         }
         guard let (node, other) = pairs.first else { return }
         throw AdminError(

@@ -1,5 +1,6 @@
 // A blocking connection to a node of Apus, Redis or Valkey. It speaks RESP2, which all versions know.
 
+internal import ApusConfiguration
 package import ApusProtocol
 package import ApusServer
 internal import Glibc
@@ -14,6 +15,10 @@ package struct Access: Sendable {
     /// Whether any refusal of AUTH is an error. Otherwise the connection may stay that of the default user.
     package var requiresLogin = false
     package var connector = Connector.plain
+    /// The name under which all nodes are called with TLS; nil for the host of each.
+    package var serverName: String?
+    /// Whether a node's certificate must have the name under which the node is called.
+    package var checksName = false
     package var route: Route = { _ in nil }
     /// The most bytes that the replies to one pipeline may have.
     package var replyByteLimit = Int.max
@@ -39,6 +44,7 @@ package final class Connection: @unchecked Sendable {
     private var parser = ReplyParser()
     private var buffer = [UInt8](repeating: 0, count: 64 << 10)
     private var database = 0
+    private var hasTimedOut = false
 
     private static let connectingMilliseconds = 5000
 
@@ -47,12 +53,14 @@ package final class Connection: @unchecked Sendable {
         self.address = address
         timeoutMilliseconds = min(access.timeoutMilliseconds, Self.connectingMilliseconds)
         replyByteLimit = access.replyByteLimit
-        if let routed = try access.route(address) {
+        let routed = try access.route(address)
+        if let routed {
             (transport, ip) = (routed, address.host)
         } else {
             (transport, ip) = try Self.open(address, access.connector, milliseconds: timeoutMilliseconds)
         }
-        try logIn(access)
+        try transport.expect(access.serverName ?? address.host, isChecked: access.checksName)
+        try logIn(access, mayProbe: routed == nil)
         timeoutMilliseconds = access.timeoutMilliseconds
     }
 
@@ -76,6 +84,19 @@ package final class Connection: @unchecked Sendable {
 
     /// Sends all requests without waiting, and returns one reply for each. Errors are returned as replies.
     package func pipeline(_ requests: [Request]) throws -> [Reply] {
+        do {
+            return zip(try exchange(requests), requests).map { reply, request in
+                guard let error = reply.error, error.hasPrefix("ERR Protocol error"), let limits = request.sizeLimits
+                else { return reply }
+                return .error("\(error). \(limits)")
+            }
+        } catch let error as AdminError where error.cause == .connection {
+            guard !hasTimedOut, let limits = requests.lazy.compactMap(\.sizeLimits).first else { throw error }
+            throw AdminError("\(error) \(limits)", cause: .connection)
+        }
+    }
+
+    private func exchange(_ requests: [Request]) throws -> [Reply] {
         var (bytes, replies) = ([UInt8](), [Reply]())
         for request in requests { request.encode(into: &bytes) }
         var (sentCount, receivedCount) = (0, 0)
@@ -164,6 +185,7 @@ package final class Connection: @unchecked Sendable {
         do {
             try Socket.wait(for: events, of: transport.file, milliseconds: Int32(clamping: timeoutMilliseconds))
         } catch {
+            hasTimedOut = true
             throw AdminError(
                 "\(address) has not answered for \(timeoutMilliseconds / 1000) seconds.",
                 cause: .connection
@@ -192,19 +214,24 @@ package final class Connection: @unchecked Sendable {
         throw AdminError("Cannot reach \(address): \(reason).", cause: .connection)
     }
 
-    private func logIn(_ access: Access) throws {
+    private func logIn(_ access: Access, mayProbe: Bool) throws {
         let needsLogin = access.password != nil || access.user != nil
         let login = Request(["AUTH"] + (access.user.map { [$0] } ?? []) + [access.password ?? []])
         let reply: Reply
         do { reply = try pipeline([needsLogin ? login : ["HELLO", 2]])[0] } catch let error as AdminError {
-            let question = transport.isEncrypted ? "Does that port use TLS?" : "Does that port need TLS?"
-            throw AdminError("\(error) \(question)", cause: .connection)
+            let port = PortDiagnosis(address: address, ip: ip, access: access, transport: transport)
+            let cause = mayProbe ? port.cause(hasTimedOut: hasTimedOut) : nil
+            throw cause.map { AdminError($0, cause: .connection) } ?? error
         }
         hasLoggedIn = needsLogin && reply.error == nil
         guard let error = reply.error else { return }
         if error.hasPrefix("NOAUTH") { throw AdminError("\(address) needs a password.", cause: .access) }
         if error.hasPrefix("WRONGPASS") {
-            throw AdminError("\(address) refuses the password of the user \(access.user ?? "default").", cause: .access)
+            let doubt = access.password.flatMap(SavedText.likelyMistake(inSecret:)).map { " The password \($0)." }
+            throw AdminError(
+                "\(address) refuses the password of the user \(access.user ?? "default").\(doubt ?? "")",
+                cause: .access
+            )
         }
         // A password that the node does not need is harmless, and old servers lack HELLO.
         guard access.requiresLogin || error.hasPrefix("DENIED") || error.hasPrefix("ERR max number") else { return }

@@ -32,6 +32,13 @@ package struct Request: Sendable, ExpressibleByArrayLiteral {
         words.reduce("*\(words.count)".utf8.count + 2) { $0 + "$\($1.count)".utf8.count + $1.count + 4 }
     }
 
+    /// Names the settings for which a node may refuse a large request. Nil if their least values allow this one.
+    var sizeLimits: String? {
+        guard byteCount > 1 << 20 else { return nil }
+        return "\(title) has \(byteCount) bytes, which may exceed the node's `proto-max-bulk-len` or "
+            + "`client-query-buffer-limit`."
+    }
+
     func number(at index: Int) -> Int? {
         words.dropFirst(index).first.flatMap { Int(String(decoding: $0, as: UTF8.self)) }
     }

@@ -13,6 +13,13 @@ package struct Transport: Sendable {
     /// Whether encrypted bytes are buffered until the socket becomes writable.
     package var waitsForRoom: Bool { tls?.waitsForRoom ?? false }
     package var encryptionFailure: String? { tls?.error?.description }
+    package var certificateProblem: CertificateProblem? { tls?.certificateProblem }
+    /// Whether the peer has shown a valid certificate.
+    package var isPeerCertified: Bool { tls?.peerCertificate != nil }
+
+    /// With TLS, tells the server the name under which it is called. With `isChecked`, its certificate must have that
+    /// name. Call this before any bytes are sent.
+    package func expect(_ name: String, isChecked: Bool) throws { try tls?.expect(name, isChecked: isChecked) }
 
     /// Like `recv`: returns 0 at the end, and −1 with `errno` if nothing was read.
     func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
@@ -104,11 +111,14 @@ extension Connector {
     package static let plain = Connector(source: "", usesMultipath: false, tls: nil)
 
     /// Returns a connector for a tool that uses TLS. Without a certificate file, it presents no certificate.
-    package init(authorityFile: String, certificateFile: String, keyFile: String) throws {
+    ///
+    /// - Parameter authorityFile: nil for the authorities of the operating system.
+    package init(authorityFile: String?, certificateFile: String, keyFile: String) throws {
         var settings = TLSSettings()
-        settings.authorityFile = authorityFile
+        if let authorityFile { settings.authorityFile = authorityFile } else { settings.clientAuthentication = .no }
         (settings.client.certificateFile, settings.client.keyFile) = (certificateFile, keyFile)
         let context = try TLSContext(settings, identity: certificateFile.isEmpty ? nil : settings.client)
+        if authorityFile == nil { try context.trustSystemAuthorities() }
         self.init(source: "", usesMultipath: false, tls: context)
     }
 

@@ -58,6 +58,27 @@ final class TLSConnection: @unchecked Sendable {
         }
     }
 
+    /// Why the peer's certificate was refused, in the words of OpenSSL; nil if it was not.
+    var certificateProblem: CertificateProblem? {
+        lock.withLock { _ in
+            let code = unsafe SSL_get_verify_result(handle)
+            guard code != Int(X509_V_OK) else { return nil }
+            return CertificateProblem(code: code)
+        }
+    }
+
+    /// Tells the server the name under which it is called (SNI). With `isChecked`, its certificate must have that name
+    /// or IP address. Call this before the handshake.
+    func expect(_ name: String, isChecked: Bool) throws(TLSError) {
+        var isSet = true
+        if name.contains(":") || name.allSatisfy({ $0.isNumber || $0 == "." }) {
+            if isChecked { isSet = unsafe X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(handle), name) == 1 }
+        } else {
+            isSet = unsafe apus_set_server_name(handle, name) == 1 && (!isChecked || SSL_set1_host(handle, name) == 1)
+        }
+        guard isSet else { throw TLSError("Failed to set the server's name") }
+    }
+
     /// The reason why the handshake, decryption or encryption has failed. A failed socket write may leave it nil.
     var error: TLSError? { lock.withLock { _ in failure } }
 

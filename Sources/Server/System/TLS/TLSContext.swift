@@ -45,6 +45,13 @@ final class TLSContext: @unchecked Sendable {
 
     var certificate: Certificate? { unsafe Certificate(SSL_CTX_get0_certificate(handle)) }
 
+    /// Trusts the authorities of the operating system. Call this before the first connection.
+    func trustSystemAuthorities() throws(TLSError) {
+        guard unsafe SSL_CTX_set_default_verify_paths(handle) == 1 else {
+            throw TLSError("Failed to load the certificate authorities of the system")
+        }
+    }
+
     private func add(_ options: UInt64) { unsafe SSL_CTX_set_options(handle, options) }
     private func set(_ control: Int32, to value: Int) { unsafe SSL_CTX_ctrl(handle, control, value, nil) }
 

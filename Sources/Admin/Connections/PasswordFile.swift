@@ -1,0 +1,14 @@
+// Reads a password from a file, as an editor may have saved it.
+
+internal import ApusConfiguration
+internal import ApusServer
+
+package enum PasswordFile {
+    /// Returns the first line. Its spaces stay, because a password may have them.
+    package static func read(_ path: String) throws -> [UInt8] {
+        guard let bytes = Files.read(path) else {
+            throw AdminError("Cannot read \(path): \(SystemError("open").reason).")
+        }
+        return SavedText.lines(of: bytes, hasQuotes: false).first ?? []
+    }
+}
