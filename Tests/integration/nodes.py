@@ -173,9 +173,13 @@ class Node:
 
     def wait_for_link(self, seconds=30):
         """Waits until this replica has the data of its primary."""
-        wait_for(
-            lambda: self.client().info("replication").get("master_link_status") == "up", seconds, what=f"{self} follows its primary"
-        )
+        def is_linked():
+            try:
+                return self.client().info("replication").get("master_link_status") == "up"
+            except redis.ConnectionError:  # In a cluster of one shard, a new primary disconnects the clients.
+                return False
+
+        wait_for(is_linked, seconds, what=f"{self} follows its primary")
 
     def restart(self, sign=signal.SIGTERM, **arguments):
         self.stop(sign)

@@ -58,7 +58,7 @@ public struct CopyRun {
             (configuration.replicaWriteQuorum, configuration.manualFailoverTimeout) = (quorum, .seconds(2))
             (configuration.isBusAuthenticated, configuration.allNodesVote) = (true, seed % 4 == 1)
             (configuration.autopilot.isOn, configuration.autopilot.replicaCount) = (true, replicaCount)
-            (configuration.autopilot.nodeCount, configuration.autopilot.balancingDelay) = (founderCount, .zero)
+            (configuration.autopilot.nodeCount, configuration.autopilot.balancingDelay) = (founderCount, .seconds(3))
             configuration.autopilot.replacementDelay = nodeTimeout * 60
         }
         let keys = (0..<8).map { ListKey("key:\($0)") }
