@@ -34,7 +34,7 @@ BALLAST_KEYS = 200
 
 @dataclass(frozen=True)
 class Scene:
-    """What the faults of one round share."""
+    """The state that the faults of one round share."""
 
     fleet: Fleet
     layout: FleetLayout

@@ -98,6 +98,13 @@ def test_a_program_that_confirms_offsets_gives_no_quorum(start, workers, is_clus
         assert program.read() in ([b"SELECT", b"0"], [b"SET", b"k", b"2"], [b"PING"], [b"REPLCONF", b"GETACK", b"*"])
 
 
+def test_a_replica_that_is_reset_answers_without_a_quorum(start, workers):
+    primary, replica = by_hand(start, 2, *QUORUM, workers=workers)
+    wait_for_value("OK", lambda: primary.call("SET", "k", 1))
+
+    assert replica.call("CLUSTER", "RESET") == "OK"
+
+
 def test_a_replica_that_may_not_fail_over_gives_no_quorum_and_delays_no_election(start):
     nodes = by_hand(start, 6, *QUORUM)
     primary, candidate = shard_of(nodes)

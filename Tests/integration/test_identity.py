@@ -183,6 +183,9 @@ def test_a_forgotten_node_stays_out_until_it_is_met(nodes, kind):
     members, (removed,) = nodes(2, "--cluster-blacklist-ttl", 2), nodes(1, kind=kind)
     form(members, [removed])
     identifier = removed.id
+    # Until a heartbeat shows that its handshake has succeeded, a node repeats the MEET.
+    pongs = int(removed.info()["cluster_stats_messages_pong_received"])
+    wait_for(lambda: int(removed.info()["cluster_stats_messages_pong_received"]) >= pongs + 4)
 
     for node in members:
         assert node.call("CLUSTER", "FORGET", identifier) == "OK"

@@ -1,4 +1,4 @@
-"""What a move of slots promises: it evicts nothing, keeps the whole value, and goes to a node that can serve it.
+"""A move of slots evicts nothing, keeps the whole value, and goes to a node that can serve it.
 
 The keys that end in {user1000} are in slot 3443, which the first of two nodes owns. Those that end in {1} are in slot
 9842, which the second one owns.

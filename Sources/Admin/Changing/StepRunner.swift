@@ -118,7 +118,7 @@ struct StepRunner {
         do { try insist(on: ["CLUSTER", "RESET", kind], at: node) } catch let error as AdminError
             where error.cause == .connection
         {
-            // The reset makes the node a primary without replicas. With a write quorum, it then drops the reply.
+            // The reset makes the node a primary without replicas. With a write quorum, Apus 1.0.0 drops the reply.
             let present = try cluster.ask(node.address)
             guard present.view.count == 1, kind == "SOFT" || present.id != node.id else { throw error }
         }

@@ -1,4 +1,4 @@
-// What the autopilot of a cluster does, according to CLUSTER PLAN.
+// The present activity of the autopilot, according to CLUSTER PLAN.
 
 internal import ApusProtocol
 

@@ -71,7 +71,7 @@ public struct ClusterNode: Sendable {
     var knowsRivalSince: Instant?
     /// The node's last message about the voters.
     var rollMessage: RollMessage?
-    /// What the node has last told about itself as a replica, for SENTINEL.
+    /// The node's last report about itself as a replica, for SENTINEL.
     var lastStatus: ReceivedStatus?
     /// The secret in the node's last heartbeat; nil unless the node runs Redis 8.
     var internalSecret: InternalSecret?

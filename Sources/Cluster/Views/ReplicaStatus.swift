@@ -1,4 +1,4 @@
-// What the replicas of a cluster of one shard tell all members about themselves, as INFO tells it to a Sentinel. Headers
+// The replicas of a cluster of one shard report their state to all members, as INFO reports it to a Sentinel. Headers
 // lack this: a replica can answer on the bus without having a connection to its primary, or any data.
 //
 // Only the replies of SENTINEL rest on these messages. Elections ask for positions themselves.

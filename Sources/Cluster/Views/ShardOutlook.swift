@@ -1,4 +1,4 @@
-// What keeps the shard of a primary from serving, or from outlasting that primary.
+// The reasons that keep the shard of a primary from serving, or from outlasting that primary.
 
 /// All claims are false on a node without slots.
 public struct ShardOutlook: Sendable {

@@ -9,7 +9,7 @@
 internal import ApusCluster
 internal import ApusEngine
 
-/// What the target knows about the memory of an import.
+/// The memory of an import, as the target counts it.
 struct ImportMemory: Sendable {
     enum Keys {
         case none

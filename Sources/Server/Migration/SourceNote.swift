@@ -1,4 +1,4 @@
-// What a source tells a target of Apus besides the keys and the steps of a migration.
+// The notes that a source sends to a target of Apus besides the keys and the steps of a migration.
 //
 // Each note is a form of CLUSTER SYNCSLOTS CAPA, because all targets ignore the forms that they do not know.
 

@@ -1,6 +1,8 @@
 // Holds replies back until the disk (`appendfsync always`) or enough replicas (`replica-write-quorum`) have all changes
 // that the replies may depend on.
 
+internal import ApusCluster
+internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
@@ -19,10 +21,12 @@ extension Worker {
         return waitsForDisk || usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
     }
 
-    /// Whether the late reply of a command only says that this node has lost the slot, or cannot serve it.
-    func isRedirection(_ reply: ReplyBuffer) -> Bool {
+    /// Whether the late reply of a command only says that this node has lost the slot or cannot serve it, or answers an
+    /// administrator on a node without slots, as after CLUSTER RESET.
+    func showsNoData(_ reply: ReplyBuffer, to client: Client) -> Bool {
         let start = reply.unsent[0..<min(reply.unsent.count, 16)].text
-        return start.hasPrefix("-MOVED ") || start.hasPrefix("-CLUSTERDOWN ")
+        if start.hasPrefix("-MOVED ") || start.hasPrefix("-CLUSTERDOWN ") { return true }
+        return client.lastCommand?.flags.contains(.admin) == true && core.conditions.current.slotMap?.hasSlots == false
     }
 
     /// Keeps the pending replies of a client until the changes before them are safe.

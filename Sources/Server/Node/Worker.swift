@@ -203,7 +203,7 @@ extension Worker: ExecutorHost {
             return close(client)
         }
         let followsOthers = client.hasOutput
-        let usesData = (client.lastCommand?.usesData ?? true) && !(replyGate.isOn && isRedirection(reply))
+        let usesData = (client.lastCommand?.usesData ?? true) && !(replyGate.isOn && showsNoData(reply, to: client))
         client.keep(allOf: reply)
         pushDeferred(to: client)
         // WAIT must cover the changes that the command has made on another thread.
