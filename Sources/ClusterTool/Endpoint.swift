@@ -19,10 +19,11 @@ struct Endpoint: ExpressibleByArgument {
     private static let usesTLS = ["redis": false, "rediss": true, "valkey": false, "valkeys": true]
 
     init?(argument text: String) {
-        let pieces = text.split(separator: "://", maxSplits: 1, omittingEmptySubsequences: false)
-        if pieces.count == 2 || text.contains("@") {
-            let scheme = pieces.count == 2 ? pieces[0].lowercased() : ""
-            parts = Result { () throws(ValidationError) in try Self.parse(scheme, pieces[pieces.count - 1]) }
+        let pieces = text.pieces(around: "://")
+        if pieces.count > 1 || text.contains("@") {
+            let (scheme, rest) =
+                pieces.count > 1 ? (pieces[0].lowercased(), text[pieces[1].startIndex...]) : ("", text[...])
+            parts = Result { () throws(ValidationError) in try Self.parse(scheme, rest) }
         } else {
             guard let address = NodeAddress(text) else { return nil }
             parts = .success((address, Credentials()))

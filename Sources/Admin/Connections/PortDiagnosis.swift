@@ -58,7 +58,7 @@ struct PortDiagnosis {
         }
         // The server refuses a client with an alert, which OpenSSL names at the end of its message.
         guard transport.isPeerCertified, let failure = transport.encryptionFailure,
-            let alert = failure.split(separator: " alert ").dropFirst().last
+            let alert = failure.pieces(around: " alert ").dropFirst().last
         else { return nil }
         if alert == "certificate required" || alert == "handshake failure" {
             return "\(address) needs a client certificate (\(alert)). Name one with --cert and --key."

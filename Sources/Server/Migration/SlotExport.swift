@@ -131,7 +131,8 @@ final class SlotExport: Sendable {
         let reply = try ask(words.map { Array($0.utf8) }, on: connection)
         guard reply == "+OK" else {
             // A server refuses a long command of a stranger for its size.
-            let cause = reply.contains("unauthenticated") ? ". The target needs a password: set masterauth here" : ""
+            let isStranger = reply.split(separator: " ").contains("unauthenticated")
+            let cause = isStranger ? ". The target needs a password: set masterauth here" : ""
             throw SlotMigrationFailure("Received error during handshake to target: \(reply)\(cause)")
         }
         return MigrationConnection(connection)
