@@ -1,12 +1,36 @@
 // `apus cluster`: the command line of the tools in `Admin`.
 
 internal import ApusAdmin
+internal import ApusProtocol
+internal import ApusServer
 internal import ArgumentParser
 internal import Glibc
 
 package enum ClusterTool {
     /// Runs the tool and exits. `arguments` are the words after `cluster`.
-    package static func run(_ arguments: [String]) -> Never { Root.main(withLongOptions(arguments)); exit(0) }
+    package static func run(_ arguments: [String]) -> Never {
+        do {
+            var command = try Root.parseAsRoot(withLongOptions(arguments))
+            try command.run()
+            exit(0)
+        } catch {
+            guard Root.exitCode(for: error) == .validationFailure else { Root.exit(withError: error) }
+            let message = hidingPasswords(of: arguments, in: Root.fullMessage(for: error))
+            try? Array("\(message)\n".utf8).withBytes { try Files.write($0, to: STDERR_FILENO) }
+            exit(ExitCode.validationFailure.rawValue)
+        }
+    }
+
+    /// The parser quotes the words that it does not expect, such as a URL or `-aPASSWORD`.
+    private static func hidingPasswords(of arguments: [String], in message: String) -> String {
+        let values = arguments.map { $0.hasPrefix("--") ? $0.drop { $0 != "=" }.dropFirst() : $0[...] }
+        let secrets = values.filter {
+            $0.contains("@") || $0.contains("/") && $0.contains(":") || $0.hasPrefix("-a") && $0 != "-a"
+        }
+        return secrets.reduce(message) { message, secret in
+            message.pieces(around: "'\(secret)'").joined(separator: "'…'")
+        }
+    }
 
     /// Spells out -a and -u of redis-cli. As short options, they would also be found within words such as `-@all`.
     private static func withLongOptions(_ arguments: [String]) -> [String] {

@@ -3,12 +3,20 @@
 internal import ApusAdmin
 internal import ArgumentParser
 
+/// Refuses a URL, which would become a folder with a password in its name.
+@Sendable private func folderPath(_ argument: String) throws -> String {
+    guard argument.pieces(around: "://").count == 1 else {
+        throw ValidationError("Name a folder here, and the node with --node.")
+    }
+    return argument
+}
+
 struct Backup: ClusterCommand {
     static let configuration = CommandConfiguration(
         abstract: "Writes one RDB file for each shard, and a manifest with checksums."
     )
 
-    @Argument(help: "A new folder.", completion: .directory) var folder: String
+    @Argument(help: "A new folder.", completion: .directory, transform: folderPath) var folder: String
     /// A backup changes nothing, but scripts pass the flag to all subcommands.
     @Flag(name: .shortAndLong, help: .hidden) var yes = false
     @OptionGroup(title: "Connection options") var options: CommonOptions
@@ -25,14 +33,15 @@ struct Backup: ClusterCommand {
 struct CopyingOptions: ParsableArguments {
     @Flag(help: "Delete all keys of the cluster first.") var flush = false
     @Flag(help: "Do not compare the keys at the end, which reads all data again.") var noVerify = false
+    @Flag(help: "Let a cache evict keys to make room. The keys are not compared then.") var allowEvictions = false
 
-    var options: CopyOptions { CopyOptions(flushes: flush, verifies: !noVerify) }
+    var options: CopyOptions { CopyOptions(flushes: flush, verifies: !noVerify, allowsEvictions: allowEvictions) }
 }
 
 struct Restore: ClusterCommand {
     static let configuration = CommandConfiguration(abstract: "Loads a backup into a cluster of any size.")
 
-    @Argument(help: "The folder of the backup.", completion: .directory) var folder: String
+    @Argument(help: "The folder of the backup.", completion: .directory, transform: folderPath) var folder: String
     @OptionGroup var copying: CopyingOptions
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Connection options") var options: CommonOptions

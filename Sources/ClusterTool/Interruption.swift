@@ -14,11 +14,12 @@ extension Terminal {
         let body: @Sendable () -> Void = { [self, signals] in
             var (signals, number) = (signals, Int32(0))
             unsafe sigwait(&signals, &number)
+            if case .awaitingEnd = aftermath {
+                requestEnd()
+                unsafe sigwait(&signals, &number)
+            }
             switch aftermath ?? .unfinished("No key is lost. Run the same command again to go on.") {
-            case .finished(let text):
-                note(text)
-                _exit(0)
-            case .unfinished(let text): show(failure: "Interrupted. \(text)")
+            case .awaitingEnd(let text), .unfinished(let text): show(failure: "Interrupted. \(text)")
             }
             // The parent must see that the signal has ended the process.
             signal(number, SIG_DFL)

@@ -24,6 +24,7 @@ final class Terminal: Reporter {
     private let state = Mutex<(task: Task?, hasOpenLine: Bool)>((nil, false))
 
     private let lastAftermath = Mutex<Aftermath?>(nil)
+    private let hasEndRequest = Atomic(false)
 
     private static let eraseLine = "\r\u{1B}[K"
 
@@ -78,6 +79,10 @@ final class Terminal: Reporter {
     var aftermath: Aftermath? { lastAftermath.withLock { $0 } }
 
     func expect(_ aftermath: Aftermath) { lastAftermath.withLock { $0 = aftermath } }
+
+    var isEndRequested: Bool { hasEndRequest.load(ordering: .sequentiallyConsistent) }
+
+    func requestEnd() { hasEndRequest.store(true, ordering: .sequentiallyConsistent) }
 
     func update(_ progress: ApusAdmin.Progress) {
         let now = Clock.coarseMonotonicMilliseconds()

@@ -146,6 +146,22 @@ def test_any_password_survives_a_url_and_no_error_shows_it(guarded):
             assert "hidden" not in run("status", damaged, code=64).stderr, (SEED, damaged)
 
 
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("status", "-ahidden"),
+        ("status", "1", "redis://:hidden@127.0.0.1:1"),
+        ("status", "redis://ann:hidden:127.0.0.1:1"),
+        ("status", "--timeout=redis://:hidden@127.0.0.1:1"),
+        ("backup", "redis://:hidden@127.0.0.1:1", "--node", "1"),
+        ("restore", "redis://:hidden@127.0.0.1:1", "--node", "1"),
+    ],
+)
+def test_no_typing_error_shows_a_password(words):
+    done = run(*words, code=64)
+    assert "Error" in done.stderr and "hidden" not in done.stderr + done.stdout
+
+
 def test_urls_name_the_nodes_of_changes_and_the_source_of_an_import(start):
     source = start("apus", "--repl-diskless-sync-delay", 0)
     source.call("SET", "key", "value")

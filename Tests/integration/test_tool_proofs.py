@@ -55,13 +55,14 @@ def share_another_library(node):
     [
         (lack_room, "below its maxmemory"),
         (("ACL", "SETUSER", "default", "-restore"), "refuses RESTORE"),
+        (("ACL", "SETUSER", "default", "-restore", "-multi"), "refuses RESTORE"),
         (("ACL", "SETUSER", "default", "-function|load"), "refuses FUNCTION LOAD"),
         (("ACL", "SETUSER", "default", "resetkeys", "~stored:*", "~large:?"), 'write the key "large:'),
         (("CONFIG", "SET", "min-replicas-to-write", 1), "NOREPLICAS"),
         (("FUNCTION", "LOAD", LIBRARY.format("second", 1)), "already exists"),
         (share_another_library, "CLUSTER EVERYWHERE"),
     ],
-    ids=["room", "command", "functions", "keys", "replicas", "function name", "shared library"],
+    ids=["room", "command", "without MULTI", "functions", "keys", "replicas", "function name", "shared library"],
 )
 def test_no_key_is_deleted_if_the_cluster_cannot_take_the_data(start, origin, obstacle, message):
     nodes = form(start, 1, *SECRET)
@@ -174,3 +175,79 @@ def test_an_interrupted_import_says_what_the_cluster_holds(start):
     assert any("Press Ctrl-C" in line for line in process.stdout)
     process.send_signal(signal.SIGINT)
     assert "The cluster has all data" in process.communicate(timeout=30)[0] and process.returncode == 0
+
+
+def test_an_import_does_not_end_well_before_it_has_the_last_write(start):
+    source, nodes = start("redis", *QUICK_SYNC), form(start, 1)
+    process = follow(source, nodes[0])
+    assert any("Press Ctrl-C" in line for line in process.stdout)
+
+    pause(process)
+    source.call("SET", "late", 1)
+    process.send_signal(signal.SIGINT)
+    process.send_signal(signal.SIGCONT)
+
+    output = process.communicate(timeout=30)[0]
+    assert process.returncode != 0 and "has all data" not in output and "keep the clients on the source" in output
+
+
+def test_a_source_that_rests_now_and_then_is_compared_once(start):
+    source, nodes = start("redis8", *QUICK_SYNC), form(start, 1)
+    process = follow(source, nodes[0])
+    assert any("Press Ctrl-C" in line for line in process.stdout)
+    forks = source.client().info()["total_forks"]
+
+    nodes[0].call("SET", "counter", 7)
+    source.call("INCR", "counter")
+
+    assert any("Press Ctrl-C" in line for line in process.stdout)
+    assert nodes[0].call("GET", "counter") == b"1" and source.client().info()["total_forks"] == forks
+    process.send_signal(signal.SIGTERM)
+    assert process.wait(30) == 0
+
+
+@pytest.mark.parametrize("kind", ["redis", "apus"])
+def test_the_rights_of_a_replica_are_enough_unless_keys_are_deleted(start, kind):
+    source, nodes = start(kind, *QUICK_SYNC), form(start, 1, "--maxmemory", "100mb")
+    source.call("SET", "key", 1)
+    source.call("ACL", "SETUSER", "copier", "on", ">word", "+psync", "+replconf", "+ping", "+info", "+role")
+    words = "import", f"redis://copier:word@{tool.address(source)}", "--node", nodes[0], "--until-idle", "--yes"
+
+    output = run(*words).stdout
+
+    assert "needed to follow changes" in output and "Compared 1 key" in output
+    assert "needed to follow changes" in run(*words, "--flush", code=1).stderr
+    assert nodes[0].call("GET", "key") == b"1"
+
+
+@pytest.mark.parametrize(
+    ("patterns", "remark"),
+    [(("%W~*",), "cannot be verified"), (("%W~large:*", "%R~large:?"), "Not compared: 390 keys")],
+)
+def test_keys_that_cannot_be_read_are_not_called_compared(start, origin, patterns, remark):
+    (node,) = form(start, 1)
+    node.call("ACL", "SETUSER", "default", "resetkeys", *patterns)
+
+    output = run("restore", origin[1], "--node", node, "--yes").stdout
+
+    assert "Restored 400 keys." in output and remark in output
+
+
+def test_a_cache_takes_more_than_it_has_room_for_on_request(start, origin):
+    (node,) = form(start, 1)
+    lack_room(node)
+    words = "restore", origin[1], "--node", node, "--yes"
+
+    assert "--allow-evictions" in run(*words, code=1).stderr
+    run(*words, "--allow-evictions")
+    assert 0 < node.call("DBSIZE") < 400
+
+
+def test_expired_keys_do_not_count_as_restored(start, tmp_path):
+    (node,) = form(start, 1, *QUICK_SYNC)
+    node.call("SET", "lasting", 1)
+    node.call("SET", "brief", 1, "PX", 2000)
+    run("backup", tmp_path / "backup", "--node", node)
+    wait_for(lambda: not node.call("EXISTS", "brief"))
+
+    assert "Restored 1 key," in run("restore", tmp_path / "backup", "--node", node, "--yes").stdout

@@ -20,6 +20,10 @@ package struct NodeAddress: Hashable, Comparable, Sendable, CustomStringConverti
         guard let port = UInt16(digits), port > 0, (1...255).contains(host.utf8.count),
             host.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".:-_%".contains($0)) })
         else { return nil }
+        // Only an IPv6 address has colons. Other text with them may be a part of a URL, with a password.
+        guard
+            !host.contains(":") || host.prefix(while: { $0 != "%" }).allSatisfy({ $0.isHexDigit || ":.".contains($0) })
+        else { return nil }
         self.init(host: String(host), port: Int(port))
     }
 

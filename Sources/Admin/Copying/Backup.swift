@@ -48,7 +48,7 @@ extension RemoteCluster {
         let file = unsafe open("\(folder)/\(name)", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw SystemError("open") }
         defer { close(file) }
-        var stream = try SnapshotStream(Connection(to: node.address, access), withChanges: false)
+        var stream = try SnapshotStream(Connection(to: node.address, access), for: .backup)
         var byteCount = 0
         let digest = try FileDigest()
         _ = try stream.read { piece in

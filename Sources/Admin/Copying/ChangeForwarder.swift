@@ -15,6 +15,8 @@ struct ChangeForwarder {
     private(set) var offset: Int
     /// The number of commands that clients have caused. Deletions do not count, because expiry causes them, too.
     private(set) var writeCount = 0
+    /// The keys of all commands. The caller empties the list.
+    var changedKeys: [Key] = []
 
     private let source: RemoteCluster
     private let isWhole: Bool
@@ -85,6 +87,7 @@ struct ChangeForwarder {
         {
             keys.append(Key(database: request.number(at: index) ?? 0, name: last.name))
         }
+        changedKeys += keys
         for key in keys {
             if extra.remove(key) != nil { stale.insert(key) }
             if let copy = copies[key], offset <= copy.after {

@@ -6,12 +6,18 @@ internal import ApusServer
 
 struct Comparison: SnapshotConsumer {
     struct Result: Sendable {
-        /// The keys of the snapshot that have not expired.
+        /// The keys of the snapshot that have not expired, and that the user may read.
         var keyCount = 0
+        var unreadableCount = 0
         var repairedCount = 0
         /// The keys that the cluster lacks, or has with another value or expiry.
         var differing: [Key] = []
         var libraries: Set<[UInt8]> = []
+
+        /// A sentence after a space, or nothing.
+        var unreadableText: String {
+            unreadableCount == 0 ? "" : " Not compared: \(counted(unreadableCount, "key")) that this user may not read."
+        }
 
         /// Such as `3 keys in 2 slots (5 9), for example "a"`.
         var differenceText: String {
@@ -52,6 +58,7 @@ struct Comparison: SnapshotConsumer {
         return try results.reduce(into: Result()) { total, result in
             let part = try result.get()
             total.keyCount += part.keyCount
+            total.unreadableCount += part.unreadableCount
             total.repairedCount += part.repairedCount
             total.differing += part.differing
             total.libraries.formUnion(part.libraries)
@@ -70,30 +77,33 @@ struct Comparison: SnapshotConsumer {
     mutating func add(library: [UInt8]) { result.libraries.insert(library) }
 
     mutating func finish() throws {
-        var differing = try differing(among: batch)
-        result.keyCount += batch.count
+        var (differing, unreadableCount) = try compare(batch)
+        result.keyCount += batch.count - unreadableCount
+        result.unreadableCount += unreadableCount
         (batch, batchByteCount) = ([], 0)
         if repairs, !differing.isEmpty {
             try differing.forEach(cluster.restore)
             try cluster.flush()
             result.repairedCount += differing.count
-            differing = try self.differing(among: differing)
+            differing = try compare(differing).differing
         }
         result.differing += differing.map(\.key)
     }
 
-    private func differing(among keys: [StoredKey]) throws -> [StoredKey] {
+    private func compare(_ keys: [StoredKey]) throws -> (differing: [StoredKey], unreadableCount: Int) {
         let replies = try cluster.read(keys.map(\.key)) { [["DUMP", $0], ["PEXPIRETIME", $0]] }
         let time = Clock.unixMilliseconds() + Self.clockToleranceMilliseconds
-        return zip(keys, replies).filter { stored, replies in
-            // A user may lack the right to read a key that it may write.
-            guard stored.expiry ?? .max > time, replies[0].error?.hasPrefix("NOPERM") != true else { return false }
+        // A user may lack the right to read a key that it may write.
+        let readable = zip(keys, replies).filter { $1[0].error?.hasPrefix("NOPERM") != true }
+        let differing = readable.filter { stored, replies in
+            guard stored.expiry ?? .max > time else { return false }
             guard let payload = replies[0].bytes else { return inspector.digest(of: stored.payload, at: time) != "" }
             // Servers before version 7 cannot tell the time.
             if let expiry = replies[1].integer, Int64(expiry) != stored.expiry ?? -1 { return true }
             // The last bytes have the version of the format, and a checksum.
             guard payload.dropLast(10) != stored.payload.dropLast(10) else { return false }
             return inspector.digest(of: payload, at: time) != inspector.digest(of: stored.payload, at: time)
-        }.map(\.0)
+        }
+        return (differing.map(\.0), keys.count - readable.count)
     }
 }

@@ -5,6 +5,10 @@ package struct CopyOptions: Sendable {
     let flushes: Bool
     /// Whether all keys are read back and compared.
     let verifies: Bool
+    /// Whether the cluster is a cache, which need not keep all keys.
+    let allowsEvictions: Bool
 
-    package init(flushes: Bool, verifies: Bool) { (self.flushes, self.verifies) = (flushes, verifies) }
+    package init(flushes: Bool, verifies: Bool, allowsEvictions: Bool) {
+        (self.flushes, self.verifies, self.allowsEvictions) = (flushes, verifies && !allowsEvictions, allowsEvictions)
+    }
 }

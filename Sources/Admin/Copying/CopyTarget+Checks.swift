@@ -15,18 +15,22 @@ extension CopyTarget {
         for owner in survey.owners {
             try require(payloadOf: inventory.largestPayloadByteCount, on: owner)
             let limit = owner.info.number("maxmemory")
-            guard limit > 0 else {
+            let evicts = owner.info["maxmemory_policy"] != "noeviction"
+            guard limit > 0, !(evicts && options.allowsEvictions) else {
                 totalRoom = nil
                 continue
             }
-            let needed = owner.line.slots.reduce(0) { $0 + inventory.slotBytes[$1] }
+            let keyBytes = inventory.byteCount(on: owner)
+            // Tables grow in steps, and the requests wait in buffers.
+            let needed = keyBytes + keyBytes / 20 + 2 * inventory.largestPayloadByteCount + min(keyBytes, 1 << 20)
             let used = owner.info.number("used_memory") - owner.info.number("mem_not_counted_for_evict")
-            let freed = min(owner.info.dataByteCount, flushes ? .max : Int(Double(needed) * replacedShare))
+            let freed = min(owner.info.dataByteCount, flushes ? .max : Int(Double(keyBytes) * replacedShare))
             let room = max(0, limit - used + freed)
             guard needed <= room else {
                 throw AdminError(
                     "The keys for \(owner.address) need about \(byteText(needed)), and it has room for \(byteText(room)) "
-                        + "below its maxmemory. Raise that limit, or add shards. Nothing was changed."
+                        + "below its maxmemory. Raise that limit, or add shards."
+                        + (evicts ? " For a cache, pass --allow-evictions." : "") + " Nothing was changed."
                 )
             }
             totalRoom = totalRoom.map { $0 + room }
@@ -46,11 +50,13 @@ extension CopyTarget {
     }
 
     private func require(payloadOf byteCount: Int, on owner: Survey.Node) throws {
-        let settings = try cluster.connection(to: owner).attempt("CONFIG", "GET", "proto-max-bulk-len").fields
-        guard let limit = settings["proto-max-bulk-len"]?.integer, byteCount > limit else { return }
-        throw AdminError(
-            "The largest value has \(byteCount) bytes, and proto-max-bulk-len of \(owner.address) allows \(limit)."
-        )
+        for name in ["proto-max-bulk-len", "client-query-buffer-limit"] {
+            let settings = try cluster.connection(to: owner).attempt("CONFIG", "GET", name).fields
+            guard let limit = settings[name]?.integer, byteCount > limit else { continue }
+            throw AdminError(
+                "The largest value has \(byteCount) bytes, and \(name) of \(owner.address) allows \(limit)."
+            )
+        }
     }
 
     /// The share of these keys that the cluster has already.

@@ -7,19 +7,23 @@ internal import Glibc
 struct CopyTarget: Sendable {
     let survey: Survey
     let cluster: RemoteCluster
-    let flushes: Bool
+    let options: CopyOptions
     let rights: TargetRights
 
-    init(_ cluster: RemoteCluster, flushing: Bool) throws {
-        (self.cluster, flushes, survey) = (cluster, flushing, try Self.wholeSurvey(of: cluster))
-        rights = try TargetRights(on: survey.owners.map(\.address), cluster.access, flushing: flushing)
+    init(_ cluster: RemoteCluster, _ options: CopyOptions) throws {
+        (self.cluster, self.options, survey) = (cluster, options, try Self.wholeSurvey(of: cluster))
+        rights = try TargetRights(on: survey.owners.map(\.address), cluster.access, flushing: options.flushes)
     }
 
+    var flushes: Bool { options.flushes }
+    var verifies: Bool { options.verifies && rights.mayVerify }
+    var deletesKeys: Bool { flushes && survey.keyCount > 0 }
+
     /// Whether a copy deletes keys, or could evict some.
-    var isAtRisk: Bool { flushes && survey.keyCount > 0 || survey.owners.contains { $0.info.number("maxmemory") > 0 } }
+    var isAtRisk: Bool { deletesKeys || survey.owners.contains { $0.info.number("maxmemory") > 0 } }
 
     var plan: [String] {
-        guard flushes, survey.keyCount > 0 else { return [] }
+        guard deletesKeys else { return [] }
         let byteCount = survey.owners.reduce(0) { $0 + $1.info.dataByteCount }
         return ["Delete all keys of the cluster (\(survey.keyCount)), which take \(byteText(byteCount))."]
     }
@@ -28,7 +32,8 @@ struct CopyTarget: Sendable {
         let kept =
             "The cluster has \(counted(survey.keyCount, "key")). Those with the same name are replaced, and the others stay; --flush deletes them."
         return (flushes || survey.keyCount == 0 ? [] : [kept])
-            + (rights.mayVerify ? [] : ["This user may not run DUMP, so the copied values cannot be verified."])
+            + (rights.mayVerify
+                ? [] : ["This user may not read keys with DUMP, so the copied values cannot be verified."])
     }
 
     /// Makes the checks that need writes, and then deletes the keys if that was asked for.
@@ -54,7 +59,7 @@ struct CopyTarget: Sendable {
             for owner in survey.owners { try cluster.connection(to: owner).call("FLUSHALL") }
             (flushed, survey) = (survey, try Self.wholeSurvey(of: cluster))
         }
-        return TargetWatch(cluster, since: survey)
+        return TargetWatch(cluster, since: survey, allowingEvictions: options.allowsEvictions)
     }
 
     static func wholeSurvey(of cluster: RemoteCluster) throws -> Survey {

@@ -25,7 +25,11 @@ final class Follower: Sendable {
     private let shared = Mutex<Result<State, any Error>>(.success(State()))
     /// The keys that must be copied again.
     private let distrusted = Mutex<[Key]>([])
+    /// The keys that the source has changed since `takeChangedKeys`; nil before that, and if they are too many.
+    private let changed = Mutex<Set<Key>?>(nil)
     private let isStopped = Atomic(false)
+
+    private static let mostChangedKeys = 100_000
 
     /// - Parameter present: the keys of the shard's slots that the target has before the import.
     init(_ shard: ImportSource.Shard, into target: RemoteCluster, present: Set<Key>, _ tally: Tally) {
@@ -55,6 +59,9 @@ final class Follower: Sendable {
             }
         }
     }
+
+    /// Returns the keys that the source has changed since the last call, or nil if they are not known.
+    func takeChangedKeys() -> Set<Key>? { changed.withLock { exchange(&$0, with: []) } }
 
     /// Throws the error that has ended the thread.
     func state() throws -> State { try shared.withLock { $0 }.get() }
@@ -90,6 +97,11 @@ final class Follower: Sendable {
             }
             forwarder.distrust(distrusted.withLock { exchange(&$0, with: []) })
             try forwarder.flush()
+            let keys = exchange(&forwarder.changedKeys, with: [])
+            changed.withLock { changed in
+                changed?.formUnion(keys)
+                if changed?.count ?? 0 > Self.mostChangedKeys { changed = nil }
+            }
             try link.post(["REPLCONF", "ACK", forwarder.offset])
             var state = State(
                 hasSnapshot: true,

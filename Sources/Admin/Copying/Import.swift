@@ -12,10 +12,15 @@ extension RemoteCluster {
         untilIdle: Bool,
         _ reporter: any Reporter
     ) throws -> Change {
-        let target = try CopyTarget(self, flushing: options.flushes)
+        let target = try CopyTarget(self, options)
         let source = try ImportSource(address, sourceAccess, into: target.survey)
         try target.require(databases: source.databases)
         try target.rights.requireOnAll(options.flushes ? [] : [["SCAN", 0]])
+        _ = try source.offsets()
+        let missingRight = try source.missingRight()
+        if let missingRight, target.deletesKeys {
+            throw AdminError("\(missingRight) Nothing was changed.", cause: .access)
+        }
         // This reads all data once more, which is worth it only if a failure later would do harm, or is likely.
         let reading = Tally(title: "Checking the source", total: nil, unit: "bytes", reporter)
         let inventory =
@@ -25,18 +30,17 @@ extension RemoteCluster {
         let servers =
             source.shards.count == 1
             ? "\(source.shards[0].address)" : "the \(counted(source.shards.count, "shard")) of \(address)"
-        let verifies = options.verifies && target.rights.mayVerify
         let steps =
             [
                 "Copy \(counted(source.keyCount, "key")) from \(servers) (\(source.product)).",
                 "Follow the changes of the source.",
-            ] + (verifies ? ["Compare all keys with the source when it gets no more writes."] : [])
+            ] + (target.verifies ? ["Compare all keys with the source when it gets no more writes."] : [])
         var change = Change(plan: target.plan + steps) { [self] reporter in
             var present: Set<Key> = []
             if !target.flushes { try forEachBatchOfKeys { present.formUnion($0) } }
             // No key is deleted before each server has agreed to send its snapshot.
             let streams = try concurrently(source.shards) {
-                try SnapshotStream(Connection(to: $0.address, sourceAccess), withChanges: true)
+                try SnapshotStream(Connection(to: $0.address, sourceAccess), for: .following)
             }.map { try $0.get() }
             let watch = try target.prepare(for: inventory, reporter)
             let tally = Tally(title: "Copying", total: source.keyCount, unit: "keys", reporter)
@@ -51,13 +55,13 @@ extension RemoteCluster {
                 source: source,
                 target: target,
                 present: present,
-                verifies: verifies,
+                mayCopyAgain: missingRight == nil,
                 reporter: reporter,
                 targetWatch: watch
             )
             try supervision.run(untilIdle: untilIdle)
         }
-        change.remarks = [sizes] + target.remarks
+        change.remarks = [sizes, missingRight].compactMap { $0 } + target.remarks
         return change
     }
 

@@ -11,7 +11,7 @@ struct ImportSource: Sendable {
         let access: Access
 
         func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws {
-            var stream = try SnapshotStream(Connection(to: address, access), withChanges: false)
+            var stream = try SnapshotStream(Connection(to: address, access), for: .comparison)
             let reader = SnapshotReader(address.description, slots: slots)
             _ = try stream.read { piece in
                 try reader.read(piece, into: &consumer)
@@ -51,6 +51,19 @@ struct ImportSource: Sendable {
     /// Whether the source may have values of types that only a module knows.
     func hasModules() throws -> Bool {
         try !remote.connection(to: shards[0].address).attempt("MODULE", "LIST").elements.isEmpty
+    }
+
+    /// Returns a sentence if the user lacks a right that following the changes may need.
+    func missingRight() throws -> String? {
+        let key = "\(UInt64.random(in: 0 ... .max))"
+        let requests: [Request] = [["COMMAND", "INFO", "SET"], ["DUMP", key], ["PEXPIRETIME", key]]
+        for shard in shards {
+            for (request, reply) in zip(requests, try remote.connection(to: shard.address).pipeline(requests)) {
+                guard let error = reply.error, error.hasPrefix("NOPERM") else { continue }
+                return "\(shard.address) refuses \(request.title), which is needed to follow changes: \(error)."
+            }
+        }
+        return nil
     }
 
     /// Returns those of the keys that the source lacks.

@@ -19,20 +19,29 @@ struct ImportWatch {
     let target: CopyTarget
     /// The keys that the cluster had before.
     let present: Set<Key>
-    let verifies: Bool
+    /// Whether the source lets its user read single keys.
+    let mayCopyAgain: Bool
     let reporter: any Reporter
     var targetWatch: TargetWatch
+    /// The cluster at the last comparison of all keys; nil after a failover.
+    var compared: Survey?
 
     mutating func run(untilIdle: Bool) throws {
         var (phase, writeCount, quietTurnCount) = (Phase.copying, 0, 0)
         // The owners whose keys were verified.
         var verified: Survey?
         while true {
+            // The offsets cover all that was written before the request.
+            let isEnding = reporter.isEndRequested
+            guard !isEnding || phase == .idle else {
+                throw AdminError("Interrupted before the last changes were verified.")
+            }
             let offsets = try source.offsets()
             usleep(Self.turnMicroseconds)
             let states = try followers.map { try $0.state() }
             try source.requireSameSlots()
             let survey = try targetWatch.requireNoLoss()
+            if compared?.hasSamePrimaries(as: survey) == false { compared = nil }
             guard states.allSatisfy(\.hasSnapshot) else { continue }
             let hasCaughtUp = zip(states, offsets).allSatisfy { $0.offset >= $1 }
             let writesNow = states.reduce(0) { $0 + $1.writeCount }
@@ -56,7 +65,7 @@ struct ImportWatch {
                 }
                 reporter.note("The source gets no writes, and the cluster has all its data. Clients can switch now.")
                 if untilIdle { return }
-                reporter.expect(.finished("The import has ended. The cluster has all data of the source."))
+                reporter.expect(.awaitingEnd("The cluster may lack the last changes of the source."))
                 reporter.note("Press Ctrl-C before they write to the cluster.")
                 phase = .idle
             case .idle where hasWritten || verified?.hasSamePrimaries(as: survey) != true:
@@ -66,6 +75,9 @@ struct ImportWatch {
                         + " Do not switch yet."
                 )
                 phase = .following
+            case .idle where isEnding && isQuiet:
+                guard verified?.hasSamePrimaries(as: try targetWatch.settle()) == true else { continue }
+                return reporter.note("The import has ended. The cluster has all data of the source.")
             default: break
             }
             if phase == .copying || phase == .following {
@@ -74,37 +86,51 @@ struct ImportWatch {
         }
     }
 
-    /// Compares a new snapshot of the source with the cluster, and has the keys that differ copied again.
+    /// Has the keys copied again that differ from the source, or may do so.
     ///
-    /// - Returns: the state of the cluster before the comparison; nil if clients of the source have written meanwhile.
+    /// - Returns: the state of the cluster before that; nil if it must be tried again.
     private mutating func verify(writeCount: Int) throws -> Survey? {
         let survey = try targetWatch.settle()
-        guard verifies else {
-            guard !targetWatch.hasSeenFailover else {
-                throw AdminError("A primary of the cluster was replaced meanwhile, so copied keys may be lost.")
-            }
+        guard target.verifies else {
+            try requireNoFailover()
             return survey
         }
+        let changed = followers.compactMap { $0.takeChangedKeys() }
+        // A snapshot is a burden for the source, so one is enough for a source that rests now and then.
+        if mayCopyAgain, changed.count == followers.count, compared?.hasSamePrimaries(as: survey) == true {
+            for (follower, keys) in zip(followers, changed) { follower.distrust(Array(keys)) }
+            let count = changed.reduce(0) { $0 + $1.count }
+            reporter.note("Copying again: \(counted(count, "key")) that the source has changed since.")
+            return survey
+        }
+        do { try compareAll(in: survey, writeCount: writeCount) } catch is SourceHasChanged { return nil }
+        compared = survey
+        return survey
+    }
+
+    /// Compares a new snapshot of the source with the cluster.
+    private func compareAll(in survey: Survey, writeCount: Int) throws {
         let tally = Tally(title: "Verifying", total: nil, unit: "bytes", reporter)
-        let result: Comparison.Result
-        do {
-            result = try Comparison.run(source.shards, with: target.cluster, repairing: false) { [followers] in
-                tally.add($0)
-                guard try followers.reduce(0, { $0 + (try $1.state().writeCount) }) == writeCount else {
-                    throw SourceHasChanged()
-                }
+        let result = try Comparison.run(source.shards, with: target.cluster, repairing: false) { [self] in
+            tally.add($0)
+            // A key that changes meanwhile differs from the snapshot.
+            guard try mayCopyAgain || followers.reduce(0, { $0 + (try $1.state().writeCount) }) == writeCount else {
+                throw SourceHasChanged()
             }
-        } catch is SourceHasChanged {
-            return nil
         }
         try target.requireLibraries(result.libraries, in: survey)
+        if result.unreadableCount > 0 { try requireNoFailover() }
         if targetWatch.hasSeenFailover { try requireNoLostDeletion() }
         for follower in followers { follower.distrust(result.differing) }
         reporter.note(
-            "Compared \(counted(result.keyCount, "key")) with the source."
+            "Compared \(counted(result.keyCount, "key")) with the source.\(result.unreadableText)"
                 + (result.differing.isEmpty ? "" : " Copying again: \(result.differenceText).")
         )
-        return survey
+    }
+
+    private func requireNoFailover() throws {
+        guard targetWatch.hasSeenFailover else { return }
+        throw AdminError("A primary of the cluster was replaced meanwhile, so copied keys may be lost.")
     }
 
     /// Such keys are not deleted, because a client of the cluster may have written them.
@@ -117,7 +143,7 @@ struct ImportWatch {
         let replies = try KeyWriter(entry: target.cluster.entry, target.cluster.access).read(surplus) {
             [["EXISTS", $0]]
         }
-        let left = zip(surplus, replies).filter { $1[0].integer == 1 }.map(\.0)
+        let left = try source.lacking(zip(surplus, replies).filter { $1[0].integer == 1 }.map(\.0))
         guard let example = left.first else { return }
         throw AdminError(
             "After a failover, the cluster has \(counted(left.count, "key")) that the source lacks, for example \(example)."

@@ -1,11 +1,14 @@
 // The facts about the data of a backup or a source that decide whether a cluster can take them.
 
+internal import ApusCluster
 internal import ApusProtocol
 internal import ApusServer
 
 struct Inventory: Sendable {
     /// The memory of each slot's keys on a node of Apus.
     private(set) var slotBytes = [Int](repeating: 0, count: slotCount)
+    private(set) var slotKeyCounts = [Int](repeating: 0, count: slotCount)
+    private(set) var expiredCount = 0
     private(set) var databases: Set<Int> = []
     private(set) var libraries: Set<[UInt8]> = []
     /// The smallest payload of each type, by the number of the type in the file.
@@ -15,6 +18,13 @@ struct Inventory: Sendable {
     private(set) var samples: [Int: Key] = [:]
 
     var byteCount: Int { slotBytes.reduce(0, +) }
+
+    /// The memory that a primary needs for the keys of its slots. Redis and Valkey need more for each key.
+    func byteCount(on owner: Survey.Node) -> Int {
+        let bytes = owner.line.slots.reduce(0) { $0 + slotBytes[$1] }
+        guard owner.info["apus_version"].isEmpty else { return bytes }
+        return bytes + bytes / 5 + 40 * owner.line.slots.reduce(0) { $0 + slotKeyCounts[$1] }
+    }
 
     /// Reads all keys and decodes their values.
     ///
@@ -27,6 +37,8 @@ struct Inventory: Sendable {
         }
         for part in try parts.map({ try $0.get() }) {
             slotBytes = zip(slotBytes, part.slotBytes).map(+)
+            slotKeyCounts = zip(slotKeyCounts, part.slotKeyCounts).map(+)
+            expiredCount += part.expiredCount
             databases.formUnion(part.databases)
             libraries.formUnion(part.libraries)
             specimens.merge(part.specimens) { $0.count <= $1.count ? $0 : $1 }
@@ -49,7 +61,12 @@ struct Inventory: Sendable {
             guard let byteCount = inspector.byteCount(of: payload, key: key.name, expiry: stored.expiry) else {
                 throw AdminError("The value of the key \(key) is damaged.")
             }
-            if stored.expiry ?? .max > now { inventory.slotBytes[slot] += byteCount }
+            if stored.expiry ?? .max > now {
+                inventory.slotBytes[slot] += byteCount
+                inventory.slotKeyCounts[slot] += 1
+            } else {
+                inventory.expiredCount += 1
+            }
             inventory.databases.insert(key.database)
             if payload.count < inventory.specimens[payload[0]]?.count ?? .max {
                 inventory.specimens[payload[0]] = payload

@@ -9,54 +9,74 @@ extension RemoteCluster {
     /// Verifies the files of a backup, checks that the cluster can take them, and plans to restore them.
     package func restoring(from folder: String, _ options: CopyOptions, _ reporter: any Reporter) throws -> Change {
         let manifest = try BackupManifest(in: folder)
-        let target = try CopyTarget(self, flushing: options.flushes)
+        let target = try CopyTarget(self, options)
         let files = manifest.shards.map { BackupFile(shard: $0, folder: folder) }
         @Sendable func tally(_ title: String, _ reporter: any Reporter) -> Tally {
             Tally(title: title, total: manifest.byteCount, unit: "bytes", reporter)
         }
         let inventory = try Inventory(of: files, for: target, tally("Verifying the backup", reporter))
         let sizes = try target.require(inventory)
-        let verifies = options.verifies && target.rights.mayVerify
         let steps =
             [
                 "Restore about \(counted(manifest.keyCount, "key")) of \(counted(manifest.shards.count, "shard")) into \(counted(target.survey.owners.count, "shard"))."
-            ] + (verifies ? ["Compare all keys with the backup."] : [])
+            ] + (target.verifies ? ["Compare all keys with the backup."] : [])
         var change = Change(plan: target.plan + steps) { [self] reporter in
             var watch = try target.prepare(for: inventory, reporter)
             let restoring = tally("Restoring", reporter)
             let keyCount = try concurrently(files, width: 4) { [self] file in
                 var loader = SnapshotLoader(to: try KeyWriter(entry: entry, access))
                 try file.read(into: &loader, onPiece: restoring.add)
-                return loader.keyCount
+                return loader.keyCount - loader.expiredCount
             }.reduce(0) { $0 + (try $1.get()) }
-            var survey = try watch.settle()
-            // A failover during a comparison can lose keys that it has seen already.
-            var compared: Survey?
-            while verifies, compared?.hasSamePrimaries(as: survey) != true {
-                try compare(files, tally("Comparing", reporter), reporter)
-                (compared, survey) = (survey, try watch.settle())
+            let remark = try target.conclude(files, inventory, keyCount: keyCount, &watch, reporter) {
+                tally("Comparing", reporter)
             }
-            try target.requireLibraries(inventory.libraries, in: survey)
-            // The successor of a primary may also have missed the deletion of the former keys.
-            guard !watch.hasSeenFailover || verifies && (!target.flushes || survey.keyCount <= keyCount) else {
-                throw AdminError("A primary was replaced meanwhile, so the cluster may differ from the backup.")
-            }
-            reporter.note(
-                "Restored \(counted(keyCount, "key"))\(verifies ? ", and compared them with the backup" : "")."
-            )
+            reporter.note("Restored \(counted(keyCount, "key"))\(remark)")
         }
-        change.remarks = ["The backup was taken \(timeText(manifest.unixMilliseconds)).", sizes] + target.remarks
+        let expired = inventory.expiredCount
+        change.remarks =
+            ["The backup was taken \(timeText(manifest.unixMilliseconds)).", sizes]
+            + (expired == 0 ? [] : ["Left out: \(counted(expired, "key")) whose time to live has ended."])
+            + target.remarks
         return change
     }
+}
 
-    private func compare(_ files: [BackupFile], _ tally: Tally, _ reporter: any Reporter) throws {
-        let result = try Comparison.run(files, with: self, repairing: true) { tally.add($0) }
-        guard result.differing.isEmpty else {
-            throw AdminError(
-                "The cluster differs from the backup: \(result.differenceText). Clients may be writing, or the cluster may evict keys."
-            )
+extension CopyTarget {
+    /// Throws unless the cluster has all that was restored.
+    ///
+    /// - Returns: the end of the sentence that reports the restored keys.
+    fileprivate func conclude(
+        _ files: [BackupFile],
+        _ inventory: Inventory,
+        keyCount: Int,
+        _ watch: inout TargetWatch,
+        _ reporter: any Reporter,
+        newTally: () -> Tally
+    ) throws -> String {
+        var survey = try watch.settle()
+        var (compared, result) = (Survey?.none, Comparison.Result())
+        // A failover during a comparison can lose keys that it has seen already.
+        while verifies, compared?.hasSamePrimaries(as: survey) != true {
+            let tally = newTally()
+            // Without a failover, a difference is the write of a client, which must stay.
+            result = try Comparison.run(files, with: cluster, repairing: watch.hasSeenFailover) { tally.add($0) }
+            if result.repairedCount > 0 { reporter.note("Restored \(counted(result.repairedCount, "key")) once more.") }
+            (compared, survey) = (survey, try watch.settle())
         }
-        if result.repairedCount > 0 { reporter.note("Restored \(counted(result.repairedCount, "key")) once more.") }
+        guard result.differing.isEmpty else {
+            reporter.expect(
+                .unfinished("If clients write, stop them and run the same command again, or pass --no-verify.")
+            )
+            throw AdminError("All keys were sent, but the cluster differs from the backup: \(result.differenceText).")
+        }
+        try requireLibraries(inventory.libraries, in: survey)
+        let isProven = verifies && result.unreadableCount == 0
+        // The successor of a primary may also have missed the deletion of the former keys.
+        guard !watch.hasSeenFailover || isProven && (!flushes || survey.keyCount <= keyCount) else {
+            throw AdminError("A primary was replaced meanwhile, so the cluster may differ from the backup.")
+        }
+        return isProven ? ", and compared them with the backup." : ".\(result.unreadableText)"
     }
 }
 

@@ -1,7 +1,11 @@
 // Stores the contents of a snapshot in a cluster, with RESTORE and FUNCTION LOAD.
 
+internal import ApusServer
+
 struct SnapshotLoader: SnapshotConsumer {
     private(set) var keyCount = 0
+    /// Those of the keys that had expired. They only delete a key of the same name.
+    private(set) var expiredCount = 0
     /// The keys that the cluster had before, and that the snapshot has not replaced.
     private(set) var extra: Set<Key>
     private let writer: KeyWriter
@@ -12,6 +16,7 @@ struct SnapshotLoader: SnapshotConsumer {
         try writer.restore(stored)
         extra.remove(stored.key)
         keyCount += 1
+        if let expiry = stored.expiry, expiry <= Clock.unixMilliseconds() { expiredCount += 1 }
     }
 
     func add(library: [UInt8]) throws { try writer.callAllPrimaries(["FUNCTION", "LOAD", "REPLACE", library]) }

@@ -10,9 +10,12 @@ internal import ApusProtocol
 internal import ApusServer
 
 struct SnapshotStream {
+    /// An import takes all its snapshots with PSYNC, so that its user needs no right for SYNC.
+    enum Purpose { case backup, comparison, following }
+
     let connection: Connection
     private var pending: [UInt8] = []
-    /// The replication offset at which the snapshot was taken; 0 if no changes follow.
+    /// The replication offset at which the snapshot was taken; 0 for a backup.
     private(set) var offset = 0
 
     private static let markByteCount = 40
@@ -20,14 +23,14 @@ struct SnapshotStream {
     private static let patienceSeconds = 120
 
     /// - Parameter connection: a connection that serves nothing else from now on.
-    init(_ connection: Connection, withChanges: Bool) throws {
+    init(_ connection: Connection, for purpose: Purpose) throws {
         self.connection = connection
         // Valkey sends expiring hash fields only to a replica that names a version which has them.
         var options: [Request] = [["REPLCONF", "capa", "eof", "capa", "psync2"], ["REPLCONF", "version", "9.0.0"]]
-        if !withChanges { options.append(["REPLCONF", "rdb-only", 1]) }
+        if purpose != .following { options.append(["REPLCONF", "rdb-only", 1]) }
         _ = try connection.pipeline(options)
-        try connection.post(withChanges ? ["PSYNC", "?", -1] : ["SYNC"])
-        guard withChanges else { return }
+        try connection.post(purpose == .backup ? ["SYNC"] : ["PSYNC", "?", -1])
+        guard purpose != .backup else { return }
         let words = try readLine().split(separator: " ")
         guard words.count == 3, words[0] == "+FULLRESYNC", let offset = Int(words[2]), (0...1 << 60).contains(offset)
         else { throw malformed }

@@ -1,5 +1,5 @@
-// Finds out what the user may do on the primaries of a cluster, without doing it: a server checks the rights for a command
-// when MULTI queues it. The connection is then closed, so nothing runs.
+// Finds out what the user may do on the primaries of a cluster. A server checks the rights for a command before its arguments,
+// so the writes here have arguments with which they fail.
 
 internal import ApusProtocol
 
@@ -18,7 +18,7 @@ struct TargetRights: Sendable {
         (self.owners, self.access) = (owners, access)
         let key = "\(UInt64.random(in: 0 ... .max))"
         for owner in owners {
-            if flushing { try require([["FLUSHALL"]], on: owner) }
+            if flushing { try require([["FLUSHALL", "NEVER"]], on: owner) }
             let requests: [Request] = [["RESTORE", key, 0, ""], ["DUMP", key]]
             let refusals = try refusals(of: requests, on: owner)
             // The refusal of a command names it, and that of a key does not.
@@ -27,7 +27,7 @@ struct TargetRights: Sendable {
             }
             if namesCommand(0) { try require([requests[0]], on: owner) }
             if refusals[0] != nil { restricted.append(owner) }
-            if namesCommand(1) { mayVerify = false }
+            if namesCommand(1) || refusals[1] != nil && refusals[0] == nil { mayVerify = false }
         }
     }
 
@@ -47,10 +47,11 @@ struct TargetRights: Sendable {
         }
     }
 
-    /// Nil for each request that is allowed, and for all if the user may not run MULTI.
+    /// Nil for each request that is allowed.
     private func refusals(of requests: [Request], on owner: NodeAddress) throws -> [String?] {
         let connection = try Connection(to: owner, access)
-        guard try connection.attempt("MULTI").error == nil else { return requests.map { _ in nil } }
+        // A command that is only queued does not wait for a pause or a write quorum.
+        _ = try connection.attempt("MULTI")
         return try connection.pipeline(requests).map { $0.error?.hasPrefix("NOPERM") == true ? $0.error : nil }
     }
 }

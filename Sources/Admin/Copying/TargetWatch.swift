@@ -4,12 +4,14 @@ internal import ApusCluster
 
 struct TargetWatch: Sendable {
     private let cluster: RemoteCluster
+    private let allowsEvictions: Bool
     /// The nodes that have owned slots during the copy, as they were first seen.
     private var owners: [NodeID: Survey.Node]
     /// Whether a primary has become a replica. It may have confirmed writes that its successor lacks.
     private(set) var hasSeenFailover = false
 
-    init(_ cluster: RemoteCluster, since survey: Survey) {
+    init(_ cluster: RemoteCluster, since survey: Survey, allowingEvictions: Bool) {
+        allowsEvictions = allowingEvictions
         (self.cluster, owners) = (cluster, Dictionary(survey.owners.map { ($0.id, $0) }) { first, _ in first })
     }
 
@@ -27,7 +29,8 @@ struct TargetWatch: Sendable {
             if node.isUp ? node.info["run_id"] != owner.info["run_id"] : node.line.slots.isEmpty {
                 throw AdminError("\(owner.address) has failed meanwhile, so copied keys may be lost.")
             }
-            if case let count = node.info.number("evicted_keys") - owner.info.number("evicted_keys"), count > 0 {
+            let count = node.info.number("evicted_keys") - owner.info.number("evicted_keys")
+            if count > 0, !allowsEvictions {
                 throw AdminError(
                     "\(owner.address) has reached its maxmemory, and has evicted \(counted(count, "key")). Raise that limit, or add shards."
                 )

@@ -20,17 +20,20 @@ package protocol Reporter: Sendable {
     func update(_ progress: Progress)
     /// Tells what the operator must know if the task ends now, by a failure or a signal.
     func expect(_ aftermath: Aftermath)
+    /// Whether the operator has asked for the end after `Aftermath.awaitingEnd`.
+    var isEndRequested: Bool { get }
 }
 
 extension Reporter {
     package func expect(_ aftermath: Aftermath) {}
+    package var isEndRequested: Bool { false }
 }
 
 /// The state in which a task leaves the cluster, and what to run then.
 package enum Aftermath: Sendable {
     case unfinished(String)
-    /// The work is done, and the task only waits to be ended.
-    case finished(String)
+    /// The task only waits to be ended. It gets a first signal as a request, and a second one leaves this state.
+    case awaitingEnd(String)
 }
 
 /// Adds up the progress of several threads.
