@@ -251,3 +251,41 @@ def test_expired_keys_do_not_count_as_restored(start, tmp_path):
     wait_for(lambda: not node.call("EXISTS", "brief"))
 
     assert "Restored 1 key," in run("restore", tmp_path / "backup", "--node", node, "--yes").stdout
+
+
+def test_a_cache_that_cannot_evict_the_new_keys_is_not_flushed(start, origin):
+    (node,) = form(start, 1)
+    lack_room(node)
+    node.call("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+    node.call("SET", "key", 1)
+
+    done = run("restore", origin[1], "--node", node, "--yes", "--flush", "--allow-evictions", code=1)
+
+    assert "below its maxmemory" in done.stderr and node.call("GET", "key") == b"1"
+
+
+def test_a_write_does_not_build_on_an_evicted_key(start):
+    source, nodes = start("redis8", *QUICK_SYNC), form(start, 1)
+    with source.wire() as wire:
+        wire.pipeline([("HSET", "hash", "old", 1), ("EXPIRE", "hash", 1000), ("SET", "text", 1, "EX", 1000)])
+    process = follow(source, nodes[0], "--until-idle", "--allow-evictions")
+
+    pause(process)
+    with nodes[0].wire() as cache, source.wire() as wire:
+        assert cache.pipeline([("DEL", "hash"), ("DEL", "text")]) == [1, 1]
+        wire.pipeline([("HINCRBY", "hash", "new", 1), ("SET", "text", 2, "keepttl")])
+    process.send_signal(signal.SIGCONT)
+
+    assert "except for evicted keys" in process.communicate(timeout=60)[0] and process.returncode == 0
+    assert tool.contents(nodes) == tool.contents([source]) and nodes[0].call("TTL", "text") > 0
+
+
+@pytest.mark.parametrize("right", ["replconf", "psync", "role", "command|getkeys", "dump"])
+def test_no_key_is_deleted_if_the_source_lacks_a_right(start, right):
+    source, (node,) = start("redis8", *QUICK_SYNC), form(start, 1)
+    node.call("SET", "key", 1)
+    source.call("ACL", "SETUSER", "default", f"-{right}")
+
+    done = run("import", source, "--node", node, "--until-idle", "--yes", "--flush", code=1)
+
+    assert "NOPERM" in done.stderr and node.call("GET", "key") == b"1"

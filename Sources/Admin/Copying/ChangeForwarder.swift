@@ -20,6 +20,7 @@ struct ChangeForwarder {
 
     private let source: RemoteCluster
     private let isWhole: Bool
+    private let mayBeEvicted: Bool
     private let writer: KeyWriter
     private var keyFinder: KeyFinder
     private var database = 0
@@ -33,8 +34,18 @@ struct ChangeForwarder {
     /// A key that is changed all the time is not copied more often.
     private static let copyingIntervalMilliseconds: Int64 = 100
 
-    /// - Parameter isWhole: whether the source has all slots.
-    init(from source: RemoteCluster, isWhole: Bool, to writer: KeyWriter, offset: Int, extra: Set<Key>) {
+    /// - Parameters:
+    ///   - isWhole: whether the source has all slots.
+    ///   - mayBeEvicted: whether the cluster may have evicted a key, so that no command can build on its value.
+    init(
+        from source: RemoteCluster,
+        isWhole: Bool,
+        to writer: KeyWriter,
+        mayBeEvicted: Bool,
+        offset: Int,
+        extra: Set<Key>
+    ) {
+        self.mayBeEvicted = mayBeEvicted
         (self.source, self.isWhole, self.writer, self.offset, self.extra) = (source, isWhole, writer, offset, extra)
         keyFinder = KeyFinder(source)
     }
@@ -96,10 +107,17 @@ struct ChangeForwarder {
                 try writer.write([name, key.name], to: key) { _ in true }
             } else if keys.count > 1 || ["HPEXPIREAT", "HPERSIST", "EVAL", "EVALSHA"].contains(name) {
                 stale.insert(key)
+            } else if mayBeEvicted, !Self.replacesKey(name, request) {
+                stale.insert(key)
             } else if !stale.contains(key) {
                 try pass(name, request, to: key)
             }
         }
+    }
+
+    private static func replacesKey(_ name: String, _ request: Request) -> Bool {
+        name == "SET"
+            && !request.words.dropFirst(3).contains { String(decoding: $0, as: UTF8.self).uppercased() == "KEEPTTL" }
     }
 
     /// The cluster expires keys by its own clock, so a key may be gone when the news of a later expiry arrives. A write

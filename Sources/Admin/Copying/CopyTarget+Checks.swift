@@ -15,7 +15,8 @@ extension CopyTarget {
         for owner in survey.owners {
             try require(payloadOf: inventory.largestPayloadByteCount, on: owner)
             let limit = owner.info.number("maxmemory")
-            let evicts = owner.info["maxmemory_policy"] != "noeviction"
+            let policy = owner.info["maxmemory_policy"]
+            let evicts = policy.hasPrefix("allkeys") || policy.hasPrefix("volatile") && !inventory.hasPermanentKey
             guard limit > 0, !(evicts && options.allowsEvictions) else {
                 totalRoom = nil
                 continue

@@ -19,7 +19,7 @@ final class Follower: Sendable {
     }
 
     private let shard: ImportSource.Shard
-    private let target: RemoteCluster
+    private let target: CopyTarget
     private let present: Set<Key>
     private let tally: Tally
     private let shared = Mutex<Result<State, any Error>>(.success(State()))
@@ -32,7 +32,7 @@ final class Follower: Sendable {
     private static let mostChangedKeys = 100_000
 
     /// - Parameter present: the keys of the shard's slots that the target has before the import.
-    init(_ shard: ImportSource.Shard, into target: RemoteCluster, present: Set<Key>, _ tally: Tally) {
+    init(_ shard: ImportSource.Shard, into target: CopyTarget, present: Set<Key>, _ tally: Tally) {
         (self.shard, self.target, self.present, self.tally) = (shard, target, present, tally)
     }
 
@@ -68,7 +68,7 @@ final class Follower: Sendable {
 
     private func run(_ stream: SnapshotStream) throws {
         var stream = stream
-        let writer = try KeyWriter(entry: target.entry, target.access)
+        let writer = try KeyWriter(entry: target.cluster.entry, target.cluster.access)
         let reader = SnapshotReader(shard.address.description, slots: shard.slots)
         var loader = SnapshotLoader(to: writer, present: present)
         let rest = try stream.read { piece in
@@ -82,6 +82,7 @@ final class Follower: Sendable {
             from: source,
             isWhole: shard.slots.count == slotCount,
             to: writer,
+            mayBeEvicted: target.options.allowsEvictions,
             offset: stream.offset,
             extra: loader.extra
         )

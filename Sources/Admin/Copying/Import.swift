@@ -18,13 +18,13 @@ extension RemoteCluster {
         try target.rights.requireOnAll(options.flushes ? [] : [["SCAN", 0]])
         _ = try source.offsets()
         let missingRight = try source.missingRight()
-        if let missingRight, target.deletesKeys {
+        if let missingRight, target.deletesKeys || options.allowsEvictions {
             throw AdminError("\(missingRight) Nothing was changed.", cause: .access)
         }
         // This reads all data once more, which is worth it only if a failure later would do harm, or is likely.
         let reading = Tally(title: "Checking the source", total: nil, unit: "bytes", reporter)
         let inventory =
-            try target.isAtRisk || source.hasModules() ? Inventory(of: source.shards, for: target, reading) : nil
+            try target.isAtRisk || source.mayHaveModules() ? Inventory(of: source.shards, for: target, reading) : nil
         let sizes =
             try inventory.map(target.require) ?? "The data take \(byteText(source.dataByteCount)) in the source."
         let servers =
@@ -45,7 +45,7 @@ extension RemoteCluster {
             let watch = try target.prepare(for: inventory, reporter)
             let tally = Tally(title: "Copying", total: source.keyCount, unit: "keys", reporter)
             let followers = source.shards.map { shard in
-                Follower(shard, into: self, present: present.filter { shard.slots.contains($0.slot) }, tally)
+                Follower(shard, into: target, present: present.filter { shard.slots.contains($0.slot) }, tally)
             }
             defer { for follower in followers { follower.stop() } }
             reporter.expect(ImportWatch.unfinished)

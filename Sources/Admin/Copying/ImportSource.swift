@@ -49,14 +49,17 @@ struct ImportSource: Sendable {
     var dataByteCount: Int { shards.reduce(0) { $0 + $1.info.dataByteCount } }
 
     /// Whether the source may have values of types that only a module knows.
-    func hasModules() throws -> Bool {
-        try !remote.connection(to: shards[0].address).attempt("MODULE", "LIST").elements.isEmpty
+    func mayHaveModules() throws -> Bool {
+        let reply = try remote.connection(to: shards[0].address).attempt("MODULE", "LIST")
+        return reply.error?.hasPrefix("NOPERM") == true || !reply.elements.isEmpty
     }
 
     /// Returns a sentence if the user lacks a right that following the changes may need.
     func missingRight() throws -> String? {
         let key = "\(UInt64.random(in: 0 ... .max))"
-        let requests: [Request] = [["COMMAND", "INFO", "SET"], ["DUMP", key], ["PEXPIRETIME", key]]
+        let requests: [Request] = [
+            ["COMMAND", "INFO", "GET"], ["COMMAND", "GETKEYS", "GET", key], ["DUMP", key], ["PEXPIRETIME", key],
+        ]
         for shard in shards {
             for (request, reply) in zip(requests, try remote.connection(to: shard.address).pipeline(requests)) {
                 guard let error = reply.error, error.hasPrefix("NOPERM") else { continue }

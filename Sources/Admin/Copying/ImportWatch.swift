@@ -26,6 +26,8 @@ struct ImportWatch {
     /// The cluster at the last comparison of all keys; nil after a failover.
     var compared: Survey?
 
+    private var reservation: String { target.options.allowsEvictions ? ", except for evicted keys" : "" }
+
     mutating func run(untilIdle: Bool) throws {
         var (phase, writeCount, quietTurnCount) = (Phase.copying, 0, 0)
         // The owners whose keys were verified.
@@ -63,7 +65,9 @@ struct ImportWatch {
                 if case let extra = states.reduce(0, { $0 + $1.extraKeyCount }), extra > 0 {
                     reporter.note("The cluster also has \(counted(extra, "key")) that the source lacks.")
                 }
-                reporter.note("The source gets no writes, and the cluster has all its data. Clients can switch now.")
+                reporter.note(
+                    "The source gets no writes, and the cluster has all its data\(reservation). Clients can switch now."
+                )
                 if untilIdle { return }
                 reporter.expect(.awaitingEnd("The cluster may lack the last changes of the source."))
                 reporter.note("Press Ctrl-C before they write to the cluster.")
@@ -77,7 +81,7 @@ struct ImportWatch {
                 phase = .following
             case .idle where isEnding && isQuiet:
                 guard verified?.hasSamePrimaries(as: try targetWatch.settle()) == true else { continue }
-                return reporter.note("The import has ended. The cluster has all data of the source.")
+                return reporter.note("The import has ended. The cluster has all data of the source\(reservation).")
             default: break
             }
             if phase == .copying || phase == .following {

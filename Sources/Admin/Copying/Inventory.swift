@@ -9,6 +9,8 @@ struct Inventory: Sendable {
     private(set) var slotBytes = [Int](repeating: 0, count: slotCount)
     private(set) var slotKeyCounts = [Int](repeating: 0, count: slotCount)
     private(set) var expiredCount = 0
+    /// Whether a key has no expiry.
+    private(set) var hasPermanentKey = false
     private(set) var databases: Set<Int> = []
     private(set) var libraries: Set<[UInt8]> = []
     /// The smallest payload of each type, by the number of the type in the file.
@@ -39,6 +41,7 @@ struct Inventory: Sendable {
             slotBytes = zip(slotBytes, part.slotBytes).map(+)
             slotKeyCounts = zip(slotKeyCounts, part.slotKeyCounts).map(+)
             expiredCount += part.expiredCount
+            hasPermanentKey = hasPermanentKey || part.hasPermanentKey
             databases.formUnion(part.databases)
             libraries.formUnion(part.libraries)
             specimens.merge(part.specimens) { $0.count <= $1.count ? $0 : $1 }
@@ -67,6 +70,7 @@ struct Inventory: Sendable {
             } else {
                 inventory.expiredCount += 1
             }
+            if stored.expiry == nil { inventory.hasPermanentKey = true }
             inventory.databases.insert(key.database)
             if payload.count < inventory.specimens[payload[0]]?.count ?? .max {
                 inventory.specimens[payload[0]] = payload

@@ -19,7 +19,11 @@ struct KeyFinder {
         }
         guard !facts[2].elements.contains(where: { $0.text == "movablekeys" }) else {
             let request = Request(words: ["COMMAND".requestBytes, "GETKEYS".requestBytes] + words)
-            return try server.connection(to: server.entry).pipeline([request])[0].elements.compactMap(\.bytes)
+            let connection = try server.connection(to: server.entry)
+            let reply = try connection.pipeline([request])[0]
+            // Another error means that the command has no keys.
+            if reply.error?.hasPrefix("NOPERM") == true { _ = try connection.checked(reply, of: request) }
+            return reply.elements.compactMap(\.bytes)
         }
         guard let first = facts[3].integer, let last = facts[4].integer, let step = facts[5].integer, first > 0,
             step > 0

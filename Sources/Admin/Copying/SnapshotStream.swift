@@ -28,7 +28,11 @@ struct SnapshotStream {
         // Valkey sends expiring hash fields only to a replica that names a version which has them.
         var options: [Request] = [["REPLCONF", "capa", "eof", "capa", "psync2"], ["REPLCONF", "version", "9.0.0"]]
         if purpose != .following { options.append(["REPLCONF", "rdb-only", 1]) }
-        _ = try connection.pipeline(options)
+        let refusal = try connection.pipeline(options)[0].error
+        // Other errors come from a server that is too old for an option.
+        if purpose == .following, let refusal, refusal.hasPrefix("NOPERM") {
+            throw AdminError("\(connection.address) refuses REPLCONF: \(refusal)", cause: .access)
+        }
         try connection.post(purpose == .backup ? ["SYNC"] : ["PSYNC", "?", -1])
         guard purpose != .backup else { return }
         let words = try readLine().split(separator: " ")
