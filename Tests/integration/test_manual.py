@@ -19,7 +19,17 @@ import pytest
 from nodes import APUS, ROOT
 
 pytestmark = pytest.mark.apus_only
-GUIDES = ["cluster", "single-shard", "replication", "persistence", "operations", "security", "scripts"]
+GUIDES = [
+    "cluster",
+    "cluster-tool",
+    "moving",
+    "single-shard",
+    "replication",
+    "persistence",
+    "operations",
+    "security",
+    "scripts",
+]
 PATIENCE_SECONDS = 60
 STEP = re.compile(r"^```sh\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 FENCE = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
