@@ -45,11 +45,15 @@ owner_of() {
 
 # add_licences FOLDER [FILE ...] stores the licences of the program, of its static libraries, and of the given files.
 add_licences() {
-    local folder=$1 file owner toolchain archives
+    local folder=$1 file owner package toolchain archives
     shift
     toolchain=$(swiftc -print-target-info | jq -r .paths.runtimeResourcePath)/../..
     install -D -m 644 LICENSE "$folder/apus.txt"
     install -m 644 "$toolchain/share/swift/LICENSE.txt" "$folder/swift-runtime.txt"
+    for package in $(jq -r '.pins[].identity' Package.resolved); do
+        [ -d ".build/checkouts/$package" ] || swift package resolve
+        install -m 644 ".build/checkouts/$package/LICENSE.txt" "$folder/$package.txt"
+    done
     mapfile -t archives < <(sed -n 's/.*":\(lib[^"]*\.a\)".*/\1/p' Package.swift)
     for file in "${archives[@]/#//usr/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)/}" "$@"; do
         owner=$(owner_of "$file")

@@ -40,6 +40,7 @@ def test_the_package_has_the_licences_of_the_static_parts(tree):
     notices = "".join(path.read_text() for path in (tree / "usr/share/doc/apus/licences").iterdir())
 
     assert "The Apus authors" in notices and "Runtime Library Exception" in notices and "Mike Pall" in notices
+    assert "Apache License" in (tree / "usr/share/doc/apus/licences/swift-argument-parser.txt").read_text()
 
 
 def test_the_package_has_the_files_that_the_guide_links_to(tree):
