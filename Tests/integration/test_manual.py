@@ -116,6 +116,19 @@ def test_the_commands_of_a_guide_work(machine, guide):
         follow(machine, commands, shown)
 
 
+def test_the_cluster_of_the_readme_forms_itself(machine):
+    english, chinese = (STEP.findall((ROOT / name).read_text())[0] for name in ("README.md", "README.zh-CN.md"))
+    assert english == chinese and english[1]
+
+    follow(machine, *english)
+
+
+def test_the_sources_that_the_architecture_names_exist():
+    paths = re.findall(r"`(\w+/[\w/+]+\.swift)`", (ROOT / "ARCHITECTURE.md").read_text())
+
+    assert paths and [path for path in paths if not (ROOT / "Sources" / path).exists()] == []
+
+
 def test_run_ends_when_all_is_well(machine):
     (machine.folder / "scripts").mkdir()
     built = f"source {ROOT}/scripts/common.bash; root=$PWD; server=apus; build_release() {{ :; }}"
