@@ -229,8 +229,8 @@ public struct CopyRun {
         // A node that joins later needs a seed.
         guard others.count >= 3, draining.isEmpty, piloted.present.count >= 3 * shardSize + shard.count else { return }
         piloted.heavySlotCount = .random(in: 1...16000, using: &data.random)
-        piloted.memoryLimits[others[0]] =
-            piloted.byteCount(on: others[0]) + .random(in: 0...(40 << 20), using: &data.random)
+        let room = Int.random(in: 0...(40 << 20), using: &data.random)
+        piloted.limitMemory(of: others[0], to: piloted.byteCount(on: others[0]) + room)
         for number in shard {
             data.simulation.administer(number) { state, now in try? state.drain(nil, isOn: true, at: now) }
         }

@@ -44,6 +44,15 @@ final class PilotedCluster {
         data.crash(number)
     }
 
+    /// Sets a node's `maxmemory`, and waits until the coordinator can know it. Moves that were planned before do not count
+    /// as an overflow, because only the server of their target can refuse them.
+    func limitMemory(of number: Int, to byteCount: Int) {
+        let earlier = overflow
+        memoryLimits[number] = byteCount
+        run(for: .milliseconds(500))
+        overflow = earlier
+    }
+
     func run(for limit: Duration, until isDone: () -> Bool = { false }) {
         let end = data.simulation.now + limit
         var stepCount = 0
