@@ -2,6 +2,7 @@
 
 import pytest
 
+from tool import form
 from wire import Closed, command, wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -105,19 +106,18 @@ def test_all_workers_of_a_cluster_node_serve_other_partitions(start):
 
 
 def test_a_stalled_worker_waits_for_the_write_quorum(start):
-    node = start("apus", "--busy-reply-threshold", 10, "--repl-diskless-sync-delay", 0, cluster=True, workers=2)
-    node.add_slots(0, 16383)
+    options = "--busy-reply-threshold", 10, "--repl-diskless-sync-delay", 0, "--cluster-node-timeout", 60000
+    node, replica = form(start, 2, *options, replicas=1, workers=2)
+    assert node.call("CONFIG", "SET", "replica-write-quorum", 1, "replica-write-quorum-timeout", 60000) == "OK"
     wait_for(lambda: node.call("SET", "b", 0) == "OK")
-    with node.wire() as replica:
-        replica.send(command("PSYNC", "?", -1))  # This fake replica never acknowledges a write.
-        wait_for(lambda: b"state=online" in node.call("INFO", "replication"))
-        assert node.call("CONFIG", "SET", "replica-write-quorum", 1, "replica-write-quorum-timeout", 60000) == "OK"
-        with node.wire() as slow, node.wire() as first, node.wire() as second:
-            slow.send(command("EVAL", LOOP, 1, "a"))
-            node.wait_for_log("Slow script detected")
-            for wire in first, second:
-                wire.send(command("INCR", "b"))
-                assert wire.is_quiet(), wire.buffer
+    replica.pause()
+    with node.wire() as slow, node.wire() as first, node.wire() as second:
+        slow.send(command("EVAL", LOOP, 1, "a"))
+        node.wait_for_log("Slow script detected")
+        for wire in first, second:
+            wire.send(command("INCR", "b"))
+            assert wire.is_quiet(), wire.buffer
+    replica.resume()
 
 
 def test_replies_that_wait_for_the_end_of_a_turn_arrive_beside_a_slow_script(node):

@@ -1,5 +1,6 @@
 """A RESP client that can send any bytes and returns replies with their exact types, and helpers for polling."""
 
+import errno
 import socket
 import time
 
@@ -83,7 +84,11 @@ class Wire:
 
     def finish(self):
         """Ends the sending direction. Replies can still be read."""
-        self.socket.shutdown(socket.SHUT_WR)
+        try:
+            self.socket.shutdown(socket.SHUT_WR)
+        except OSError as error:
+            if error.errno != errno.ENOTCONN:  # The server has already reset the connection, which a read reports.
+                raise
 
     def call(self, *arguments):
         """Sends one command, and returns its reply."""
