@@ -182,7 +182,7 @@ extension Node {
             return false
         }
         log.notice("Perform auto failover to replica \(id) on shutdown.")
-        // Nothing may follow in the stream. The successor could miss it, and this node would need a full synchronization.
+        // This command must end the stream. If the successor missed a later one, this node would need a full copy.
         storage.changeLog.append(command: "CLUSTER", "FAILOVER", "FORCE", "REPLICAID", id.description)
         core.wake(workers: storage.changeLog.readingWorkers)
         return true

@@ -89,45 +89,36 @@ extension DataWriter {
     }
 }
 
-/// Writes commands that create the keys again: for the base of an append-only file without `aof-use-rdb-preamble`.
-struct CommandsWriter: DataWriter {
-    private var encoder: AOFBaseEncoder
+/// Turns keys into the commands that create them again.
+protocol CommandEncoder {
+    mutating func begin(database: Int)
+    mutating func write(_ entry: Entry, in keyspace: Keyspace)
+    mutating func begin(_ value: CopiedValue)
+    mutating func write(_ part: CopiedPart, of value: CopiedValue)
+    mutating func end(_ value: CopiedValue)
+    mutating func finish()
+}
+
+extension AOFBaseEncoder: CommandEncoder {}
+extension SlotEncoder: CommandEncoder {}
+
+/// Writes commands that create the keys again.
+struct CommandsWriter<Encoder: CommandEncoder>: DataWriter {
+    private var encoder: Encoder
     private var database: Int?
 
+    /// Writes the base of an append-only file without `aof-use-rdb-preamble`.
+    ///
     /// - Parameter seconds: the Unix time to note first; nil without `aof-timestamp-enabled`.
-    init(_ header: DumpHeader, at seconds: Int64?, _ output: @escaping (Bytes) -> Void) {
+    init(_ header: DumpHeader, at seconds: Int64?, _ output: @escaping (Bytes) -> Void)
+    where Encoder == AOFBaseEncoder {
         if let seconds { Array("#TS:\(seconds)\r\n".utf8).withBytes { output($0) } }
         encoder = AOFBaseEncoder(logOffset: 0, serverVersion: Product.version, output: output)
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
     }
 
-    mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int) {
-        select(database)
-        encoder.write(entry, in: keyspace)
-    }
-
-    private mutating func select(_ database: Int) {
-        if database != self.database { encoder.begin(database: database) }
-        self.database = database
-    }
-
-    mutating func begin(_ value: CopiedValue) {
-        select(value.database)
-        encoder.begin(value)
-    }
-
-    mutating func write(_ part: CopiedPart, of value: CopiedValue) { encoder.write(part, of: value) }
-    mutating func end(_ value: CopiedValue) { encoder.end(value) }
-
-    mutating func finish() { encoder.finish() }
-}
-
-/// Writes commands that create the keys of moving slots on another node.
-struct SlotWriter: DataWriter {
-    private var encoder: SlotEncoder
-    private var database: Int?
-
-    init(for target: SlotEncoder.Target, _ output: @escaping (Bytes) -> Void) {
+    /// Writes the keys of moving slots for another node.
+    init(for target: SlotEncoder.Target, _ output: @escaping (Bytes) -> Void) where Encoder == SlotEncoder {
         encoder = SlotEncoder(for: target, output: output)
     }
 
@@ -148,6 +139,7 @@ struct SlotWriter: DataWriter {
 
     mutating func write(_ part: CopiedPart, of value: CopiedValue) { encoder.write(part, of: value) }
     mutating func end(_ value: CopiedValue) { encoder.end(value) }
+
     mutating func finish() { encoder.finish() }
 }
 

@@ -122,7 +122,7 @@ final class SnapshotThread: Sendable {
     }
 
     private func makeWriter(_ header: DumpHeader, _ file: any SnapshotDestination) -> any DataWriter {
-        if let target = file.slotTarget { return SlotWriter(for: target, file.write) }
+        if let target = file.slotTarget { return CommandsWriter(for: target, file.write) }
         return isBase ? configuration.baseWriter(header, file.write) : DumpWriter(header, file.write)
     }
 
