@@ -67,6 +67,7 @@ let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: 
 let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
 let features = ["Arrays", "VectorSets"]
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
+let belowServer = belowEngine + ["Engine", "System", "Storage"]
 
 let package = Package(
     name: "apus",
@@ -96,25 +97,30 @@ let package = Package(
         floor("Arrays", on: belowFeatures + ["CRE2"]),
         floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
         floor("Engine", on: belowEngine + ["CSystem", "Scripting"]),
-        floor("Server", on: belowEngine + features + ["CSystem", "COpenSSL", "Engine"]),
+        floor("Features", on: belowFeatures + features + ["COpenSSL"]),
+        floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
+        floor("Storage", on: belowEngine + ["Engine", "System"]),
+        floor("Server", on: belowServer),
+        floor("Metrics", on: belowServer + ["Server"]),
+        floor("NodeCommands", on: belowServer + ["Features", "Server", "Metrics"], settings: small),
         floor("NodeSimulator", on: belowEngine + features + ["Simulator", "Engine"]),
-        floor("Library", named: "Apus", on: ["Protocol", "Configuration", "Engine", "Server"]),
-        floor("Admin", on: ["Protocol", "Cluster", "Persistence", "Configuration", "Server"], settings: small),
+        floor("Library", named: "Apus", on: belowServer + ["Server", "NodeCommands"]),
+        floor("Admin", on: belowEngine + ["Features", "System"], settings: small),
         floor(
             "Console",
-            on: ["CHTTP", "CPages", "Protocol", "Cluster", "Configuration", "Server", "Admin"],
+            on: ["CHTTP", "CPages", "Protocol", "Cluster", "Configuration", "System", "Server", "Admin"],
             settings: small
         ),
         .target(
             name: module("ClusterTool"),
-            dependencies: modules(["Protocol", "Cluster", "Server", "Admin"]) + [argumentParser],
+            dependencies: modules(["Protocol", "Cluster", "System", "Admin"]) + [argumentParser],
             path: "Sources/ClusterTool",
             swiftSettings: rules + small
         ),
         .executableTarget(
             name: "ApusProgram",
             dependencies: modules(["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"])
-                + modules(["ClusterTool", "Console"]),
+                + modules(["Features", "System", "NodeCommands", "ClusterTool", "Console"]),
             path: "Sources/apus",
             swiftSettings: rules,
             // With Swift's libraries in the executable, an empty server needs less memory, and no toolchain.
@@ -127,7 +133,7 @@ let package = Package(
         ),
         .executableTarget(
             name: "apus-reference",
-            dependencies: modules(["Configuration", "Commands", "Server"]) + [argumentParser],
+            dependencies: modules(["Configuration", "Commands", "Metrics", "NodeCommands"]) + [argumentParser],
             swiftSettings: rules
         ),
         tests(of: "Protocol"),
@@ -149,6 +155,6 @@ let package = Package(
             dependencies: ["Apus"] + modules(["Cluster", "CSystem", "Protocol"]),
             swiftSettings: rules
         ),
-        tests(of: "Server", with: "Cluster", "Configuration", "Engine", "Keyspace", "Protocol"),
+        tests(of: "Server", with: "NodeCommands", "Metrics", "Storage", "System", "Engine"),
     ]
 )

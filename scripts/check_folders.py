@@ -8,7 +8,7 @@ import re
 import sys
 
 #: From the top to the bottom, as in ARCHITECTURE.md.
-FOLDERS = "Lifecycle Commands Metrics Bus Node Clients Migration Replication Persistence Encryption Shared System".split()
+FOLDERS = "Lifecycle Bus Node Clients Migration Replication Encryption Shared".split()
 SOURCES = pathlib.Path(__file__).resolve().parents[1] / "Sources"
 ANY_KIND = "class|struct|enum|protocol|typealias|func|var|let|case"
 #: Names of the standard library that a folder declares, too.

@@ -1,7 +1,7 @@
 // Lets the tool say in which state it leaves the cluster when a signal ends it.
 
 internal import ApusAdmin
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 
 extension Terminal {

@@ -1,7 +1,7 @@
 // Combines the options, the URLs and the environment to the way in which the tool logs in to nodes.
 
 internal import ApusAdmin
-internal import ApusServer
+internal import ApusSystem
 internal import ArgumentParser
 
 /// The options count first, then the URLs, and then the environment.

@@ -2,7 +2,7 @@
 
 internal import ApusAdmin
 internal import ApusProtocol
-internal import ApusServer
+internal import ApusSystem
 internal import FoundationEssentials
 internal import Glibc
 internal import Synchronization

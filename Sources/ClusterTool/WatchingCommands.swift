@@ -1,7 +1,6 @@
 // The subcommands that show a cluster and its problems.
 
 internal import ApusAdmin
-internal import ApusServer
 internal import ArgumentParser
 internal import Glibc
 

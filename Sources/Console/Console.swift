@@ -2,6 +2,7 @@
 
 internal import ApusConfiguration
 package import ApusServer
+package import ApusSystem
 
 /// Memory: lives until the process ends.
 package struct Console {

@@ -3,6 +3,7 @@
 internal import ApusAdmin
 internal import ApusProtocol
 internal import ApusServer
+internal import ApusSystem
 
 /// Thread: any.
 final class Router: HTTPService {

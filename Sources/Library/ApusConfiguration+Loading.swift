@@ -1,6 +1,7 @@
 // Turns the settings of a program into the configuration of a node, by the same rules as the lines of redis.conf.
 
 internal import ApusConfiguration
+internal import ApusNodeCommands
 internal import ApusServer
 
 extension ApusConfiguration {

@@ -2,6 +2,7 @@
 
 internal import ApusProtocol
 internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 
 /// Memory: owns its descriptor until `close`. Thread: `calls`.

@@ -2,6 +2,7 @@
 
 internal import ApusEngine
 internal import ApusServer
+internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any.

@@ -5,6 +5,7 @@
 
 internal import ApusEngine
 internal import ApusServer
+internal import ApusSystem
 
 /// Thread: `calls`, except for `orders`.
 final class CallThread: @unchecked Sendable {

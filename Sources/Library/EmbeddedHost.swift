@@ -2,6 +2,7 @@
 
 internal import ApusConfiguration
 internal import ApusServer
+internal import ApusSystem
 
 /// Thread: any.
 final class EmbeddedHost: NodeHost {

@@ -1,7 +1,9 @@
 // Runs one node from its start to the moment at which everything it had is returned.
 
 internal import ApusConfiguration
+internal import ApusNodeCommands
 internal import ApusServer
+internal import ApusSystem
 internal import Dispatch
 internal import Glibc
 internal import Synchronization

@@ -1,7 +1,7 @@
 // The folder of a node in a program. It takes the place of the working directory, which belongs to the program.
 
 internal import ApusConfiguration
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

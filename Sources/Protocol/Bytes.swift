@@ -122,6 +122,9 @@ extension Bytes {
 }
 
 extension Array<UInt8> {
+    /// The bytes as UTF-8. Invalid ones are replaced by U+FFFD.
+    package var text: String { isEmpty ? "" : String(decoding: self, as: UTF8.self) }
+
     /// Appends a copy of `bytes`.
     @inlinable
     public mutating func append(_ bytes: Bytes) {

@@ -1,7 +1,7 @@
 // Generates docs/commands.md: each command with its syntax, by group.
 
 internal import ApusCommands
-internal import ApusServer
+internal import ApusNodeCommands
 internal import Foundation
 
 struct CommandReference {

@@ -1,6 +1,6 @@
 // Generates docs/metrics.md: each metric with its names in INFO and in Prometheus, by section.
 
-internal import ApusServer
+internal import ApusMetrics
 internal import Foundation
 
 struct MetricReference {

@@ -1,8 +1,10 @@
 // The tools that check and repair files: `apus check rdb|aof`, also by the names redis-check-rdb and redis-check-aof.
 
+internal import ApusCommands
+internal import ApusFeatures
 internal import ApusPersistence
 internal import ApusProtocol
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 
 /// Prints reports in the format of the tools of Redis. The exit code is 0 on success, and 1 otherwise.
@@ -14,7 +16,7 @@ enum CheckTool {
         guard arguments.count == 1 else { Launch.fail(usage) }
         let file = contents(arguments[0])
         let check = file.withBytes {
-            RDBCheck($0, name: arguments[0], now: Clock.unixMilliseconds(), valueTypes: CommandFamilies.valueTypes)
+            RDBCheck($0, name: arguments[0], now: Clock.unixMilliseconds(), valueTypes: Feature.allValueTypes)
         }
         check.lines.forEach { print($0) }
         exit(check.isIntact ? 0 : 1)
@@ -30,7 +32,7 @@ enum CheckTool {
             goal,
             isSingle: !isManifest,
             now: Clock.unixMilliseconds(),
-            valueTypes: CommandFamilies.valueTypes
+            valueTypes: Feature.allValueTypes
         )
         let parts = isManifest ? parts(of: path) : [(path, AOFCheck.Part.single)]
         for (index, (path, part)) in parts.enumerated() where !check.hasFailed {

@@ -1,7 +1,9 @@
 // Starts the server: reads the command line and the configuration, and reports mistakes in them.
 
 internal import ApusConfiguration
+internal import ApusNodeCommands
 internal import ApusServer
+internal import ApusSystem
 internal import CApusProcess
 internal import CApusSystem
 internal import Glibc

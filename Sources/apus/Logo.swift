@@ -1,7 +1,7 @@
 // The logo at the start of the log: a flying swift, and the server's version, mode and port. If notices are logged in
 // the legacy format, the logo is shown if the log goes to a terminal or if `always-show-logo` is set.
 
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 
 struct Logo {

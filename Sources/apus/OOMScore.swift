@@ -1,7 +1,7 @@
 // Tells the kernel how readily it may kill the process when memory runs out (`oom-score-adj`).
 
 internal import ApusConfiguration
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

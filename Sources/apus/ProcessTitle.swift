@@ -1,7 +1,7 @@
 // Changes the title that `ps` shows, by overwriting the program's arguments in memory.
 
 internal import ApusConfiguration
-internal import ApusServer
+internal import ApusSystem
 internal import CApusProcess
 internal import Glibc
 

@@ -2,7 +2,9 @@
 
 internal import ApusConfiguration
 internal import ApusConsole
+internal import ApusNodeCommands
 internal import ApusServer
+internal import ApusSystem
 internal import CApusProcess
 internal import CApusSystem
 internal import Glibc

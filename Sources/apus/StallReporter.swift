@@ -2,6 +2,7 @@
 
 internal import ApusConfiguration
 internal import ApusServer
+internal import ApusSystem
 internal import CApusProcess
 internal import Glibc
 internal import Synchronization

@@ -1,7 +1,7 @@
 // Tells the service manager when the server is ready and when it ends (`supervised`).
 
 internal import ApusConfiguration
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 
 struct Supervisor {

@@ -8,6 +8,8 @@ import ApusProtocol
 import Testing
 
 @testable import ApusServer
+@testable import ApusStorage
+@testable import ApusSystem
 
 private let oldID = String(repeating: "a", count: 40)
 private let newID = String(repeating: "b", count: 40)

@@ -3,6 +3,8 @@
 import Testing
 
 @testable import ApusServer
+@testable import ApusStorage
+@testable import ApusSystem
 
 @Suite struct `A rate` {
     @Test func `is the mean of the last sixteen samples`() {

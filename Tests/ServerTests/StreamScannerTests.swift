@@ -4,6 +4,7 @@ import ApusProtocol
 import Testing
 
 @testable import ApusServer
+@testable import ApusStorage
 
 @Suite struct `The primary's stream` {
     private func command(_ words: String...) -> [UInt8] { ChangeGroup.command(words) }

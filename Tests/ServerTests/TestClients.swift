@@ -5,6 +5,7 @@ import ApusEngine
 import Testing
 
 @testable import ApusServer
+@testable import ApusSystem
 
 func makeClient(_ id: Int64 = 1, role: Client.Role = .ordinary) -> Client {
     let address = SocketAddress(host: "127.0.0.1", port: 1)

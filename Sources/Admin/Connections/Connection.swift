@@ -2,7 +2,7 @@
 
 internal import ApusConfiguration
 package import ApusProtocol
-package import ApusServer
+package import ApusSystem
 internal import Glibc
 
 /// How to log in to the nodes.

@@ -1,6 +1,6 @@
 // The address at which a node serves clients.
 
-internal import ApusServer
+internal import ApusSystem
 
 package struct NodeAddress: Hashable, Comparable, Sendable, CustomStringConvertible {
     package let host: String

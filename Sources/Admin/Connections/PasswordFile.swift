@@ -1,7 +1,7 @@
 // Reads a password from a file, as an editor may have saved it.
 
 internal import ApusConfiguration
-internal import ApusServer
+internal import ApusSystem
 
 package enum PasswordFile {
     /// Returns the first line. Its spaces stay, because a password may have them.

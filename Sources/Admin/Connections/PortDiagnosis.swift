@@ -3,7 +3,7 @@
 // The probes go to the same address as the failed connection, and contain no password.
 
 internal import ApusProtocol
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 
 struct PortDiagnosis {

@@ -1,6 +1,6 @@
 // Waiting for a cluster, and for several nodes at once.
 
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

@@ -2,7 +2,7 @@
 
 internal import ApusCluster
 internal import ApusProtocol
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 
 extension RemoteCluster {

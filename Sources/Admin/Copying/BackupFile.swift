@@ -1,7 +1,7 @@
 // Reads the RDB file of one shard of a backup, and verifies its checksum each time.
 
 internal import ApusCluster
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 
 struct BackupFile: SnapshotSource {

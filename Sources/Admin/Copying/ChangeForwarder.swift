@@ -8,7 +8,7 @@
 // the key stale again.
 
 internal import ApusProtocol
-internal import ApusServer
+internal import ApusSystem
 
 struct ChangeForwarder {
     /// The offset of the end of the last command.

@@ -1,8 +1,9 @@
 // Compares the keys of a snapshot with those of a cluster: their presence, their expiry, and the digests of their values.
 
 internal import ApusCluster
+internal import ApusFeatures
 internal import ApusProtocol
-internal import ApusServer
+internal import ApusSystem
 
 struct Comparison: SnapshotConsumer {
     struct Result: Sendable {

@@ -1,8 +1,9 @@
 // The facts about the data of a backup or a source that decide whether a cluster can take them.
 
 internal import ApusCluster
+internal import ApusFeatures
 internal import ApusProtocol
-internal import ApusServer
+internal import ApusSystem
 
 struct Inventory: Sendable {
     /// The memory of each slot's keys on a node of Apus.

@@ -1,6 +1,6 @@
 // Stores the contents of a snapshot in a cluster, with RESTORE and FUNCTION LOAD.
 
-internal import ApusServer
+internal import ApusSystem
 
 struct SnapshotLoader: SnapshotConsumer {
     private(set) var keyCount = 0

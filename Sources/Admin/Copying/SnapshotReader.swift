@@ -1,9 +1,10 @@
 // Turns the bytes of an RDB file, which arrive in pieces, into keys and function libraries. Values are not decoded.
 
 internal import ApusCluster
+internal import ApusCommands
+internal import ApusFeatures
 internal import ApusPersistence
 internal import ApusProtocol
-internal import ApusServer
 
 /// A key with its value as a DUMP payload.
 struct StoredKey {
@@ -24,7 +25,7 @@ protocol SnapshotConsumer {
 struct SnapshotReader {
     private let origin: String
     private let slots: SlotSet
-    private let reader = RDBFileReader(RDBReadingRules(valueTypes: CommandFamilies.valueTypes))
+    private let reader = RDBFileReader(RDBReadingRules(valueTypes: Feature.allValueTypes))
 
     /// - Parameters:
     ///   - origin: the name of the file or the node, for errors.

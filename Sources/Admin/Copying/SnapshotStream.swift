@@ -7,7 +7,6 @@
 // Empty lines may come before each of the first lines. After PSYNC, the changes follow the file.
 
 internal import ApusProtocol
-internal import ApusServer
 
 struct SnapshotStream {
     /// An import takes all its snapshots with PSYNC, so that its user needs no right for SYNC.

@@ -3,7 +3,6 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusProtocol
-internal import ApusServer
 
 struct DifferenceCheck {
     private typealias Values = [(node: Survey.Node, byName: [String: String])]

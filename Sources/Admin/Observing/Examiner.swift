@@ -1,7 +1,7 @@
 // Makes the one list of findings that `check`, `status`, `top` and the console show.
 
 internal import ApusCluster
-internal import ApusServer
+internal import ApusSystem
 internal import Synchronization
 
 package struct Examination: Sendable {

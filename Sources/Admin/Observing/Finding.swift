@@ -1,6 +1,6 @@
 // A problem of a cluster, with its remedy.
 
-package import ApusServer
+package import ApusCluster
 
 package struct Finding: Sendable, Encodable {
     package let kind: FindingKind

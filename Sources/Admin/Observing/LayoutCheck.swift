@@ -2,7 +2,6 @@
 
 internal import ApusCluster
 internal import ApusProtocol
-internal import ApusServer
 
 struct LayoutCheck {
     private let survey: Survey

@@ -2,7 +2,6 @@
 
 internal import ApusCluster
 internal import ApusProtocol
-internal import ApusServer
 
 struct NodeCheck {
     let node: Survey.Node

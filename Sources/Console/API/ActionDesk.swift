@@ -1,7 +1,7 @@
 // `/api/plan` and `/api/apply`. Only the plan that a session was shown last can be applied, and only once.
 
 internal import ApusAdmin
-internal import ApusServer
+internal import ApusSystem
 internal import Synchronization
 
 /// A change that waits for the operator's consent.

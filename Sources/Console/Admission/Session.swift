@@ -1,7 +1,7 @@
 // The state of a browser that has logged in. Times are monotonic milliseconds.
 
 internal import ApusAdmin
-internal import ApusServer
+internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any.

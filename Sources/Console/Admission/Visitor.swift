@@ -4,6 +4,7 @@ internal import ApusAdmin
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusServer
+internal import ApusSystem
 
 struct Visitor: Sendable {
     /// The answer to `/api/session`.

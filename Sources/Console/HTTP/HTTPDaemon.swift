@@ -1,6 +1,6 @@
 // A safe interface to libmicrohttpd, which does all parsing and framing. A connection is named by its descriptor.
 
-internal import ApusServer
+internal import ApusSystem
 internal import CApusHTTP
 
 /// Receives the events of `HTTPDaemon.run`.

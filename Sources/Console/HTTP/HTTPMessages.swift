@@ -1,6 +1,6 @@
 // Requests and responses as values.
 
-internal import ApusServer
+internal import ApusSystem
 internal import FoundationEssentials
 
 struct HTTPRequest: Sendable {

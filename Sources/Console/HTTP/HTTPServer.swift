@@ -1,6 +1,7 @@
 // The thread `http`: it accepts connections, lets the library read and write them, and enforces `HTTPLimits`.
 
 internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

@@ -2,7 +2,7 @@
 // node's own TLS: its certificates, their reloading, its ciphers and its authorities.
 
 internal import ApusProtocol
-internal import ApusServer
+internal import ApusSystem
 internal import Glibc
 
 /// Memory: closes both of its transports. Thread: `http`.

@@ -1,7 +1,7 @@
 // Runs the requests that wait for nodes, so that the thread `http` never waits.
 
 internal import ApusProtocol
-internal import ApusServer
+internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any.

@@ -4,6 +4,7 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusSystem
 internal import Glibc
 
 /// Thread: the cluster's.

@@ -1,6 +1,7 @@
 // The socket of one link of the cluster bus, with its unsent bytes.
 
 internal import ApusProtocol
+internal import ApusSystem
 internal import Glibc
 
 /// Thread: the cluster's.

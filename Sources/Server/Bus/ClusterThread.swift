@@ -7,6 +7,8 @@ internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

@@ -1,6 +1,7 @@
 // Looks up the host names that nodes announce. A lookup can take seconds, so it runs on another thread.
 
 internal import ApusCluster
+internal import ApusSystem
 
 /// Thread: the cluster's.
 final class HostResolver: @unchecked Sendable {

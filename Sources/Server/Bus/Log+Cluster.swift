@@ -1,6 +1,7 @@
 // Converts the log levels of the cluster's state machine to those of the log.
 
 internal import ApusCluster
+internal import ApusSystem
 
 extension Log.Level {
     init(_ level: LogLevel) {

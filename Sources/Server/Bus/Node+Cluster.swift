@@ -6,6 +6,8 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 extension Node {

@@ -5,6 +5,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusSystem
 
 /// Thread: the cluster's.
 struct SingleShardWatch {

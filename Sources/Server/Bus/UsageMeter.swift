@@ -5,6 +5,7 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusSystem
 internal import Synchronization
 
 /// Thread: the cluster's.

@@ -1,5 +1,7 @@
 // Remembers the listening sockets on which connections may still wait. The poller reports them only once.
 
+internal import ApusSystem
+
 /// Thread: the first worker's.
 struct Acceptor {
     private var pausedListeners: Set<Poller.Token> = []

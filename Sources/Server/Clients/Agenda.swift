@@ -101,5 +101,5 @@ struct Agenda {
 
 extension Client {
     /// Whether the worker will serve the client without a new event.
-    var isReady: Bool { @inline(__always) get { agendaEntry.isReady } }
+    package var isReady: Bool { @inline(__always) get { agendaEntry.isReady } }
 }

@@ -2,7 +2,8 @@
 
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusProtocol
+package import ApusProtocol
+package import ApusSystem
 
 extension Client {
     var flagText: String {
@@ -38,7 +39,7 @@ extension Client {
         return line.unsent.text
     }
 
-    func writeLine(to line: ReplyBuffer, now: Int64) {
+    package func writeLine(to line: ReplyBuffer, now: Int64) {
         let transactionBytes = transaction?.byteCount ?? 0
         @inline(__always) func add(_ name: StaticString, _ text: String) {
             line.append(name)
@@ -85,7 +86,7 @@ extension Client {
     }
 
     /// Returns the line for the log, which may hide the names of the client and its user.
-    func description(for log: Log) -> String {
+    package func description(for log: Log) -> String {
         line(now: lastInteraction).split(separator: " ").map { field in
             guard let label = ["name=", "user="].first(where: { field.hasPrefix($0) }) else { return String(field) }
             return label + log.userData(String(field.dropFirst(label.count)))
@@ -93,6 +94,7 @@ extension Client {
     }
 }
 
-extension Array<UInt8> {
-    var text: String { isEmpty ? "" : String(decoding: self, as: UTF8.self) }
+extension Session {
+    /// The ID of the client that gets the invalidation messages: 0 for the client itself, and −1 without tracking.
+    package var shownTrackingTarget: Int64 { tracking.map { $0.target?.id ?? 0 } ?? -1 }
 }

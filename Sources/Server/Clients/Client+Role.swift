@@ -1,7 +1,7 @@
 // The role of the other end of a connection: an application, or another node.
 
 extension Client {
-    enum Role {
+    package enum Role {
         case ordinary
         /// The client has sent replica options with REPLCONF, or SYNC or PSYNC.
         case replica(Replica)
@@ -13,16 +13,16 @@ extension Client {
         case exportTarget
     }
 
-    var replica: Replica? { if case .replica(let replica) = role { replica } else { nil } }
-    var slotImport: SlotImport? { if case .importSource(let slotImport) = role { slotImport } else { nil } }
+    package var replica: Replica? { if case .replica(let replica) = role { replica } else { nil } }
+    package var slotImport: SlotImport? { if case .importSource(let slotImport) = role { slotImport } else { nil } }
 
-    var isReplica: Bool { if case .replica = role { true } else { false } }
-    var isPrimary: Bool { if case .primary = role { true } else { false } }
+    package var isReplica: Bool { if case .replica = role { true } else { false } }
+    package var isPrimary: Bool { if case .primary = role { true } else { false } }
     /// Whether the client has sent SYNC or PSYNC. Replies would be mixed with the snapshot or the changes.
-    var isSynchronized: Bool { replica.map { $0.phase != .introducing } ?? false }
+    package var isSynchronized: Bool { replica.map { $0.phase != .introducing } ?? false }
 
     /// Whether the client is another node that sends changes instead of requests.
-    var sendsChanges: Bool {
+    package var sendsChanges: Bool {
         @inline(__always) get {
             switch role {
             case .primary, .importSource: true
@@ -32,7 +32,7 @@ extension Client {
     }
 
     /// Makes an ordinary client a replica. Returns nil if the client sends changes, and so cannot be one.
-    func becomeReplica() -> Replica? {
+    package func becomeReplica() -> Replica? {
         if case .ordinary = role { role = .replica(Replica()) }
         return replica
     }

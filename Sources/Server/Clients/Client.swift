@@ -2,20 +2,21 @@
 
 internal import ApusCluster
 internal import ApusCommands
-internal import ApusEngine
+package import ApusEngine
 internal import ApusProtocol
+package import ApusSystem
 internal import Glibc
 
 /// One connected client.
 ///
 /// Thread: its worker's, which is always the same.
-final class Client: Session {
+package final class Client: Session {
     let transport: Transport
     /// Whether `transport` has TLS. Plain connections test only this flag, which needs no reference counting.
     let isEncrypted: Bool
-    let peer: SocketAddress
-    let local: SocketAddress
-    let isUnixSocket: Bool
+    package let peer: SocketAddress
+    package let local: SocketAddress
+    package let isUnixSocket: Bool
 
     var isReadable = false
     var isPeerClosed = false
@@ -43,14 +44,14 @@ final class Client: Session {
     /// The part of `countedByteCount` that is a query buffer with moving keys.
     var countedMoveByteCount = 0
 
-    var libraryName: [UInt8] = []
-    var libraryVersion: [UInt8] = []
+    package var libraryName: [UInt8] = []
+    package var libraryVersion: [UInt8] = []
     /// The lists of names that HIMPORT has prepared.
-    var fieldsets = Fieldsets()
+    package var fieldsets = Fieldsets()
     var isMonitor = false
     /// An offset in the change log after the client's last change.
-    var changeOffset: Int64 = 0
-    var role = Role.ordinary
+    package var changeOffset: Int64 = 0
+    package var role = Role.ordinary
     var censusEntry = ClientCensus.Entry()
     /// Whether `enable-debug-command` allows DEBUG to the client. Updated when the configuration changes.
     var isDebugger = false
@@ -85,15 +86,15 @@ final class Client: Session {
         )
     }
 
-    override var address: String { isUnixSocket ? "\(local.host):0" : peer.description }
-    override var monitorAddress: String { isUnixSocket ? "unix:\(local.host)" : address }
-    override var mayDebug: Bool { isDebugger }
-    override func summary(now: Int64) -> String { line(now: now) }
+    package override var address: String { isUnixSocket ? "\(local.host):0" : peer.description }
+    package override var monitorAddress: String { isUnixSocket ? "unix:\(local.host)" : address }
+    package override var mayDebug: Bool { isDebugger }
+    package override func summary(now: Int64) -> String { line(now: now) }
     var localAddress: String { isUnixSocket ? "\(local.host):0" : local.description }
     /// Whether the client connected over the Unix socket or from a loopback address.
-    var isLocal: Bool { isUnixSocket || peer.isLoopback }
+    package var isLocal: Bool { isUnixSocket || peer.isLoopback }
 
-    var hasOutput: Bool { pending != nil || !pushes.isEmpty }
+    package var hasOutput: Bool { pending != nil || !pushes.isEmpty }
     var pendingByteCount: Int { (pending?.count ?? 0) + pushes.byteCount + (deferredPushes?.count ?? 0) }
     /// The memory of the output. A shared message counts in full for each client that has not received it.
     var outputMemoryByteCount: Int {

@@ -7,12 +7,12 @@ internal import ApusEngine
 internal import ApusProtocol
 
 /// Thread: the worker's.
-struct ClientCensus {
-    struct Counts: Sendable {
-        var ordinary = 0
-        var blocked = 0
-        var subscribers = 0
-        var watchers = 0
+package struct ClientCensus {
+    package struct Counts: Sendable {
+        package var ordinary = 0
+        package var blocked = 0
+        package var subscribers = 0
+        package var watchers = 0
 
         fileprivate mutating func add(_ entry: Entry, times factor: Int) {
             if entry.isOrdinary { ordinary += factor }
@@ -30,9 +30,9 @@ struct ClientCensus {
         fileprivate var user: [UInt8]?
     }
 
-    private(set) var counts = Counts()
+    package private(set) var counts = Counts()
     /// The largest buffers that were counted since `renewPeaks`, in bytes.
-    private(set) var (largestInput, largestOutput) = (0, 0)
+    package private(set) var (largestInput, largestOutput) = (0, 0)
     private var outdated: [Client] = []
     private var withBuffers: [Int64: Client] = [:]
     private var byUser: [[UInt8]: Set<Int64>] = [:]

@@ -3,7 +3,7 @@
 internal import ApusEngine
 
 /// Thread: the worker's.
-struct ClientTable {
+package struct ClientTable {
     private var byID: [Int64: Client] = [:]
     /// Closed clients. They are kept until the turn ends, because its events may still refer to them.
     private var closed: [Client] = []
@@ -12,10 +12,10 @@ struct ClientTable {
     private(set) var census = ClientCensus()
 
     /// The open clients, in no order. The caller may close clients while it iterates.
-    var all: Dictionary<Int64, Client>.Values { byID.values }
+    package var all: Dictionary<Int64, Client>.Values { byID.values }
 
     /// The open client with this id.
-    subscript(id: Int64) -> Client? { byID[id] }
+    package subscript(id: Int64) -> Client? { byID[id] }
 
     /// Lists a new client. The census counts it after its first `noteActivity`.
     mutating func add(_ client: Client) { byID[client.id] = client }

@@ -1,9 +1,9 @@
 // Lists of field names that a client has prepared for HIMPORT, so that it does not send them with every hash.
 
-internal import ApusProtocol
+package import ApusProtocol
 
 /// The lists of one client.
-struct Fieldsets {
+package struct Fieldsets {
     private var fieldsByName: [[UInt8]: [[UInt8]]] = [:]
     /// The estimated memory of all names and fields, in bytes.
     private(set) var byteCount = 0
@@ -11,13 +11,15 @@ struct Fieldsets {
     /// The header of an array and the pointer to it.
     private static let arrayOverhead = 40
 
-    var count: Int { fieldsByName.count }
+    package init() {}
+
+    package var count: Int { fieldsByName.count }
 
     /// The fields of the list called `name`, in the order of their values.
-    subscript(name: Bytes) -> [[UInt8]]? { fieldsByName[name.array] }
+    package subscript(name: Bytes) -> [[UInt8]]? { fieldsByName[name.array] }
 
     /// Stores `fields` under `name`, and replaces an earlier list.
-    mutating func insert(_ fields: [[UInt8]], under name: Bytes) {
+    package mutating func insert(_ fields: [[UInt8]], under name: Bytes) {
         remove(name)
         fieldsByName[name.array] = fields
         byteCount += Self.byteCount(of: fields, under: name)
@@ -25,7 +27,7 @@ struct Fieldsets {
 
     /// Removes a list. Returns false if there was none of that name.
     @discardableResult
-    mutating func remove(_ name: Bytes) -> Bool {
+    package mutating func remove(_ name: Bytes) -> Bool {
         guard let fields = fieldsByName.removeValue(forKey: name.array) else { return false }
         byteCount -= Self.byteCount(of: fields, under: name)
         return true

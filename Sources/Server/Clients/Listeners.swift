@@ -1,6 +1,7 @@
 // The sockets on which the node listens for clients, or for the cluster bus.
 
 internal import ApusConfiguration
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

@@ -1,10 +1,10 @@
 // The primary whose changes a worker runs. Only the first worker of a replica has a primary.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusEngine
 
 /// Thread: the worker's.
-struct PrimaryFeed {
+package struct PrimaryFeed {
     /// The connection to the primary.
     private(set) var client: Client?
     /// Whether the primary has asked for this node's offset, and has not got it yet.
@@ -17,12 +17,14 @@ struct PrimaryFeed {
     /// Does nothing if a newer connection has replaced `client`.
     mutating func didClose(_ client: Client) { if self.client === client { self.client = nil } }
 
-    mutating func requestConfirmation() { owesConfirmation = true }
+    package mutating func requestConfirmation() { owesConfirmation = true }
     mutating func didConfirm() { owesConfirmation = false }
 
-    mutating func addImport(_ migration: SlotMigration) { imports.append(migration) }
+    package mutating func addImport(_ migration: SlotMigration) { imports.append(migration) }
 
-    func hasRunningImport(_ name: NodeID) -> Bool { imports.contains { $0.name == name && !$0.current.isFinal } }
+    package func hasRunningImport(_ name: NodeID) -> Bool {
+        imports.contains { $0.name == name && !$0.current.isFinal }
+    }
 
     /// Replaces the imports by those of a snapshot.
     mutating func replaceImports(with migrations: [SlotMigration]) { imports = migrations }

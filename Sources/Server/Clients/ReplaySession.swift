@@ -1,12 +1,12 @@
 // The session in which the commands of an append-only file run. It has no connection.
 
-internal import ApusEngine
+package import ApusEngine
 
 /// Thread: the first worker's.
-final class ReplaySession: Session {
+package final class ReplaySession: Session {
     /// The lists of names that HIMPORT has prepared.
-    var fieldsets = Fieldsets()
+    package var fieldsets = Fieldsets()
 
-    override var address: String { ":0" }
-    override var mayDebug: Bool { false }
+    package override var address: String { ":0" }
+    package override var mayDebug: Bool { false }
 }

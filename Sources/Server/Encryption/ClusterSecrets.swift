@@ -1,6 +1,7 @@
 // The secrets that links of the cluster bus may use. While a cluster changes its secret, these include the former ones.
 
-internal import ApusConfiguration
+package import ApusConfiguration
+internal import ApusSystem
 internal import Glibc
 
 struct ClusterSecrets: Equatable, Sendable {
@@ -75,7 +76,7 @@ extension Configuration {
     private static let longestSecretFile = 64 << 10
 
     /// Reads `cluster-secret-file`: the secret, and perhaps the previous one in a second line.
-    mutating func readClusterSecretFile() throws(ApplyError) {
+    package mutating func readClusterSecretFile() throws(ApplyError) {
         func refusal(_ reason: String) -> ApplyError { ApplyError(directive: "cluster-secret-file", reason: reason) }
         clusterSecretFileContent = SecretFile()
         guard !clusterSecretFile.isEmpty else { return }

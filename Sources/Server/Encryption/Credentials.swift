@@ -1,18 +1,19 @@
 // Keeps the node's certificates and keys, and loads them again when the settings or the files change.
 
 internal import ApusConfiguration
+package import ApusSystem
 internal import CApusSystem
 internal import Glibc
 internal import Synchronization
 
 /// Everything that was loaded for one set of TLS settings.
-final class Credentials: Sendable {
+package final class Credentials: Sendable {
     let settings: TLSSettings
-    let server: TLSContext
+    package let server: TLSContext
     /// The context for outgoing connections; nil if they use `server`.
-    let client: TLSContext?
+    package let client: TLSContext?
     /// The CA certificate that expires first.
-    let authority: Certificate?
+    package let authority: Certificate?
     private let fileVersions: [[Int]]
 
     init(_ settings: TLSSettings) throws(TLSError) {
@@ -47,7 +48,7 @@ extension TLSSettings {
 }
 
 /// The credentials for new connections. Thread: any.
-final class CredentialStore: Sendable {
+package final class CredentialStore: Sendable {
     private struct State {
         /// The credentials are kept when TLS is switched off, because other threads may still use the old
         /// configuration.
@@ -60,7 +61,7 @@ final class CredentialStore: Sendable {
     private let state = Mutex(State())
 
     /// Nil until a configuration uses TLS.
-    var current: Credentials? { state.withLock { $0.credentials } }
+    package var current: Credentials? { state.withLock { $0.credentials } }
 
     /// Loads the files of `settings` if TLS is used. After an error, the present credentials stay.
     func load(_ settings: TLSSettings) throws(TLSError) {

@@ -1,12 +1,13 @@
 // Applies the TLS settings to the node, and decides which connections are encrypted.
 
-internal import ApusConfiguration
+package import ApusConfiguration
 internal import ApusEngine
+package import ApusSystem
 internal import Glibc
 internal import Synchronization
 
 /// Thread: any.
-final class Encryption: Sendable {
+package final class Encryption: Sendable {
     /// The threads for the handshakes of incoming connections. The bus has its own, so that clients cannot delay it.
     private struct HandshakeThreads {
         /// One for each worker; none before `tls-port` is set.
@@ -14,7 +15,7 @@ final class Encryption: Sendable {
         var bus: HandshakeThread?
     }
 
-    let credentials = CredentialStore()
+    package let credentials = CredentialStore()
     private let handshakeThreads = Mutex(HandshakeThreads())
     private let core: Core
     private let lifecycle: Lifecycle
@@ -25,7 +26,7 @@ final class Encryption: Sendable {
     }
 
     /// Loads the certificates and starts the threads that `settings` need. Logs the reason of a failure.
-    func configure(_ settings: TLSSettings) throws(TLSError) {
+    package func configure(_ settings: TLSSettings) throws(TLSError) {
         do throws(TLSError) {
             try credentials.load(settings)
             guard startThreads(settings) else { throw TLSError("Cannot start TLS: \(Thread.refusalReason)") }
@@ -69,7 +70,7 @@ final class Encryption: Sendable {
     // MARK: Outgoing connections
 
     /// The connector for bus links and MIGRATE.
-    func clusterConnector(_ configuration: Configuration) -> Connector {
+    package func clusterConnector(_ configuration: Configuration) -> Connector {
         connector(usingTLS: configuration.tls.encryptsCluster, configuration)
     }
 

@@ -5,6 +5,7 @@
 
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusSystem
 internal import Glibc
 
 /// Memory: owns each descriptor until its handshake is complete. Thread: its own, except for `accept`.

@@ -11,6 +11,7 @@
 // recording is of no use on another link, or at another place of the same one. Nothing is encrypted.
 
 internal import ApusProtocol
+internal import ApusSystem
 
 /// Thread: one.
 final class SecretSession {

@@ -1,6 +1,7 @@
 // Lets the system choose free ports. Their sockets stay open until a node takes them, so no other program can.
 
 package import ApusConfiguration
+package import ApusSystem
 internal import Glibc
 
 /// Memory: owns the sockets that were not taken. Thread: one.

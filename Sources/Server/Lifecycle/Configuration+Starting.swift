@@ -1,26 +1,11 @@
-// Reads the configuration of a node that is about to start, and checks that this machine can run it.
+// Completes the configuration of a node that is about to start, and checks that this machine can run it.
 
-internal import ApusCommands
 package import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
-
-extension LoadingEnvironment {
-    /// The real files, processors and commands.
-    package init(enterDirectory: @escaping (_ path: String) throws(Refusal) -> String) {
-        self.init(
-            read: { path throws(Refusal) in
-                guard let bytes = Files.read(path) else { throw Refusal(SystemError(path).reason) }
-                return bytes
-            },
-            expand: Files.expand,
-            enterDirectory: enterDirectory,
-            isCommand: { CommandFamilies.standardTable.named[$0] != nil },
-            processorCount: max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
-        )
-    }
-}
 
 extension Configuration {
     /// Reads the shared settings and the cluster's secret, and throws if a node cannot run with this configuration.

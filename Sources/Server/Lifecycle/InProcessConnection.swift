@@ -1,6 +1,7 @@
 // A connection from the program around a node, which can end a blocking command without losing its reply.
 
 internal import ApusEngine
+package import ApusSystem
 internal import Synchronization
 
 /// Memory: the holder closes `transport`. Thread: one that the node's `lifecycle` has started, so that the

@@ -2,6 +2,8 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusStorage
+internal import ApusSystem
 
 extension Node {
     /// Joins the threads, closes all connections, and frees the keys. A node that has not ended yet ends without saving.

@@ -1,29 +1,16 @@
 // Starts a node: checks its configuration, opens its sockets, starts its threads, and loads its files.
 
 internal import ApusCluster
-package import ApusConfiguration
+internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusStorage
+package import ApusSystem
 internal import Glibc
 internal import Synchronization
 
 extension Node {
-    /// Creates a node that does nothing yet. Its host must call `dispose` in the end, or exit.
-    ///
-    /// - Parameter path: the absolute path of redis.conf; nil without one.
-    package static func make(
-        _ configuration: Configuration,
-        path: String? = nil,
-        log: Log,
-        host: any NodeHost
-    ) throws(StartFailure) -> Node {
-        let table = CommandFamilies.table(for: configuration)
-        let node = try Node(configuration: configuration, path: path, table: table, log: log, host: host)
-        node.sharedState.apply.withLock { [applier = SharedStateApplier()] in $0 = { applier.applyTable($0) } }
-        return node
-    }
-
     /// Reads the shared entries, the users and the certificates.
     package func loadCredentials() throws(StartFailure) {
         let configuration = configuration.current

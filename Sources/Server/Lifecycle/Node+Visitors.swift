@@ -5,6 +5,8 @@ internal import ApusCluster
 internal import ApusCommands
 package import ApusConfiguration
 internal import ApusEngine
+internal import ApusStorage
+package import ApusSystem
 
 /// An accepted connection of the HTTP port.
 package struct Visit: Sendable {

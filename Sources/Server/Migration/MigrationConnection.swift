@@ -4,6 +4,8 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
 
 /// The reason why a migration failed, as CLUSTER GETSLOTMIGRATIONS shows it.

@@ -2,6 +2,7 @@
 
 internal import ApusEngine
 internal import ApusProtocol
+package import ApusSystem
 internal import Glibc
 internal import Synchronization
 
@@ -10,7 +11,7 @@ internal import Synchronization
 /// Thread: its own, from `start` on, except for `send` and `connectionCount`. It touches no client and no key: it gets
 /// copies, and returns the transfer with the target's answers. It also looks up host names, which may delay other
 /// transfers.
-final class MigrationThread: @unchecked Sendable {
+package final class MigrationThread: @unchecked Sendable {
     private struct Order: Sendable {
         let transfer: Transfer
         let connector: Connector
@@ -49,10 +50,10 @@ final class MigrationThread: @unchecked Sendable {
     }
 
     /// The number of open connections. Thread: any.
-    var connectionCount: Int { connectionCounter.load(ordering: .relaxed) }
+    package var connectionCount: Int { connectionCounter.load(ordering: .relaxed) }
 
     /// Sends the keys of `transfer`, and calls `done` on the migration thread when the result is complete.
-    func send(_ transfer: Transfer, with connector: Connector, done: @escaping @Sendable () -> Void) {
+    package func send(_ transfer: Transfer, with connector: Connector, done: @escaping @Sendable () -> Void) {
         mailbox.post(Order(transfer: transfer, connector: connector, done: done))
     }
 

@@ -5,6 +5,8 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

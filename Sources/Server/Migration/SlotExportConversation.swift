@@ -6,6 +6,8 @@ internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

@@ -5,10 +5,12 @@ internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
+internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 /// The state of a connection that moves slots here. Thread: its worker's.
-final class SlotImport {
+package final class SlotImport {
     let migration: SlotMigration
     /// Allows the source's commands to use the slots, and no others.
     let map: SlotMap

@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusSystem
 
 struct SlotMeasurement: Sendable {
     private let migration: SlotMigration

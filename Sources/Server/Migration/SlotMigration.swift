@@ -18,15 +18,16 @@
 //
 // CLUSTER MIGRATION has the same steps, but its target opens the connection (`MigrationTask`).
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusEngine
-internal import ApusProtocol
+package import ApusProtocol
+internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any.
-final class SlotMigration: Sendable {
+package final class SlotMigration: Sendable {
     /// The present state of a migration. Times are steady milliseconds.
-    struct Progress: Sendable {
+    package struct Progress: Sendable {
         var state: SlotMigrationState
         /// The reason of a failure.
         var message = ""
@@ -38,7 +39,7 @@ final class SlotMigration: Sendable {
         /// The peak memory of the copies for the snapshot, in bytes.
         var copiedByteCount = 0
         /// The size of the changes that were not sent yet.
-        var unsentByteCount = 0
+        package var unsentByteCount = 0
         /// When the source has paused writes.
         var pausedAt: Int64?
         /// Until when a source of Redis is sure to wait for the target's claim, in milliseconds since boot.
@@ -47,7 +48,7 @@ final class SlotMigration: Sendable {
     }
 
     let name: NodeID
-    let isExport: Bool
+    package let isExport: Bool
     let ranges: SlotRanges
     /// `source` and `target` are nil on a replica of the target.
     let source: NodeID?
@@ -55,7 +56,7 @@ final class SlotMigration: Sendable {
     let createdAt = Clock.steadyMilliseconds()
     private let state: Mutex<Progress>
 
-    init(
+    package init(
         name: NodeID,
         isExport: Bool,
         _ ranges: SlotRanges,
@@ -67,7 +68,7 @@ final class SlotMigration: Sendable {
         state = Mutex(Progress(state: first, updatedAt: createdAt, heardAt: createdAt))
     }
 
-    var slots: SlotSet { ranges.slots }
+    package var slots: SlotSet { ranges.slots }
 
     /// The command with which the source begins the migration. The target passes it on to its replicas.
     var beginning: [String] {
@@ -75,8 +76,8 @@ final class SlotMigration: Sendable {
             + ranges.words
     }
 
-    var progress: Progress { state.withLock { $0 } }
-    var current: SlotMigrationState { progress.state }
+    package var progress: Progress { state.withLock { $0 } }
+    package var current: SlotMigrationState { progress.state }
 
     func update(_ body: (inout Progress) -> Void) { state.withLock { body(&$0) } }
 
@@ -116,7 +117,7 @@ final class SlotMigration: Sendable {
     /// For log lines.
     var description: String { "Slot migration \(name) (\(isExport ? "export" : "import") of \(slots))" }
 
-    func write(to reply: ReplyBuffer) {
+    package func write(to reply: ReplyBuffer) {
         let progress = progress
         let nodes = [("target_node", target), ("source_node", source)].compactMap { name, id in id.map { (name, $0) } }
         reply.map(10 + nodes.count)

@@ -1,12 +1,13 @@
 // A replica follows the slot migrations to its primary. Their keys arrive like all others, but clients must not see them
 // before the primary owns the slots.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
-internal import ApusEngine
+package import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusStorage
 internal import Synchronization
 
 extension SlotMigrations {
@@ -29,7 +30,7 @@ extension SlotMigrations {
 
     /// Hides the keys of slots that the primary is importing. Some of them may have arrived already. Thread: the first
     /// worker's, while no command is running.
-    func track(_ migration: SlotMigration, _ executor: Executor) {
+    package func track(_ migration: SlotMigration, _ executor: Executor) {
         add(migration, limit: storage.configuration.withLock { $0.slotMigrationLogLength })
         noteKeys(.present, of: migration)
         executor.withPartitions(core.partitions.all) {
@@ -37,7 +38,11 @@ extension SlotMigrations {
         }
     }
 
-    func endTracking(_ result: SlotMigrationResult, _ executor: Executor, then next: @escaping @Sendable () -> Void) {
+    package func endTracking(
+        _ result: SlotMigrationResult,
+        _ executor: Executor,
+        then next: @escaping @Sendable () -> Void
+    ) {
         guard let migration = tracked(result.name) else { return next() }
         endTracking(migration, result.state, result.message, executor, then: next)
     }
@@ -77,7 +82,7 @@ extension SlotMigrations {
 
 extension SlotMigration {
     /// A migration to the primary of this node, as announced in the replication stream.
-    convenience init(tracking name: NodeID, _ ranges: SlotRanges) {
+    package convenience init(tracking name: NodeID, _ ranges: SlotRanges) {
         self.init(name: name, isExport: false, ranges, from: nil, to: nil, .followsPrimary)
     }
 

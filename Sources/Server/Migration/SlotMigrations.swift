@@ -1,14 +1,16 @@
 // All atomic slot migrations of a node: those that are running, and the log of those that have ended.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any.
-final class SlotMigrations: Sendable {
+package final class SlotMigrations: Sendable {
     private struct State {
         /// Newest first.
         var log: [SlotMigration] = []
@@ -23,7 +25,7 @@ final class SlotMigrations: Sendable {
     let replication: Replication
     /// Passes the changes of slots that are being moved to their exports.
     let changes: SlotChangeFeed
-    let tasks = MigrationTasks()
+    package let tasks = MigrationTasks()
     /// Begins an import on a connection that this node has opened. Runs on a worker.
     let adoptSource: @Sendable (ImportConnection, SlotMigration, Executor) -> Void
     /// Closes the connection to the source of an import. Runs on the worker that has this connection.
@@ -49,7 +51,7 @@ final class SlotMigrations: Sendable {
     var isClusterUp: Bool { core.conditions.current.slotMap?.health == .ok }
 
     /// All migrations, newest first.
-    var all: [SlotMigration] { state.withLock { $0.log } }
+    package var all: [SlotMigration] { state.withLock { $0.log } }
 
     var isAnyRunning: Bool { state.withLock { $0.log.contains { !$0.current.isFinal } } }
 
@@ -64,7 +66,7 @@ final class SlotMigrations: Sendable {
     }
 
     /// The slots that are being moved from this node, or to it.
-    func slots(isExport: Bool) -> SlotSet {
+    package func slots(isExport: Bool) -> SlotSet {
         var slots = SlotSet()
         for migration in all where migration.isExport == isExport && !migration.current.isFinal {
             slots.formUnion(migration.slots)
@@ -73,13 +75,13 @@ final class SlotMigrations: Sendable {
     }
 
     /// Refuses to move slots in another way while an atomic migration is running.
-    func requireNone() throws(ClusterError) {
+    package func requireNone() throws(ClusterError) {
         guard slots(isExport: false).isEmpty else { throw .importIsRunning }
         guard slots(isExport: true).isEmpty else { throw .exportIsRunning }
     }
 
     /// Adds a new migration. The log keeps the newest `limit`, and older ones that are still running.
-    func add(_ migration: SlotMigration, limit: Int) {
+    package func add(_ migration: SlotMigration, limit: Int) {
         state.withLock { state in
             state.log.insert(migration, at: 0)
             state.log = state.log.enumerated().filter { $0 < limit || !$1.current.isFinal }.map(\.element)
@@ -98,7 +100,7 @@ final class SlotMigrations: Sendable {
         }
     }
 
-    func notePrimaryExport(_ notice: MigrationNotice) {
+    package func notePrimaryExport(_ notice: MigrationNotice) {
         state.withLock { $0.primaryExport = notice.result == .failed ? SlotSet() : notice.ranges.slots }
     }
 
@@ -111,7 +113,7 @@ final class SlotMigrations: Sendable {
 
     // MARK: Exports
 
-    func export(_ request: SlotExportRequest, from source: NodeID, limit: Int) {
+    package func export(_ request: SlotExportRequest, from source: NodeID, limit: Int) {
         var random = SystemRandomNumberGenerator()
         let migration = SlotMigration(
             name: .random(using: &random),
@@ -153,7 +155,7 @@ final class SlotMigrations: Sendable {
     }
 
     /// Ends all exports, except those whose target may already own the slots. Returns the number of cancelled exports.
-    func cancelExports() -> Int {
+    package func cancelExports() -> Int {
         let exports = all.filter { $0.isExport && !$0.current.isFinal && $0.current != .isGranted }
         for migration in exports { end(migration, .cancelled) }
         return exports.count

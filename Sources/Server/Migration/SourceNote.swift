@@ -3,10 +3,11 @@
 // Each note is a form of CLUSTER SYNCSLOTS CAPA, because all targets ignore the forms that they do not know.
 
 internal import ApusCommands
-internal import ApusPersistence
-internal import ApusProtocol
+package import ApusPersistence
+package import ApusProtocol
+internal import ApusStorage
 
-enum SourceNote {
+package enum SourceNote {
     /// `SIZE bytes`: the memory of the slots on the source. A source that sends this note also understands CLUSTER
     /// SYNCSLOTS FINISH, with which the target tells why it has ended the migration.
     case size(Int)
@@ -18,7 +19,7 @@ enum SourceNote {
     case key([UInt8], KeyNote)
 
     /// Reads a whole CLUSTER SYNCSLOTS CAPA. Returns nil for a note that this version does not know.
-    init?(_ words: Arguments) {
+    package init?(_ words: Arguments) {
         guard words.count >= 5 else { return nil }
         if words[3].isWord("KEY"), words.count >= 6 {
             let numbers = (6..<words.count).map { parseInteger(words[$0]) ?? -1 }

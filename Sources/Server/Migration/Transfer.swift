@@ -3,27 +3,35 @@
 internal import ApusProtocol
 
 /// The target and the credentials of a transfer. Transfers share a connection only if all of this is equal.
-struct TransferTarget: Hashable, Sendable {
-    let host: String
+package struct TransferTarget: Hashable, Sendable {
+    package let host: String
     /// The port as the client sent it. It may be invalid.
-    let port: String
+    package let port: String
     /// The arguments of AUTH; empty if it is not sent.
-    let credentials: [[UInt8]]
+    package let credentials: [[UInt8]]
+
+    package init(host: String, port: String, credentials: [[UInt8]]) {
+        (self.host, self.port, self.credentials) = (host, port, credentials)
+    }
 }
 
 /// A key in transit, with its value in the format of RESTORE.
-struct KeyCopy: Sendable {
-    let key: [UInt8]
+package struct KeyCopy: Sendable {
+    package let key: [UInt8]
     /// Unix milliseconds.
-    let expiry: Int64?
-    let payload: [UInt8]
+    package let expiry: Int64?
+    package let payload: [UInt8]
+
+    package init(key: [UInt8], expiry: Int64?, payload: [UInt8]) {
+        (self.key, self.expiry, self.payload) = (key, expiry, payload)
+    }
 }
 
 /// The keys that one MIGRATE sends to one target.
 ///
 /// Thread: the migration thread writes `result` until it returns the transfer. Everything else is constant.
-final class Transfer: @unchecked Sendable {
-    enum Failure: Equatable, Sendable {
+package final class Transfer: @unchecked Sendable {
+    package enum Failure: Equatable, Sendable {
         /// Setting up the connection has failed or timed out. A refused connection counts as `writing`.
         case connecting
         case writing
@@ -32,11 +40,11 @@ final class Transfer: @unchecked Sendable {
         case refused([UInt8])
     }
 
-    struct Result: Equatable, Sendable {
+    package struct Result: Equatable, Sendable {
         /// The indices of the keys that the target has confirmed.
-        var arrived: [Int] = []
+        package var arrived: [Int] = []
         /// The first failure; nil if there was none.
-        var failure: Failure?
+        package var failure: Failure?
     }
 
     let target: TransferTarget
@@ -47,10 +55,10 @@ final class Transfer: @unchecked Sendable {
     let replaces: Bool
     /// Whether RESTORE-ASKING is sent instead of RESTORE: in cluster mode, where the target may be importing the slot.
     let asks: Bool
-    let keyCopies: [KeyCopy]
-    var result = Result()
+    package let keyCopies: [KeyCopy]
+    package var result = Result()
 
-    init(
+    package init(
         to target: TransferTarget,
         database: Int64,
         timeoutMilliseconds: Int64,

@@ -1,15 +1,16 @@
 // The filters of CLIENT LIST and CLIENT KILL.
 
-internal import ApusCommands
+package import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusSystem
 
 /// Conditions, all of which a client must meet. The last one of a repeated option counts, but ids are combined.
-struct ClientFilter: Sendable {
+package struct ClientFilter: Sendable {
     /// An error in the filter's arguments.
-    struct ParsingError: Error {
-        let text: String
+    package struct ParsingError: Error {
+        package let text: String
 
         static let syntax = ParsingError(text: "ERR syntax error")
     }
@@ -20,7 +21,7 @@ struct ClientFilter: Sendable {
 
     /// - Parameter call: CLIENT LIST or KILL. The filter begins with the third argument.
     /// - Parameter skipsCaller: the default of SKIPME.
-    init(_ call: Call, skipsCaller: Bool) throws(ParsingError) {
+    package init(_ call: Call, skipsCaller: Bool) throws(ParsingError) {
         let (words, caller) = (call.arguments, call.session.id)
         var conditions: [String: Condition] = [:]
         if skipsCaller { conditions["SKIPME"] = { $0.id != caller } }
@@ -43,7 +44,7 @@ struct ClientFilter: Sendable {
         self.conditions = Array(conditions.values)
     }
 
-    func matches(_ client: Client) -> Bool { conditions.allSatisfy { $0(client) } }
+    package func matches(_ client: Client) -> Bool { conditions.allSatisfy { $0(client) } }
 
     // MARK: Reading
 
@@ -154,14 +155,14 @@ struct ClientFilter: Sendable {
 // MARK: - Syntax
 
 extension ClientFilter {
-    static let listSyntax = """
+    package static let listSyntax = """
         [TYPE client-type@5.0.0(NORMAL | MASTER | REPLICA | PUBSUB)] [ID <client-id:integer@6.2.0>...]
         [USER <username@8.1.0>] [ADDR <addr=ip:port@8.1.0>] [LADDR <laddr=ip:port@8.1.0>]
         [SKIPME skipme@8.1.0(YES | NO)] [MAXAGE <maxage:integer@8.1.0>]
         \(newerOptions(types: "NORMAL | MASTER | REPLICA | PUBSUB").joined(separator: " "))
         """
 
-    static let killSyntax = """
+    package static let killSyntax = """
         filter(<old-format=ip:port!2.8.12> | new-format([ID <client-id:integer@2.8.12>...] |
         [TYPE client-type@2.8.12(NORMAL | MASTER@3.2.0 | PRIMARY@8.0.0 | SLAVE | REPLICA@5.0.0 | PUBSUB)] |
         [USER <username>] | [ADDR <addr=ip:port>] | [LADDR <laddr=ip:port@6.2.0>] | [SKIPME skipme(YES | NO)] |

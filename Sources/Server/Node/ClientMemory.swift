@@ -3,6 +3,7 @@
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusSystem
 internal import CApusSystem
 internal import Synchronization
 

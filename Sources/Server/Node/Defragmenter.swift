@@ -42,7 +42,7 @@ extension DefragmentationPolicy {
 }
 
 /// The passes of one worker, and the time that they may use. Times are monotonic nanoseconds.
-struct Defragmenter {
+package struct Defragmenter {
     var policy: DefragmentationPolicy {
         // A new setting takes effect at once.
         didSet { if policy != oldValue { (rest, restsUntil) = (Self.leastRest, 0) } }
@@ -117,19 +117,19 @@ struct Defragmenter {
     /// The share of the worker's time that the current pass uses, in percent; 0 if there is none, or if defragmentation
     /// was switched off. A pass that was shorter than a second is reported for a second, so that a client that polls
     /// can see it.
-    func effortShown(at now: Int64) -> Int {
+    package func effortShown(at now: Int64) -> Int {
         guard policy.isOn else { return 0 }
         if effort > 0 { return effort }
         return now - began < Self.leastRest ? latestEffort : 0
     }
 
     /// The duration of the current pass; 0 if there is none.
-    func currentNanoseconds(at now: Int64) -> Int64 { effort == 0 ? 0 : now - began }
+    package func currentNanoseconds(at now: Int64) -> Int64 { effort == 0 ? 0 : now - began }
 
     /// The duration of the passes since the statistics were reset.
-    func totalNanoseconds(at now: Int64) -> Int64 { formerNanoseconds + currentNanoseconds(at: now) }
+    package func totalNanoseconds(at now: Int64) -> Int64 { formerNanoseconds + currentNanoseconds(at: now) }
 
-    mutating func resetStatistics(at now: Int64) {
+    package mutating func resetStatistics(at now: Int64) {
         formerNanoseconds = 0
         if effort > 0 { began = now }
     }

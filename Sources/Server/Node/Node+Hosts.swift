@@ -3,6 +3,8 @@
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusStorage
+internal import ApusSystem
 
 extension Node: StorageHost {
     func writeRefusalDidChange() { replication.updateWriteRefusal(configuration.current) }

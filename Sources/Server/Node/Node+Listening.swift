@@ -1,13 +1,14 @@
 // Moves the TCP sockets for clients and the cluster bus, and checks the limit of open files for them.
 
 internal import ApusCluster
-internal import ApusConfiguration
+package import ApusConfiguration
+package import ApusSystem
 internal import Glibc
 internal import Synchronization
 
 extension Node {
     /// Closes the TCP sockets of `old`, and listens on the addresses of `new`.
-    func relisten(_ old: Configuration, _ new: Configuration) throws(SystemError) {
+    package func relisten(_ old: Configuration, _ new: Configuration) throws(SystemError) {
         // `old` and `new` may share addresses, so the old sockets are closed first, and reopened after a failure.
         listeners.close(keepingUnixSocket: true)
         do throws(SystemError) {
@@ -22,7 +23,7 @@ extension Node {
     }
 
     /// Moves the cluster bus to the port and the addresses of `new`. Its links stay open.
-    func relistenOnBus(_ old: Configuration, _ new: Configuration) throws(SystemError) {
+    package func relistenOnBus(_ old: Configuration, _ new: Configuration) throws(SystemError) {
         guard let busListeners, old.busPort != new.busPort || old.binds != new.binds else { return }
         guard new.busPort != 0 else { throw SystemError("the port of the cluster bus is too high", code: ERANGE) }
         busListeners.close()
@@ -45,7 +46,7 @@ extension Node {
         )
     }
 
-    func warnOfSecretFile(_ configuration: Configuration) {
+    package func warnOfSecretFile(_ configuration: Configuration) {
         for doubt in configuration.clusterSecretFileContent.secrets.compactMap(SavedText.likelyMistake(inSecret:)) {
             log.warning("A secret in \(configuration.clusterSecretFile) \(doubt).")
         }
@@ -55,14 +56,14 @@ extension Node {
     static let reservedFiles = 32
 
     /// Asks the host for enough open files. Returns false if the limit stays too low.
-    func raiseFileLimit(for clients: Int) -> Bool {
+    package func raiseFileLimit(for clients: Int) -> Bool {
         if mostClients < clients { host.raiseFileLimit(to: clients + Self.reservedFiles) }
         return mostClients >= clients
     }
 
     /// The number of clients that the current limit of open files allows. It may be negative. If the limit is unknown,
     /// `accept` shows it.
-    var mostClients: Int {
+    package var mostClients: Int {
         var limit = rlimit()
         guard unsafe getrlimit(__rlimit_resource_t(7), &limit) == 0 else { return .max }
         return Int(clamping: limit.rlim_cur) - Self.reservedFiles

@@ -3,18 +3,20 @@
 
 internal import ApusCluster
 package import ApusConfiguration
-internal import ApusEngine
+package import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 /// A shutdown that has begun.
-struct PlannedShutdown: Sendable {
+package struct PlannedShutdown: Sendable {
     /// Distinguishes this shutdown from an aborted one whose messages may still arrive.
     let id = UInt64.random(in: .min ... .max)
     let options: ShutdownOptions
     /// When the shutdown stops waiting for replicas, in steady milliseconds.
-    let deadline: Int64
+    package let deadline: Int64
     /// The clients that have sent SHUTDOWN. They get a reply only if the node goes on.
     var clients: [Ticket]
     /// Whether the shutdown has asked a replica to take over, or is ending, and cannot be aborted any more.
@@ -40,7 +42,7 @@ extension Node {
 
     /// Begins a shutdown. Without NOW, it first pauses writes until the replicas have all changes, for at most
     /// `shutdown-timeout`. All partitions must be locked, so that no command is interrupted.
-    func shutDown(_ options: ShutdownOptions, for client: Ticket?, _ executor: Executor) {
+    package func shutDown(_ options: ShutdownOptions, for client: Ticket?, _ executor: Executor) {
         guard !lifecycle.hasEnded else { return }
         let timeout = options.contains(.now) ? 0 : Int64(executor.worker.configuration.shutdownTimeoutSeconds) * 1000
         let new = PlannedShutdown(options: options, deadline: executor.now + timeout, clients: [])
@@ -63,7 +65,7 @@ extension Node {
     }
 
     /// Ends the node while a slow script runs. Its changes were not recorded, so the files have none of them.
-    func shutDownBesideScript() {
+    package func shutDownBesideScript() {
         log.warning("User requested shutdown...")
         if let reason = storage.appendOnlyFile.finish(seconds: 10) { log.warning(reason) }
         end()
@@ -102,7 +104,7 @@ extension Node {
     }
 
     /// Lets the node go on. Returns false if no shutdown has begun, or if it is too late.
-    func abortShutdown() -> Bool {
+    package func abortShutdown() -> Bool {
         guard shutdown.withLock({ $0?.isFinal == false }) else { return false }
         log.warning("Shutdown manually aborted.")
         cancelShutdown()

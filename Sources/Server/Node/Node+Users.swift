@@ -1,18 +1,19 @@
 // Loads and saves the users of the node, and applies changes of them to the clients.
 
 internal import ApusCluster
-internal import ApusConfiguration
-internal import ApusEngine
+package import ApusConfiguration
+package import ApusEngine
+package import ApusSystem
 internal import Glibc
 internal import Synchronization
 
 extension Node {
-    var defaultUser: User { users.withLock { $0.defaultUser } }
+    package var defaultUser: User { users.withLock { $0.defaultUser } }
 
-    func user(named name: [UInt8]) -> User? { users.withLock { $0[name] } }
+    package func user(named name: [UInt8]) -> User? { users.withLock { $0[name] } }
 
     /// Reads the ACL file, or the `user` lines if there is none. Shared users replace those with their names.
-    func loadUsers(_ configuration: Configuration) throws(Refusal) {
+    package func loadUsers(_ configuration: Configuration) throws(Refusal) {
         let (path, context) = (configuration.usersFile, RuleContext(core.table, configuration))
         guard !path.isEmpty else {
             return try users.withLock { users throws(Refusal) in
@@ -40,19 +41,19 @@ extension Node {
     }
 
     /// Logs a warning if the rules of ACL SETUSER add a password in curly quotes.
-    func warnOfPasswords(in rules: [Rule]) {
+    package func warnOfPasswords(in rules: [Rule]) {
         let passwords = rules.filter { $0.first == UInt8(ascii: ">") }.map { Array($0.dropFirst()) }
         guard passwords.contains(where: SavedText.hasCurlyQuotes) else { return }
         log.warning("A password of ACL SETUSER \(SavedText.curlyQuotesText).")
     }
 
-    func saveUsers(to path: String) throws(SystemError) {
+    package func saveUsers(to path: String) throws(SystemError) {
         try usersFileLock.withLock { _ throws(SystemError) in try Files.replace(path, with: users.withLock { $0.file })
         }
     }
 
     /// Returns the `user` lines for CONFIG REWRITE, without their first word.
-    func userDeclarations(_ configuration: Configuration) -> [[UInt8]] {
+    package func userDeclarations(_ configuration: Configuration) -> [[UInt8]] {
         guard configuration.usersFile.isEmpty else { return [] }
         return users.withLock { $0.declarations(RuleContext(core.table, configuration)) }
     }
@@ -60,7 +61,7 @@ extension Node {
 
 extension Worker {
     /// Gives a client the user of a new connection.
-    func resetUser(of session: Session) {
+    package func resetUser(of session: Session) {
         let user = node.defaultUser
         session.setUser(user, isAuthenticated: user.isOpen)
     }
@@ -68,7 +69,7 @@ extension Worker {
     /// Limits or closes the clients whose users have changed. The client `caller` gets its reply first.
     ///
     /// - Parameter names: the users that may have changed; nil for all.
-    func usersDidChange(_ names: [[UInt8]]?, by caller: Int64) {
+    package func usersDidChange(_ names: [[UInt8]]?, by caller: Int64) {
         let users = node.users.withLock { $0 }
         updateCensus()
         let concerned = names.map { $0.flatMap(census.clients).compactMap { clients[$0] } } ?? Array(clients.all)

@@ -1,10 +1,12 @@
 // The node: its workers, and their shared state besides the keys.
 
-internal import ApusCommands
+package import ApusCommands
 package import ApusConfiguration
-internal import ApusEngine
+package import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+package import ApusStorage
+package import ApusSystem
 package import Synchronization
 
 /// The objects that exist once per node.
@@ -12,58 +14,65 @@ package import Synchronization
 /// Thread: any. Properties are constant, atomic, or guarded by a lock once the threads have started.
 package final class Node: @unchecked Sendable {
     /// The absolute path of redis.conf; nil without one.
-    let configurationPath: String?
-    let log: Log
-    let host: any NodeHost
+    package let configurationPath: String?
+    package let log: Log
+    package let host: any NodeHost
     package let lifecycle: Lifecycle
-    let startedAt = Clock.steadyMilliseconds()
+    package let startedAt = Clock.steadyMilliseconds()
     /// 40 hexadecimal digits, new at every start.
-    let runID: String
-    let core: Core
-    private(set) var workers: [Worker] = []
+    package let runID: String
+    package let core: Core
+    package private(set) var workers: [Worker] = []
     let listeners: Listeners
     /// The listening sockets of the cluster bus; nil without cluster mode.
     let busListeners: Listeners?
-    let encryption: Encryption
-    let migrationThread: MigrationThread
+    package let encryption: Encryption
+    package let migrationThread: MigrationThread
     /// Whether the workers skip their ticks (DEBUG PAUSE-CRON).
-    let areTicksPaused = Atomic<Bool>(false)
+    package let areTicksPaused = Atomic<Bool>(false)
     private let storagePollers: (snapshot: Poller, disk: Poller)
     // These three are created in `init`, because two threads could otherwise create one at the same time.
-    private(set) lazy var storage = Storage(core, lifecycle, log, configuration, pollers: storagePollers, host: self)
-    private(set) lazy var replication = Replication(storage, encryption, cluster, host: self)
-    private(set) lazy var slotMigrations = SlotMigrations(
+    package private(set) lazy var storage = Storage(
+        core,
+        lifecycle,
+        log,
+        configuration,
+        pollers: storagePollers,
+        host: self
+    )
+    package private(set) lazy var replication = Replication(storage, encryption, cluster, host: self)
+    package private(set) lazy var slotMigrations = SlotMigrations(
         replication,
         adoptSource: { $2.worker.adoptSource($0, of: $1) },
         closeSource: { $1.worker.closeSource(of: $0) }
     )
     /// The channel for requests to the cluster's thread; nil without cluster mode.
-    let cluster: ClusterPort?
+    package let cluster: ClusterPort?
     var nodesFile: NodesFile?
-    let sharedState = SharedStateStore()
+    package let sharedState = SharedStateStore()
 
-    let configuration: ConfigurationStore
+    package let configuration: ConfigurationStore
     /// Each client has a copy of its user. Do not lock `configuration` while this is locked.
-    let users: Mutex<UserTable>
+    package let users: Mutex<UserTable>
     /// Held while the ACL file is written, so that an older state cannot replace a newer one.
     let usersFileLock = Mutex(())
     /// The worker of each accepted client, by the client's id.
-    let clientWorkers = Mutex<[Int64: Int]>([:])
+    package let clientWorkers = Mutex<[Int64: Int]>([:])
     /// Whether the HTTP port holds replies. They are freed in a moment, so they must evict no key.
     package let isServingVisitors = Atomic<Bool>(false)
     let hasWarnedOfOpenBus = Atomic<Bool>(false)
     /// Whether the host has asked for a shutdown.
     let isShutdownRequested = Atomic<Bool>(false)
     /// The shutdown that has begun; nil if there is none.
-    let shutdown = Mutex<PlannedShutdown?>(nil)
+    package let shutdown = Mutex<PlannedShutdown?>(nil)
     /// The highest used memory that a `MemoryReport` has seen.
-    let peakMemory = Atomic<Int>(0)
+    package let peakMemory = Atomic<Int>(0)
 
     private let lastClientID = Atomic<Int64>(0)
     private let clientCount = Atomic<Int>(0)
     private let lastWorker = Atomic<Int>(0)
 
-    init(
+    package init(
         configuration: Configuration,
         path: String? = nil,
         table: CommandTable,
@@ -110,7 +119,7 @@ package final class Node: @unchecked Sendable {
 
     /// Applies `configuration` to the keys and the host. The workers adopt it themselves. All partitions must be
     /// locked.
-    func apply(_ configuration: Configuration, _ executor: Executor) {
+    package func apply(_ configuration: Configuration, _ executor: Executor) {
         log.adopt(configuration)
         host.configurationDidChange(configuration)
         for keyspace in executor.call.keyspaces { keyspace.apply(configuration) }
@@ -134,7 +143,7 @@ package final class Node: @unchecked Sendable {
     }
 
     /// Lets each worker run `body` soon.
-    func onAllWorkers(_ body: @escaping @Sendable (Worker) -> Void) {
+    package func onAllWorkers(_ body: @escaping @Sendable (Worker) -> Void) {
         for worker in workers { core.post(.perform { body($0.worker) }, to: worker.index) }
     }
 
@@ -142,7 +151,7 @@ package final class Node: @unchecked Sendable {
 
     func nextClientID() -> Int64 { lastClientID.add(1, ordering: .relaxed).newValue }
 
-    var newestClientID: Int64 { lastClientID.load(ordering: .relaxed) }
+    package var newestClientID: Int64 { lastClientID.load(ordering: .relaxed) }
 
     /// The number of the worker that gets the next client.
     func nextWorker() -> Int { lastWorker.wrappingAdd(1, ordering: .relaxed).newValue % workers.count }
@@ -170,7 +179,7 @@ package final class Node: @unchecked Sendable {
         configuration.isProtectedModeOn && !peer.isLoopback && defaultUser.acceptsAnyPassword
     }
 
-    var connectedClientCount: Int { clientCount.load(ordering: .relaxed) }
+    package var connectedClientCount: Int { clientCount.load(ordering: .relaxed) }
 
     func clientDidOpen() { clientCount.add(1, ordering: .relaxed) }
     func clientDidClose() { clientCount.subtract(1, ordering: .relaxed) }

@@ -1,11 +1,11 @@
 // The rates of one worker. INFO shows the sums over all workers.
 
-struct Rates: Sendable {
-    private(set) var commands = Rate()
-    private(set) var received = Rate()
-    private(set) var sent = Rate()
-    private(set) var turns = Rate()
-    private(set) var busyTicks = Rate()
+package struct Rates: Sendable {
+    package private(set) var commands = Rate()
+    package private(set) var received = Rate()
+    package private(set) var sent = Rate()
+    package private(set) var turns = Rate()
+    package private(set) var busyTicks = Rate()
 
     mutating func note(commands total: Int64, _ counters: ConnectionCounters, at milliseconds: Int64) {
         commands.note(total, at: milliseconds)

@@ -1,12 +1,14 @@
 // Counts the connections, bytes and turns of one worker, for INFO.
 
 /// Thread: the worker's.
-struct TrafficMeter {
+package struct TrafficMeter {
     /// Why the worker has closed a client.
     enum Limit { case output, query, memory }
 
     private(set) var counters = ConnectionCounters()
     private(set) var rates = Rates()
+
+    package init() {}
 
     mutating func noteAccepted() { counters.accepted += 1 }
     mutating func noteRefused() { counters.refused += 1 }
@@ -44,18 +46,18 @@ struct TrafficMeter {
 }
 
 /// Counters of one worker's connections.
-struct ConnectionCounters: Sendable {
-    var accepted: Int64 = 0
-    var refused: Int64 = 0
-    var receivedBytes: Int64 = 0
-    var sentBytes: Int64 = 0
-    var outputLimitDisconnections: Int64 = 0
-    var queryLimitDisconnections: Int64 = 0
-    var evicted: Int64 = 0
+package struct ConnectionCounters: Sendable {
+    package var accepted: Int64 = 0
+    package var refused: Int64 = 0
+    package var receivedBytes: Int64 = 0
+    package var sentBytes: Int64 = 0
+    package var outputLimitDisconnections: Int64 = 0
+    package var queryLimitDisconnections: Int64 = 0
+    package var evicted: Int64 = 0
     /// The system calls that have received or sent bytes.
-    var readCount: Int64 = 0
-    var writeCount: Int64 = 0
+    package var readCount: Int64 = 0
+    package var writeCount: Int64 = 0
     /// The turns of the event loop, and their time without sleep.
-    var turnCount: Int64 = 0
-    var busyTicks: Int64 = 0
+    package var turnCount: Int64 = 0
+    package var busyTicks: Int64 = 0
 }

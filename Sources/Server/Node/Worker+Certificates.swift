@@ -2,6 +2,7 @@
 
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusSystem
 
 extension Worker {
     /// If the certificate names no enabled user, the client keeps the default user. ACL LOG then shows the last of the

@@ -4,6 +4,8 @@ internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 
@@ -291,7 +293,7 @@ extension Worker {
         close(client)
     }
 
-    func close(_ client: Client) {
+    package func close(_ client: Client) {
         guard !client.isClosed else { return }
         guard !mustOutliveStall(client) else {
             return core.post(.perform { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }, to: index)
@@ -325,7 +327,7 @@ extension Worker {
     // MARK: Monitors
 
     /// - Parameter client: nil for a command of an append-only file, which has no effect.
-    func addMonitor(_ client: Client?) {
+    package func addMonitor(_ client: Client?) {
         guard let client, !client.isMonitor else { return }
         client.isMonitor = true
         client.obstacles.insert(.onlyListens)
@@ -333,7 +335,7 @@ extension Worker {
         core.conditions.change { $0.monitors.append(address) }
     }
 
-    func removeMonitor(_ client: Client) {
+    package func removeMonitor(_ client: Client) {
         guard client.isMonitor else { return }
         client.isMonitor = false
         client.obstacles.remove(.onlyListens)
@@ -344,5 +346,5 @@ extension Worker {
 
 extension Executor {
     /// The worker that the executor belongs to.
-    var worker: Worker { unsafe unsafeDowncast(host, to: Worker.self) }
+    package var worker: Worker { unsafe unsafeDowncast(host, to: Worker.self) }
 }

@@ -5,6 +5,8 @@ internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 extension Worker {

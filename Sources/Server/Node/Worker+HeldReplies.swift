@@ -6,6 +6,8 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 extension Worker {

@@ -3,14 +3,16 @@
 // unfinished work. Maintenance locks one partition at a time, for a short slice of work.
 
 internal import ApusCommands
-internal import ApusConfiguration
+package import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 /// The state of a worker's housekeeping.
-struct Housekeeping {
+package struct Housekeeping {
     /// The partitions that this worker maintains.
     let partitions: [Int]
     /// Partitions with unfinished work.
@@ -20,7 +22,7 @@ struct Housekeeping {
     var nextTick: Int64 = 0
     /// When the next work is due, in steady milliseconds.
     var nextTime: Int64 = 0
-    var defragmenter = Defragmenter()
+    package var defragmenter = Defragmenter()
     var defragmenting = PartitionSet.none
     /// The partitions of `defragmenting` whose pass has not begun.
     var awaitingDefragmentation = PartitionSet.none
@@ -263,7 +265,7 @@ extension Worker {
     // MARK: Configuration
 
     /// Adopts another configuration.
-    func configurationDidChange(_ configuration: Configuration) {
+    package func configurationDidChange(_ configuration: Configuration) {
         let permission = self.configuration.debugCommandPermission
         self.configuration = configuration
         executor.settings = ExecutionSettings(configuration, core.ticks)

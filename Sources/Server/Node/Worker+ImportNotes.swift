@@ -6,11 +6,12 @@ internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusSystem
 internal import Synchronization
 
 extension Worker {
     /// Called while `runImport` runs the note's command.
-    func receive(_ note: SourceNote, for current: SlotImport) {
+    package func receive(_ note: SourceNote, for current: SlotImport) {
         switch note {
         case .size(let byteCount):
             current.owesReason = true

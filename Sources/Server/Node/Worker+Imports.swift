@@ -9,12 +9,14 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 
 extension Worker {
     /// Makes a client the source of a migration, after the cluster's thread has accepted it.
-    func beginImport(_ migration: SlotMigration, on id: Int64) {
+    package func beginImport(_ migration: SlotMigration, on id: Int64) {
         node.log.notice("\(migration.description): begins. The source is node \(migration.source?.description ?? "")")
         migration.update { ($0.importer, $0.memory.freeByteCount) = (index, core.memory.roomForMoves) }
         executor.withPartitions(core.partitions.all) {
@@ -95,7 +97,7 @@ extension Worker {
     }
 
     /// Handles a CLUSTER SYNCSLOTS message of the source. Called while `runImport` runs that command.
-    func receive(_ word: String, _ arguments: [String], from client: Client) {
+    package func receive(_ word: String, _ arguments: [String], from client: Client) {
         guard let current = client.slotImport else { return }
         let migration = current.migration
         guard let message = SlotMigrationMessage(word: word) else {

@@ -4,14 +4,15 @@
 // other clients for as long as the batch has taken, up to 10 ms. Messages that arrive meanwhile are sent together. The
 // more is published, the fewer system calls a message needs.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusConfiguration
-internal import ApusEngine
+package import ApusEngine
 internal import ApusProtocol
+internal import ApusSystem
 
 extension Worker {
     /// Sends a message to a client with the next batch.
-    func push(_ frame: PushedFrame, to session: Session) {
+    package func push(_ frame: PushedFrame, to session: Session) {
         guard let client = session as? Client, !client.isClosed else { return }
         pushBatch.add(client)
         if client.deferredPushes != nil || hasIncompleteReply(client) {
@@ -78,13 +79,13 @@ extension Worker {
         }
     }
 
-    func session(_ id: Int64) -> Session? { clients[id] }
+    package func session(_ id: Int64) -> Session? { clients[id] }
 
-    func publishOnBus(_ publication: Publication, sharded: Bool) {
+    package func publishOnBus(_ publication: Publication, sharded: Bool) {
         node.cluster?.tell(byteCount: publication.channel.count + publication.message.count) {
             $0.state.publish(publication, sharded: sharded, at: $0.now)
         }
     }
 
-    var isBusCongested: Bool { node.cluster.map { $0.mailbox.isCrowded || $0.hasLaggingLink } ?? false }
+    package var isBusCongested: Bool { node.cluster.map { $0.mailbox.isCrowded || $0.hasLaggingLink } ?? false }
 }

@@ -3,6 +3,8 @@
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 
@@ -51,7 +53,7 @@ extension Worker {
     }
 
     /// Makes a client a replica that gets all changes from `offset` on. The change log must know it as a reader.
-    func beginFeeding(_ id: Int64, from offset: Int64) {
+    package func beginFeeding(_ id: Int64, from offset: Int64) {
         guard let client = clients[id], let replica = client.replica else {
             return node.storage.changeLog.removeReader(id)
         }
@@ -60,7 +62,7 @@ extension Worker {
     }
 
     /// Requests a snapshot for a client.
-    func requestSnapshot(for id: Int64, wantsPosition: Bool) {
+    package func requestSnapshot(for id: Int64, wantsPosition: Bool) {
         guard let client = clients[id], let replica = client.replica else { return }
         let receiver = SnapshotReceiver(client, client.transport, replica, wantsPosition: wantsPosition)
         (replica.phase, replica.receiver) = (.waitsForSnapshot, receiver)
@@ -115,7 +117,7 @@ extension Worker {
     }
 
     /// Handles the confirmation of an offset.
-    func replicaDidConfirm(_ client: Client, offset: Int64, syncedOffset: Int64?) {
+    package func replicaDidConfirm(_ client: Client, offset: Int64, syncedOffset: Int64?) {
         // A client that has not received the keys is no copy of them.
         guard let replica = client.replica, replica.wantedContent == .everything else { return }
         guard replica.phase == .loads || replica.phase == .online else {

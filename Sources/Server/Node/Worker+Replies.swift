@@ -2,8 +2,9 @@
 
 internal import ApusCommands
 internal import ApusConfiguration
-internal import ApusEngine
-internal import ApusProtocol
+package import ApusEngine
+package import ApusProtocol
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 
@@ -49,7 +50,7 @@ extension Worker {
         flush(client)
     }
 
-    func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int {
+    package func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int {
         guard let client = session as? Client, !client.isEncrypted, !client.hasOutput, client.held == nil,
             client.deferredPushes == nil, !client.isReplica, !client.sendsChanges, !mustHoldReplies(usesData: true)
         else { return 0 }
@@ -78,7 +79,7 @@ extension Worker {
     }
 
     /// Writes pending replies and then messages until the socket takes no more, unless the replies are held.
-    func flush(_ client: Client) {
+    package func flush(_ client: Client) {
         guard client.hasOutput, client.held == nil else { return }
         if client.cachesKeys, client.pending != nil { client.keepPushes() }  // They leave with one system call.
         if let pending = client.pending {

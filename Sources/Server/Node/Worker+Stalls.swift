@@ -1,10 +1,11 @@
 // A limited turn of the event loop, while a script keeps the worker from finishing its present turn.
 
 internal import ApusEngine
+internal import ApusSystem
 internal import Glibc
 
 extension Worker {
-    func serveWhileStalled(includingClients: Bool, sleeps: Bool) {
+    package func serveWhileStalled(includingClients: Bool, sleeps: Bool) {
         handleMessages()
         guard includingClients else {
             if sleeps { usleep(20) }

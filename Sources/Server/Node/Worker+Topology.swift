@@ -12,7 +12,7 @@ internal import ApusProtocol
 
 extension Worker {
     /// - Parameter known: the hash of the topology in the command's reply.
-    func subscribeToTopology(_ client: Client, knowing known: UInt64) {
+    package func subscribeToTopology(_ client: Client, knowing known: UInt64) {
         clients.subscribeToTopology(client)
         // The topology may have changed since the reply was written, and the client may have missed that notice.
         if let map = core.conditions.current.slotMap, map.topologyHash != known {
@@ -21,7 +21,7 @@ extension Worker {
         }
     }
 
-    func unsubscribeFromTopology(_ client: Client) { clients.unsubscribeFromTopology(client) }
+    package func unsubscribeFromTopology(_ client: Client) { clients.unsubscribeFromTopology(client) }
 
     func tellTopology(_ map: SlotMap, since previous: SlotMap) {
         let subscribers = clients.topologySubscribers

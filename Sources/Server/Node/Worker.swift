@@ -4,37 +4,39 @@
 // clients by sending messages to the worker.
 
 internal import ApusCommands
-internal import ApusConfiguration
-internal import ApusEngine
-internal import ApusProtocol
+package import ApusConfiguration
+package import ApusEngine
+package import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import CApusSystem
 internal import Glibc
 internal import Synchronization
 
 /// Memory: owns its read buffer. Thread: its mutable state belongs to its own thread, from `start` on.
 @safe
-final class Worker: @unchecked Sendable {
-    let index: Int
-    @safe unowned(unsafe) let node: Node
-    let core: Core
-    let executor: Executor
+package final class Worker: @unchecked Sendable {
+    package let index: Int
+    @safe package unowned(unsafe) let node: Node
+    package let core: Core
+    package let executor: Executor
     private let inbox: Mailbox<Message>
     let poller: Poller
     /// The worker's own copy of the current configuration.
-    var configuration: Configuration
+    package var configuration: Configuration
 
     var agenda = Agenda()
-    var clients = ClientTable()
+    package var clients = ClientTable()
     var acceptor = Acceptor()
     var replyGate = ReplyGate()
     var pushBatch = PushBatch()
-    var primaryFeed = PrimaryFeed()
+    package var primaryFeed = PrimaryFeed()
     var replicaFeeds = ReplicaFeeds()
     var failedChangeLog = LogThrottle(linesPerSecond: 10)
 
-    var traffic = TrafficMeter()
+    package var traffic = TrafficMeter()
     let pulse = Pulse()
-    var housekeeping: Housekeeping
+    package var housekeeping: Housekeeping
     /// The size class of the largest client that may be closed for its memory. It may be outdated. Other workers read
     /// it.
     let largestClientClass = Atomic<Int>(0)
@@ -177,22 +179,22 @@ final class Worker: @unchecked Sendable {
 
     // MARK: Statistics
 
-    func updateCensus() { clients.updateCensus(running: executor.session?.id) }
+    package func updateCensus() { clients.updateCensus(running: executor.session?.id) }
 
     /// Read it only after `updateCensus`.
-    var census: ClientCensus { clients.census }
-    var counters: ConnectionCounters { traffic.counters }
-    var rates: Rates { traffic.rates }
+    package var census: ClientCensus { clients.census }
+    package var counters: ConnectionCounters { traffic.counters }
+    package var rates: Rates { traffic.rates }
 }
 
 extension Worker: ExecutorHost {
-    var unixMicroseconds: Int64 { Clock.unixMicroseconds() }
-    var steadyMilliseconds: Int64 { Clock.steadyMilliseconds() }
-    var bootMilliseconds: Int64 { Clock.bootMilliseconds() }
-    var monotonicNanoseconds: Int64 { Clock.monotonicNanoseconds() }
-    var hasEnded: Bool { node.lifecycle.hasEnded }
+    package var unixMicroseconds: Int64 { Clock.unixMicroseconds() }
+    package var steadyMilliseconds: Int64 { Clock.steadyMilliseconds() }
+    package var bootMilliseconds: Int64 { Clock.bootMilliseconds() }
+    package var monotonicNanoseconds: Int64 { Clock.monotonicNanoseconds() }
+    package var hasEnded: Bool { node.lifecycle.hasEnded }
 
-    func resume(_ session: Session, with reply: ReplyBuffer?) {
+    package func resume(_ session: Session, with reply: ReplyBuffer?) {
         guard let client = session as? Client, !client.isClosed else { return }
         clients.noteActivity(of: client)
         guard let reply else { return makeReady(client) }
@@ -212,7 +214,7 @@ extension Worker: ExecutorHost {
         makeReady(client)
     }
 
-    func startThread(_ body: @escaping @Sendable () -> Void) {
+    package func startThread(_ body: @escaping @Sendable () -> Void) {
         let isStarted = node.lifecycle.start("long-command") {
             Thread.yieldToWorkers()
             body()
@@ -220,14 +222,16 @@ extension Worker: ExecutorHost {
         if !isStarted { body() }
     }
 
-    func giveUpImports() -> Bool { node.slotMigrations.giveUpImportForMemory() }
+    package func giveUpImports() -> Bool { node.slotMigrations.giveUpImportForMemory() }
 
-    func willFlushAll() { node.storage.saver.discardRunningSave() }
-    func didFlushAll() { node.storage.saver.saveAfterFlush(configuration, executor) }
+    package func willFlushAll() { node.storage.saver.discardRunningSave() }
+    package func didFlushAll() { node.storage.saver.saveAfterFlush(configuration, executor) }
 
-    func logForScript(_ text: String, level: Int) { node.log.write(Log.Level(rawValue: level) ?? .warning) { text } }
+    package func logForScript(_ text: String, level: Int) {
+        node.log.write(Log.Level(rawValue: level) ?? .warning) { text }
+    }
 
-    func log(_ text: String, isWarning: Bool) {
+    package func log(_ text: String, isWarning: Bool) {
         if isWarning { node.log.warning(text) } else { node.log.verbose(text) }
     }
 }

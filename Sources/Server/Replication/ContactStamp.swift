@@ -2,6 +2,7 @@
 // this, because it also writes them while it is cut off or has diverged.
 
 internal import ApusConfiguration
+internal import ApusSystem
 internal import CApusSystem
 internal import Glibc
 

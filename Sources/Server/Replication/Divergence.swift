@@ -2,14 +2,14 @@
 // elected, and copies all data again. The same change may fail again, so the delay before each copy grows.
 
 /// All times are monotonic, in milliseconds.
-struct Divergence: Sendable {
+package struct Divergence: Sendable {
     private static let firstDelay: Int64 = 1000
     private static let longestDelay: Int64 = 300_000
     /// After this long without a failure, the next one has the first delay again.
     private static let recoveryTime: Int64 = 600_000
 
     /// The offset up to which all changes were applied; nil if the data equal those of the primary.
-    private(set) var intactOffset: Int64?
+    package private(set) var intactOffset: Int64?
     private var delay: Int64 = 0
     private var resyncTime: Int64 = 0
 

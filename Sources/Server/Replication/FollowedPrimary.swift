@@ -1,7 +1,7 @@
 // The primary of this node, as its connection shows it.
 
 /// Thread: the first worker's.
-final class FollowedPrimary {
+package final class FollowedPrimary {
     let link: PrimaryLink
     var scanner = StreamScanner()
     /// Changes that have run, and are not in the change log yet.

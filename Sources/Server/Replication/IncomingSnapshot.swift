@@ -2,6 +2,8 @@
 
 internal import ApusConfiguration
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

@@ -3,22 +3,28 @@
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusStorage
+package import ApusSystem
 internal import Synchronization
 
-struct PlannedFailover: Sendable {
-    enum Step: String, Sendable {
+package struct PlannedFailover: Sendable {
+    package enum Step: String, Sendable {
         case waitsForReplica = "waiting-for-sync"
         /// The replica was asked to become the primary.
         case asksReplica = "failover-in-progress"
     }
 
     /// The replica that becomes the primary; nil for the first one that has all changes.
-    var target: SocketAddress?
+    package var target: SocketAddress?
     /// In steady milliseconds; nil for none.
     let deadline: Int64?
     /// Whether the replica becomes the primary at the deadline, even if it lacks changes.
     let isForced: Bool
-    var step = Step.waitsForReplica
+    package var step = Step.waitsForReplica
+
+    package init(to target: SocketAddress?, deadline: Int64?, isForced: Bool) {
+        (self.target, self.deadline, self.isForced) = (target, deadline, isForced)
+    }
 }
 
 extension Replication {
@@ -50,7 +56,7 @@ extension Replication {
     /// Ends the failover and its pause of writes.
     ///
     /// - Parameter returnsToPrimary: whether this node becomes a primary again if the replica was asked already.
-    func endFailover(returnsToPrimary: Bool) {
+    package func endFailover(returnsToPrimary: Bool) {
         guard let ended = takeFailover() else { return }
         if returnsToPrimary, ended.step == .asksReplica { follow(nil) }
         core.endPause(for: .failover)

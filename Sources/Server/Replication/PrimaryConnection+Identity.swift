@@ -2,6 +2,7 @@
 // seconds, and a copy of the wrong node replaces the right data.
 
 internal import ApusCluster
+internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 

@@ -3,6 +3,8 @@
 
 internal import ApusConfiguration
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 internal import Glibc
 
 /// Memory: owns its descriptor until `release`. Thread: one.

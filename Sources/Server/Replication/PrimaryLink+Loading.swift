@@ -5,6 +5,8 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 extension PrimaryLink {

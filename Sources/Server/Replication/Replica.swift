@@ -1,11 +1,13 @@
 // A replica of this node, as its connection shows it.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusProtocol
+package import ApusStorage
+package import ApusSystem
 
 /// Thread: the worker of the connection.
-final class Replica {
-    enum Phase {
+package final class Replica {
+    package enum Phase {
         /// The replica has sent options, but has not asked for data.
         case introducing
         /// Another thread will send the snapshot on this connection, so the worker writes only through `receiver`.
@@ -19,31 +21,31 @@ final class Replica {
     }
 
     var phase = Phase.introducing
-    var port = 0
-    var announcedHost = ""
+    package var port = 0
+    package var announcedHost = ""
     /// The replica's id in the cluster.
-    var nodeID: NodeID?
-    var run: RunID?
+    package var nodeID: NodeID?
+    package var run: RunID?
     /// Whether the replica recognizes the end of a snapshot whose size is unknown at the beginning.
-    var understandsEndMark = false
+    package var understandsEndMark = false
     /// The kind of server, as far as its announced version shows it.
-    var reader = DumpReader.redis
+    package var reader = DumpReader.redis
     /// Whether the replica has announced a version that runs CLUSTER SETSLOT from its primary.
-    var followsOpenSlots = false
+    package var followsOpenSlots = false
     /// The config epoch in which the replica knows this node. Only a member with the rules of
     /// docs/internals/hand-over.md sends it.
-    var knownEpoch: UInt64?
+    package var knownEpoch: UInt64?
     /// The end of the change log when the replica began a partial resynchronization. Before it has reached this offset,
     /// it does not count itself as synchronized, and so does not count for the write quorum.
-    var catchUpOffset: Int64 = 0
+    package var catchUpOffset: Int64 = 0
     /// Whether the replica wants only a snapshot, and no changes after it.
-    var wantsOnlySnapshot = false
+    package var wantsOnlySnapshot = false
     /// Whether the replica sends REPLCONF ACK. After SYNC, it does not.
-    var confirmsOffsets = true
-    var wantedContent = Content.everything
+    package var confirmsOffsets = true
+    package var wantedContent = Content.everything
 
     /// The parts of the data that REPLCONF RDB-FILTER-ONLY can select.
-    enum Content { case everything, functions, nothing }
+    package enum Content { case everything, functions, nothing }
 
     /// The offset of the next change to send.
     var offset: Int64 = 0
@@ -53,21 +55,23 @@ final class Replica {
     /// A confirmation that came before this worker heard that the snapshot was sent.
     var earlyConfirmation: (offset: Int64, syncedOffset: Int64?)?
 
+    package init() {}
+
     /// Whether changes are sent to the replica.
     var isOnline: Bool { phase == .online }
 
     /// - Parameter peer: the address at the other end of the connection.
-    func claim(from peer: String) -> ReplicaClaim {
+    package func claim(from peer: String) -> ReplicaClaim {
         ReplicaClaim(id: nodeID, run: run, host: announcedHost.isEmpty ? peer : announcedHost, port: port)
     }
 }
 
 /// The facts about a replica that other threads can read, for example for INFO and WAIT.
-struct ReplicaReport: Sendable {
+package struct ReplicaReport: Sendable {
     let claim: ReplicaClaim
-    var phase: Replica.Phase
+    package var phase: Replica.Phase
     /// The last offset that the replica has confirmed.
-    var offset: Int64 = 0
+    package var offset: Int64 = 0
     /// The last offset that the replica has synced to its disk; nil if it does not report this.
     var syncedOffset: Int64?
     /// When the replica last confirmed an offset or was registered, in steady milliseconds.
@@ -75,13 +79,13 @@ struct ReplicaReport: Sendable {
     var catchUpOffset: Int64 = 0
     var followsOpenSlots = false
 
-    var host: String { claim.host }
-    var port: Int { claim.port }
+    package var host: String { claim.host }
+    package var port: Int { claim.port }
     var nodeID: NodeID? { claim.id }
-    var address: SocketAddress { SocketAddress(host: host, port: port) }
+    package var address: SocketAddress { SocketAddress(host: host, port: port) }
 
     /// The names of the phases in INFO.
-    var state: String {
+    package var state: String {
         switch phase {
         case .introducing, .waitsForSnapshot: "wait_bgsave"
         case .receivesSnapshot, .loads: "send_bulk"
@@ -90,5 +94,5 @@ struct ReplicaReport: Sendable {
     }
 
     /// The seconds since the last confirmation.
-    func lag(at now: Int64) -> Int64 { max(0, (now - confirmedAt) / 1000) }
+    package func lag(at now: Int64) -> Int64 { max(0, (now - confirmedAt) / 1000) }
 }

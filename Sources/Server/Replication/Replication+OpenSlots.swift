@@ -5,6 +5,8 @@
 
 internal import ApusCluster
 internal import ApusEngine
+internal import ApusStorage
+internal import ApusSystem
 
 extension Replication {
     /// A replica that has been silent for longer is not waited for.
@@ -13,7 +15,7 @@ extension Replication {
     private static let openSlotsWait: Int64 = -2
 
     /// Sends `CLUSTER SETSLOT` with these arguments. A partition must be locked, so that no snapshot begins meanwhile.
-    func announceSetSlot(_ arguments: [String]) {
+    package func announceSetSlot(_ arguments: [String]) {
         let replicas = replicas
         // A replica of Redis would log an error. One that is not connected now may read the command later.
         guard replicas.isEmpty || replicas.contains(where: \.followsOpenSlots) else { return }
@@ -26,7 +28,7 @@ extension Replication {
     }
 
     /// Calls `next` when the replicas that follow open slots have all that was sent, or at `deadline`.
-    func afterOpenSlotsArrive(until deadline: Int64, now: Int64, then next: @escaping @Sendable () -> Void) {
+    package func afterOpenSlotsArrive(until deadline: Int64, now: Int64, then next: @escaping @Sendable () -> Void) {
         let offset = storage.changeLog.endOffset
         let haveArrived: @Sendable () -> Bool = { [self] in
             let now = Clock.steadyMilliseconds()

@@ -1,36 +1,38 @@
 // The node's part in replication: its replicas and its primary.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusStorage
+package import ApusSystem
 internal import Glibc
-internal import Synchronization
+package import Synchronization
 
 /// The connection to the primary, for INFO and ROLE.
-struct PrimaryLinkStatus: Sendable {
-    enum Phase: String, Sendable {
+package struct PrimaryLinkStatus: Sendable {
+    package enum Phase: String, Sendable {
         case connect, connecting, handshake, sync, connected
     }
 
-    var phase = Phase.connect
+    package var phase = Phase.connect
     /// When the primary was last heard from, in steady milliseconds; nil if never.
-    var lastContact: Int64?
+    package var lastContact: Int64?
     /// When this node last had all data of the primary, in steady milliseconds; nil if something may be missing.
     var upToDateAt: Int64?
     /// The offset that this node must reach before it counts as synchronized with the primary.
     var catchUpOffset: Int64 = 0
     /// When the connection was lost, in steady milliseconds.
-    var downSince: Int64?
+    package var downSince: Int64?
     /// The number of bytes of the snapshot that were received.
-    var receivedByteCount = 0
-    var snapshotByteCount = -1
-    var divergence = Divergence()
+    package var receivedByteCount = 0
+    package var snapshotByteCount = -1
+    package var divergence = Divergence()
 
     /// Whether this node gets the changes of its primary, and has applied all so far.
-    var isUpToDate: Bool { phase == .connected && upToDateAt != nil }
+    package var isUpToDate: Bool { phase == .connected && upToDateAt != nil }
 }
 
 /// The functions that `Replication` needs from the rest of the node. Those with an executor run on its worker.
@@ -48,13 +50,13 @@ protocol ReplicationHost: AnyObject, Sendable {
 }
 
 /// Thread: any.
-final class Replication: Sendable {
+package final class Replication: Sendable {
     /// How often replicas have connected, by the kind of their synchronization.
-    struct Synchronizations: Sendable {
-        var full = 0
-        var partial = 0
+    package struct Synchronizations: Sendable {
+        package var full = 0
+        package var partial = 0
         /// Replicas that asked for a partial one, but needed a snapshot.
-        var refusedPartial = 0
+        package var refusedPartial = 0
     }
 
     private struct State {
@@ -79,19 +81,19 @@ final class Replication: Sendable {
     let storage: Storage
     let encryption: Encryption
     /// Nil without cluster mode.
-    let cluster: ClusterPort?
+    package let cluster: ClusterPort?
     unowned let host: any ReplicationHost
-    let writeQuorum = WriteQuorum()
+    package let writeQuorum = WriteQuorum()
     /// The greatest offset that this replica confirms to its primary. It has a limit while it leaves its shard.
     let confirmationLimit = Atomic(Int64.max)
     private let state = Mutex(State())
     /// The offset up to which the primary's stream was received. A part of it may not be applied yet.
-    let receivedOffset = Atomic<Int64>(0)
+    package let receivedOffset = Atomic<Int64>(0)
     /// The bytes of snapshots and changes that came from the primary, and that went to replicas.
-    let receivedBytes = Atomic<Int>(0)
-    let sentBytes = Atomic<Int>(0)
+    package let receivedBytes = Atomic<Int>(0)
+    package let sentBytes = Atomic<Int>(0)
     /// The number of commands of a primary or of the append-only file that have failed.
-    let failedChangeCount = Atomic<Int>(0)
+    package let failedChangeCount = Atomic<Int>(0)
 
     init(_ storage: Storage, _ encryption: Encryption, _ cluster: ClusterPort?, host: any ReplicationHost) {
         (self.storage, self.encryption, self.cluster, self.host) = (storage, encryption, cluster, host)
@@ -99,7 +101,7 @@ final class Replication: Sendable {
 
     var core: Core { storage.core }
     var log: Log { storage.log }
-    var rates: (received: Rate, sent: Rate) { state.withLock { $0.rates } }
+    package var rates: (received: Rate, sent: Rate) { state.withLock { $0.rates } }
 
     /// Releases the objects that refer to this one. The node's threads must have ended.
     func dispose() { _ = state.withLock { exchange(&$0, with: State()) } }
@@ -107,17 +109,17 @@ final class Replication: Sendable {
     // MARK: Replicas
 
     /// The replicas, in the order of their client ids.
-    var replicas: [ReplicaReport] { state.withLock { $0.replicas.sorted { $0.key < $1.key }.map(\.value) } }
+    package var replicas: [ReplicaReport] { state.withLock { $0.replicas.sorted { $0.key < $1.key }.map(\.value) } }
 
-    var synchronizations: Synchronizations { state.withLock { $0.synchronizations } }
-    func resetStatistics() {
+    package var synchronizations: Synchronizations { state.withLock { $0.synchronizations } }
+    package func resetStatistics() {
         state.withLock { ($0.synchronizations, $0.rates) = (Synchronizations(), (Rate(), Rate())) }
         receivedBytes.store(0, ordering: .relaxed)
         sentBytes.store(0, ordering: .relaxed)
         failedChangeCount.store(0, ordering: .relaxed)
     }
 
-    func count(_ kind: WritableKeyPath<Synchronizations, Int>) {
+    package func count(_ kind: WritableKeyPath<Synchronizations, Int>) {
         state.withLock { $0.synchronizations[keyPath: kind] += 1 }
     }
 
@@ -143,7 +145,7 @@ final class Replication: Sendable {
     /// The number of online replicas that have confirmed `offset`.
     ///
     /// - Parameter isSynced: whether a replica only counts if it has synced everything before `offset` to its disk.
-    func countConfirmed(_ offset: Int64, isSynced: Bool = false) -> Int {
+    package func countConfirmed(_ offset: Int64, isSynced: Bool = false) -> Int {
         state.withLock { state in
             state.replicas.values.count { replica in
                 replica.phase == .online && (isSynced ? replica.syncedOffset ?? -1 : replica.offset) >= offset
@@ -168,13 +170,13 @@ final class Replication: Sendable {
     }
 
     /// The number of online replicas that were heard from in the last `seconds`.
-    func countGood(within seconds: Int, now: Int64) -> Int {
+    package func countGood(within seconds: Int, now: Int64) -> Int {
         state.withLock { $0.replicas.values.count { $0.phase == .online && $0.lag(at: now) <= Int64(seconds) } }
     }
 
     // MARK: Snapshots for replicas
 
-    var isSendingSnapshot: Bool {
+    package var isSendingSnapshot: Bool {
         get { state.withLock { $0.isSendingSnapshot } }
         set { state.withLock { $0.isSendingSnapshot = newValue } }
     }
@@ -217,8 +219,8 @@ final class Replication: Sendable {
     // MARK: Failover
 
     /// The failover that FAILOVER has begun.
-    var failover: PlannedFailover? { state.withLock { $0.failover } }
-    func begin(_ failover: PlannedFailover) { state.withLock { $0.failover = failover } }
+    package var failover: PlannedFailover? { state.withLock { $0.failover } }
+    package func begin(_ failover: PlannedFailover) { state.withLock { $0.failover = failover } }
     func setFailoverStep(_ step: PlannedFailover.Step) { state.withLock { $0.failover?.step = step } }
 
     func takeFailover() -> PlannedFailover? {
@@ -299,13 +301,13 @@ final class Replication: Sendable {
     // MARK: The primary
 
     /// Shows the new primary in INFO before `follow` is carried out.
-    func announce(_ primary: SocketAddress?) {
+    package func announce(_ primary: SocketAddress?) {
         state.withLock { ($0.primary, $0.status) = (primary, PrimaryLinkStatus()) }
     }
 
     /// The address of the primary; nil if this node is a primary itself.
-    var primary: SocketAddress? { state.withLock { $0.primary } }
-    var status: PrimaryLinkStatus { state.withLock { $0.status } }
+    package var primary: SocketAddress? { state.withLock { $0.primary } }
+    package var status: PrimaryLinkStatus { state.withLock { $0.status } }
 
     func changeStatus(_ link: PrimaryLink, _ body: (inout PrimaryLinkStatus) -> Void) {
         state.withLock { if $0.link === link { body(&$0.status) } }
@@ -356,7 +358,7 @@ final class Replication: Sendable {
     ///   - nodeID: in a cluster, the node that must have this address.
     ///   - asksForPromotion: whether the other node is a replica that must first become a primary.
     ///   - next: a function that runs afterwards.
-    func follow(
+    package func follow(
         _ primary: SocketAddress?,
         nodeID: NodeID? = nil,
         asksForPromotion: Bool = false,
@@ -387,7 +389,7 @@ final class Replication: Sendable {
     }
 
     /// Asks the replicas to confirm their offsets at once.
-    func askForOffsets() {
+    package func askForOffsets() {
         storage.changeLog.append(command: "REPLCONF", "GETACK", "*")
         core.wake(workers: storage.changeLog.readingWorkers)
     }

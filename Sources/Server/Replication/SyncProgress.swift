@@ -1,5 +1,6 @@
 // Finds how much of the primary's stream a replica has synced to its append-only file, for WAITAOF.
 
+internal import ApusStorage
 internal import Synchronization
 
 /// The stream and the file count their offsets differently. So a pair of both offsets is kept until the disk reaches it.

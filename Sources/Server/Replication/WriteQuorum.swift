@@ -6,10 +6,11 @@
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusStorage
 internal import Synchronization
 
 /// Thread: any.
-final class WriteQuorum: Sendable {
+package final class WriteQuorum: Sendable {
     /// The number of replicas that must have a change; 0 if replies do not wait for replicas, as on a replica.
     private let size = Atomic<Int>(0)
     /// Enough replicas have all changes before this offset of the change log.
@@ -24,7 +25,7 @@ final class WriteQuorum: Sendable {
 
     /// Whether this node waits until a replica has replaced it. Replicas must not copy this node's data then, because
     /// it may be old.
-    var isYielding: Bool {
+    package var isYielding: Bool {
         get { yielding.load(ordering: .relaxed) }
         set { yielding.store(newValue, ordering: .relaxed) }
     }
@@ -40,7 +41,7 @@ final class WriteQuorum: Sendable {
     /// Whether a replica may synchronize that knows this primary in `epoch`; nil if it has named none. A replica that
     /// has missed a failover could later follow the outdated claim of its winner, and discard what it has confirmed
     /// here.
-    func admits(replicaKnowing epoch: UInt64?) -> Bool { !isYielding && (!isOn || epoch ?? .max >= shardEpoch) }
+    package func admits(replicaKnowing epoch: UInt64?) -> Bool { !isYielding && (!isOn || epoch ?? .max >= shardEpoch) }
 
     var isOn: Bool { size.load(ordering: .relaxed) > 0 }
 

@@ -1,10 +1,11 @@
 // Translates the configuration for the cluster's state machine.
 
 internal import ApusCluster
-internal import ApusConfiguration
+package import ApusConfiguration
+internal import ApusSystem
 
 extension ClusterConfiguration {
-    init(_ configuration: Configuration) {
+    package init(_ configuration: Configuration) {
         self.init(port: UInt16(clamping: configuration.port))
         serverVersion = Product.version
         tlsPort = UInt16(clamping: configuration.tls.port)

@@ -1,12 +1,12 @@
 // The state of the cluster in numbers, which the cluster's thread publishes for the metrics.
 
-internal import ApusCluster
+package import ApusCluster
 
-struct ClusterFigures: Sendable {
+package struct ClusterFigures: Sendable {
     /// Nodes of one kind, and the slots that they own.
-    struct Tally: Sendable {
-        private(set) var nodeCount = 0
-        private(set) var slotCount = 0
+    package struct Tally: Sendable {
+        package private(set) var nodeCount = 0
+        package private(set) var slotCount = 0
 
         fileprivate mutating func add(slotCount: Int) {
             nodeCount += 1
@@ -14,16 +14,16 @@ struct ClusterFigures: Sendable {
         }
     }
 
-    private(set) var known = Tally()
-    private(set) var voting = Tally()
-    private(set) var suspected = Tally()
-    private(set) var failed = Tally()
-    let ownSlotCount: Int
-    let currentEpoch: UInt64
+    package private(set) var known = Tally()
+    package private(set) var voting = Tally()
+    package private(set) var suspected = Tally()
+    package private(set) var failed = Tally()
+    package let ownSlotCount: Int
+    package let currentEpoch: UInt64
     /// The config epoch of this node, or of its primary.
-    let ownEpoch: UInt64
-    let statistics: ClusterStatistics
-    let outlook: ShardOutlook
+    package let ownEpoch: UInt64
+    package let statistics: ClusterStatistics
+    package let outlook: ShardOutlook
 
     init(_ state: ClusterState) {
         for index in state.nodes.indices {
@@ -40,5 +40,5 @@ struct ClusterFigures: Sendable {
         outlook = ShardOutlook(state)
     }
 
-    var healthySlotCount: Int { known.slotCount - suspected.slotCount - failed.slotCount }
+    package var healthySlotCount: Int { known.slotCount - suspected.slotCount - failed.slotCount }
 }

@@ -1,13 +1,14 @@
 // The connection between workers and the cluster's thread: workers send requests, and it answers with bytes.
 
-internal import ApusCluster
-internal import ApusConfiguration
-internal import ApusEngine
-internal import ApusProtocol
-internal import Synchronization
+package import ApusCluster
+package import ApusConfiguration
+package import ApusEngine
+package import ApusProtocol
+internal import ApusSystem
+package import Synchronization
 
 /// The operations that requests can use on the cluster's thread.
-protocol ClusterContext: AnyObject {
+package protocol ClusterContext: AnyObject {
     var state: ClusterState { get set }
     var timeline: Timeline { get set }
     var now: Instant { get }
@@ -31,34 +32,46 @@ protocol ClusterContext: AnyObject {
 }
 
 /// Work for the cluster's thread.
-struct ClusterRequest: Sendable {
+package struct ClusterRequest: Sendable {
     /// Identifies the client that waits for the reply; nil if none is wanted.
-    let ticket: Ticket?
+    package let ticket: Ticket?
     /// The version of RESP for the reply.
-    let version: UInt8
+    package let version: UInt8
     /// Whether the request depends on the present keys, so that writes wait until it is carried out.
-    let holdsWrites: Bool
+    package let holdsWrites: Bool
     /// Whether a script waits for the reply.
-    var isFromScript = false
+    let isFromScript: Bool
     /// Work for the first worker after `body` has succeeded. It calls `answer` when the client may get the reply.
-    var followUp: FollowUp?
-    let body: @Sendable (any ClusterContext, ReplyBuffer) -> Void
+    package var followUp: FollowUp?
+    package let body: @Sendable (any ClusterContext, ReplyBuffer) -> Void
 
-    typealias FollowUp = @Sendable (Executor, _ answer: @escaping @Sendable () -> Void) -> Void
+    package typealias FollowUp = @Sendable (Executor, _ answer: @escaping @Sendable () -> Void) -> Void
+
+    package init(
+        ticket: Ticket?,
+        version: UInt8,
+        holdsWrites: Bool,
+        isFromScript: Bool = false,
+        followUp: FollowUp? = nil,
+        body: @escaping @Sendable (any ClusterContext, ReplyBuffer) -> Void
+    ) {
+        (self.ticket, self.version, self.holdsWrites) = (ticket, version, holdsWrites)
+        (self.isFromScript, self.followUp, self.body) = (isFromScript, followUp, body)
+    }
 }
 
 /// Thread: any.
-final class ClusterPort: Sendable {
-    let mailbox: Mailbox<ClusterRequest>
+package final class ClusterPort: Sendable {
+    package let mailbox: Mailbox<ClusterRequest>
     /// The cluster's thread sleeps in this poller, and a request wakes it.
     let poller: Poller
     /// Renewed twice per second; nil before the first tick.
-    let figures = Mutex<ClusterFigures?>(nil)
-    let roster = Mutex(ReplicaRoster())
+    package let figures = Mutex<ClusterFigures?>(nil)
+    package let roster = Mutex(ReplicaRoster())
     /// Whether a rolling update may stop the next node, as far as the cluster's state tells.
     let isReady = Atomic(false)
     /// Renewed with each slot map.
-    let redisMembers = Mutex(RedisMembers())
+    package let redisMembers = Mutex(RedisMembers())
     private let links = Atomic<Int>(0)
     private let unsent = Atomic<Int>(0)
     private let lagging = Atomic<Bool>(false)
@@ -69,13 +82,13 @@ final class ClusterPort: Sendable {
     }
 
     /// The number of links on the cluster bus.
-    var linkCount: Int {
+    package var linkCount: Int {
         get { links.load(ordering: .relaxed) }
         set { links.store(newValue, ordering: .relaxed) }
     }
 
     /// The capacity of the send buffers of the cluster bus, in bytes. Updated ten times per second.
-    var unsentByteCount: Int {
+    package var unsentByteCount: Int {
         get { unsent.load(ordering: .relaxed) }
         set { unsent.store(newValue, ordering: .relaxed) }
     }
@@ -95,7 +108,7 @@ final class ClusterPort: Sendable {
     /// Runs `body` on the cluster's thread, without a reply.
     ///
     /// - Parameter byteCount: the size of the bytes that `body` has captured.
-    func tell(byteCount: Int = 0, _ body: @escaping @Sendable (any ClusterContext) -> Void) {
+    package func tell(byteCount: Int = 0, _ body: @escaping @Sendable (any ClusterContext) -> Void) {
         let request = ClusterRequest(ticket: nil, version: 2, holdsWrites: false) { context, _ in body(context) }
         mailbox.post(request, byteCount: byteCount)
     }

@@ -1,10 +1,10 @@
 // A cache of replies about the cluster's topology. They are long in a large cluster, and many clients ask for them.
 
-internal import ApusCluster
-internal import ApusProtocol
+package import ApusCluster
+package import ApusProtocol
 
 /// The last reply to each of a few commands, for each kind of client. Thread: the cluster's.
-final class ClusterReplyCache {
+package final class ClusterReplyCache {
     private struct Form: Hashable {
         let command: String
         let view: ClientView
@@ -24,7 +24,7 @@ final class ClusterReplyCache {
     /// - Parameters:
     ///   - name: the command's name.
     ///   - version: the present version of the data in the reply; nil to bypass the cache.
-    func write(
+    package func write(
         _ name: String,
         for view: ClientView,
         at version: ViewVersion?,

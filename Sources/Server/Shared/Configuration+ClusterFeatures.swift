@@ -1,6 +1,6 @@
 // Checks the directives that need a cluster with an authenticated bus.
 
-internal import ApusConfiguration
+package import ApusConfiguration
 
 extension Configuration {
     /// Whether only nodes with the secret or with a trusted certificate can use the bus.
@@ -9,7 +9,7 @@ extension Configuration {
     /// Throws if the autopilot, `cluster-voters all` or `cluster-allow-cross-slot` is on, and something rules it out.
     ///
     /// - Parameter crossSlotObstacle: the reason why the present cluster rules `cluster-allow-cross-slot` out, if any.
-    func checkClusterFeatures(crossSlotObstacle: String? = nil) throws(ApplyError) {
+    package func checkClusterFeatures(crossSlotObstacle: String? = nil) throws(ApplyError) {
         if autopilot.isOn {
             let lacksReplicas = autopilot.replicaCount < replicaWriteQuorum
             try require(

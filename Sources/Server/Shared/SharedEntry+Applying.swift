@@ -1,20 +1,20 @@
 // The meaning of shared settings and users. A starting node and a running one apply them by the same rules.
 
-internal import ApusCluster
-internal import ApusConfiguration
-internal import ApusEngine
+package import ApusCluster
+package import ApusConfiguration
+package import ApusEngine
 internal import ApusProtocol
 
 extension SharedKey {
-    var text: String { String(decoding: name, as: UTF8.self) }
+    package var text: String { String(decoding: name, as: UTF8.self) }
 }
 
 extension SharedEntry {
     /// The directive of a setting; nil if this version does not have it.
-    var directive: Directive? { Directive.named(key.text) }
+    package var directive: Directive? { Directive.named(key.text) }
 
     /// Replaces or removes the user of this entry. The value has all rules of the user, with hashes for passwords.
-    func apply(to users: inout UserTable, _ context: RuleContext) throws(Refusal) {
+    package func apply(to users: inout UserTable, _ context: RuleContext) throws(Refusal) {
         guard let value else { return _ = users.remove(key.name) }
         let rules = value.split(separator: UInt8(ascii: " ")).map { Rule($0) }
         try users.change(key.name, by: [Array("reset".utf8)] + rules, context)
@@ -29,11 +29,11 @@ extension UserTable {
 }
 
 extension Array<SharedEntry> {
-    typealias Pairs = [(name: [UInt8], value: [UInt8])]
+    package typealias Pairs = [(name: [UInt8], value: [UInt8])]
 
     /// Passes these settings to `change`, which is like CONFIG SET. One value may need another, so they are tried
     /// together, and then one by one until no further one succeeds.
-    func applyAsSettings(_ change: (Pairs) throws(ChangeError) -> Void) -> [SharedOutcome] {
+    package func applyAsSettings(_ change: (Pairs) throws(ChangeError) -> Void) -> [SharedOutcome] {
         func failure(of entries: [SharedEntry]) -> String? {
             do throws(ChangeError) {
                 for entry in entries {
@@ -60,7 +60,8 @@ extension Array<SharedEntry> {
 
 extension Configuration {
     /// Changes directives with the checks of CONFIG SET that need no running node.
-    mutating func changeWithoutNode(_ pairs: [SharedEntry].Pairs, crossSlotObstacle: String? = nil) throws(ChangeError)
+    package mutating func changeWithoutNode(_ pairs: [SharedEntry].Pairs, crossSlotObstacle: String? = nil)
+        throws(ChangeError)
     {
         try change(pairs, allowsProtected: false) { (_, new, _) throws(ApplyError) in
             try new.checkClusterFeatures(crossSlotObstacle: crossSlotObstacle)

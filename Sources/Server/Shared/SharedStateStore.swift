@@ -1,15 +1,15 @@
 // Passes the shared entries from the cluster's thread to the workers, which apply them.
 
-internal import ApusCluster
-internal import ApusEngine
-internal import Synchronization
+package import ApusCluster
+package import ApusEngine
+package import Synchronization
 
 /// Thread: any.
-final class SharedStateStore: Sendable {
+package final class SharedStateStore: Sendable {
     /// The newest table.
-    let table = Mutex(SharedTable())
+    package let table = Mutex(SharedTable())
     /// The client whose change of users is under way. It gets its reply even if it has deleted its own user.
-    let caller = Mutex<Int64?>(nil)
+    package let caller = Mutex<Int64?>(nil)
     /// Applies `table` on the first worker. It is set before the threads start.
-    let apply = Mutex<(@Sendable (Executor) -> Void)?>(nil)
+    package let apply = Mutex<(@Sendable (Executor) -> Void)?>(nil)
 }

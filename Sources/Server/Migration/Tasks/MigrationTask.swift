@@ -8,12 +8,13 @@
 // - Redis has other messages, and a second connection for the snapshot. A relay translates between these connections
 //   and a socket pair, whose other end belongs to the worker (`RedisSourceRelay`) or to the export (`RedisTargetRelay`).
 
-internal import ApusCluster
-internal import ApusProtocol
+package import ApusCluster
+package import ApusProtocol
+internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any.
-final class MigrationTask: Sendable {
+package final class MigrationTask: Sendable {
     /// Times are steady milliseconds.
     private struct State {
         var attempt: SlotMigration?
@@ -23,7 +24,7 @@ final class MigrationTask: Sendable {
         var cancellation: (reason: String, time: Int64)?
     }
 
-    let id: NodeID
+    package let id: NodeID
     let isExport: Bool
     let ranges: SlotRanges
     let target: NodeID
@@ -58,7 +59,7 @@ final class MigrationTask: Sendable {
     }
 
     /// Writes the task as CLUSTER MIGRATION STATUS shows it.
-    func write(to reply: ReplyBuffer) {
+    package func write(to reply: ReplyBuffer) {
         let state = state.withLock { $0 }
         let progress = state.attempt?.progress
         var name = progress?.state.taskName(isExport: isExport) ?? "none"

@@ -1,12 +1,14 @@
 // The tasks of CLUSTER MIGRATION on one node. As in Redis, only one runs at a time.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any. Only the cluster's thread adds and cancels tasks.
-final class MigrationTasks: Sendable {
+package final class MigrationTasks: Sendable {
     /// Newest first.
     private let log = Mutex<[MigrationTask]>([])
     /// The relays that wait for their second connection, by the id of their task.
@@ -14,8 +16,8 @@ final class MigrationTasks: Sendable {
     /// The number of threads of `ExportRequests`.
     let requesterCount = Atomic<Int>(0)
 
-    var all: [MigrationTask] { log.withLock { $0 } }
-    var running: MigrationTask? { all.first.flatMap { $0.hasEnded ? nil : $0 } }
+    package var all: [MigrationTask] { log.withLock { $0 } }
+    package var running: MigrationTask? { all.first.flatMap { $0.hasEnded ? nil : $0 } }
 
     /// - Parameter limit: the number of older tasks to keep.
     func add(_ task: MigrationTask, limit: Int) { log.withLock { $0 = [task] + $0.prefix(limit) } }
@@ -23,7 +25,7 @@ final class MigrationTasks: Sendable {
 
 extension SlotMigrations {
     /// Creates a task that imports the slots, and returns its id. Thread: the cluster's.
-    func startImport(of ranges: SlotRanges, _ state: ClusterState) throws(ClusterError) -> NodeID {
+    package func startImport(of ranges: SlotRanges, _ state: ClusterState) throws(ClusterError) -> NodeID {
         let moving = tasks.running.flatMap { $0.isExport ? nil : $0.ranges.slots } ?? SlotSet()
         let source = try state.source(of: ranges, moving: moving)
         guard endFailedTask(because: "new import requested") else { throw .importBesideTask }
@@ -76,7 +78,7 @@ extension SlotMigrations {
     /// Ends a task. Returns false if the source has granted the slots, so that the attempt may still succeed. Thread:
     /// the cluster's.
     @discardableResult
-    func cancel(_ task: MigrationTask, because reason: String) -> Bool {
+    package func cancel(_ task: MigrationTask, because reason: String) -> Bool {
         task.noteCancellation(reason)
         guard let attempt = task.attempt else { return true }
         let failure = SlotMigrationFailure("Cancelled due to \(reason)")

@@ -13,6 +13,8 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 
 /// Thread: `slot-import`.
 final class RedisSourceRelay {

@@ -13,6 +13,8 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
 
 /// Thread: `slot-request`.
 final class RedisTargetRelay {

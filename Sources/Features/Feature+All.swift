@@ -1,0 +1,12 @@
+// The list of the features. No other file names one of them.
+
+internal import ApusArrays
+package import ApusCommands
+package import ApusPersistence
+internal import ApusVectorSets
+
+extension Feature {
+    package static let all: [Feature] = [.arrays, .vectorSets]
+
+    package static var allValueTypes: [any StoredValue.Type] { all.flatMap { $0.valueTypes } }
+}

@@ -1,0 +1,63 @@
+// Decodes DUMP payloads for tools, which compare values of different servers and encodings.
+
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
+
+/// Thread: one.
+package final class PayloadInspector {
+    private let keyspace = Keyspace(databaseCount: 1, seed: 0)
+    private let rules = RDBReadingRules(valueTypes: Feature.allValueTypes)
+
+    package init() {}
+
+    /// The memory that a node of Apus needs for the key; nil if the payload is invalid.
+    package func byteCount(of payload: [UInt8], key: [UInt8], expiry: Int64?) -> Int? {
+        inspect(payload, key: key, expiry: expiry, ifEmpty: 0) { keyspace.memoryUsage(of: $0) }
+    }
+
+    /// The digest of DEBUG DIGEST-VALUE, which does not depend on the encoding. It is empty if nothing is left of the
+    /// value at `time`, and nil if the payload is invalid.
+    ///
+    /// - Parameter time: in Unix milliseconds. Fields that expire earlier do not count.
+    package func digest(of payload: [UInt8], at time: Int64) -> String? {
+        keyspace.now = time
+        return inspect(payload, key: [], expiry: nil, ifEmpty: "") { entry in
+            if entry.type == .hash {
+                var hasField = false
+                HashValue(entry: entry, keyspace: keyspace).forEachWithExpiry { _, _, expiry in
+                    if expiry ?? .max >= time { hasField = true }
+                }
+                guard hasField else { return "" }
+            }
+            var digest = DataDigest(includesTimes: true)
+            digest.add(valueOf: entry, in: keyspace)
+            return digest.text
+        }
+    }
+
+    private func inspect<Value>(
+        _ payload: [UInt8],
+        key: [UInt8],
+        expiry: Int64?,
+        ifEmpty: Value,
+        _ body: (Entry) -> Value
+    )
+        -> Value?
+    {
+        payload.withBytes { payload in
+            key.withBytes { key in
+                do throws(DumpError) {
+                    return try DumpPayload.decode(payload, key: key, expiry: expiry, in: keyspace, rules).withEntry(
+                        body
+                    )
+                } catch .content(.emptyCollection) {
+                    return ifEmpty
+                } catch {
+                    return nil
+                }
+            }
+        }
+    }
+}

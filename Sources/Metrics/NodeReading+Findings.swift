@@ -1,0 +1,56 @@
+// The problems that a node knows about itself, for `apus_finding` and for `cluster_findings` in CLUSTER INFO.
+
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusServer
+internal import ApusStorage
+
+extension NodeReading {
+    var findings: [FindingKind] {
+        let conditions = core.conditions.current
+        func isPaused(for reason: PauseReason) -> Bool { conditions.pauses[reason].map { now < $0.end } ?? false }
+        // Clients write neither to a replica nor to a spare.
+        let takesWrites = link == nil && conditions.slotMap?.hasSlots != false
+        let refusal = takesWrites ? conditions.writeRefusal : nil
+        let hasFailedSave = saving.hasFailed || appendOnly.hasRewriteFailed || appendOnly.writeError != nil
+        let isForgotten = conditions.slotMap?.isForgotten == true
+        let claims: [(FindingKind, Bool)] = [
+            (.failingDisk, refusal?.isAboutDisk == true),
+            (.failedSave, hasFailedSave && refusal?.isAboutDisk != true),
+            (.slowDisk, isPaused(for: .slowDisk)),
+            (.outOfMemory, takesWrites && isOutOfMemory),
+            (.tooFewReplicas, refusal == .tooFewReplicas),
+            (.loading, link == nil && conditions.isLoading),
+            (.slowScript, conditions.hasSlowScript),
+            (.paused, isPaused(for: .client) || isPaused(for: .shutdown)),
+            (.tooManyClients, node.connectedClientCount >= configuration.maxClients),
+            (.staleReplica, conditions.isStale),
+            (.divergedReplica, link?.hasDiverged == true),
+            (.unlinkedReplica, link?.isUp == false),
+            (.forgottenNode, isForgotten),
+            (.clusterDown, isClusterUp == false && !isForgotten),
+            (.undecidedHandOver, cluster?.outlook.awaitsHandOver == true),
+            (.noReplica, cluster?.outlook.lacksReplica == true),
+            (.noElectableReplica, cluster?.outlook.lacksCandidate == true),
+            (.tooFewVoters, cluster?.outlook.lacksVoters == true),
+        ]
+        return claims.filter(\.1).map(\.0)
+    }
+
+    /// The lines that the node adds to CLUSTER INFO.
+    package var clusterInfoText: String {
+        let (kinds, port) = (findings.map(\.rawValue), configuration.http.port)
+        return "cluster_findings:\(kinds.isEmpty ? "none" : kinds.joined(separator: ","))\r\n"
+            + (port == 0 ? "" : "cluster_console_port:\(port)\r\n")
+    }
+
+    private var isOutOfMemory: Bool {
+        let limit = Int(clamping: configuration.maxMemory)
+        guard FindingKind.isMemoryFull(roomBytes: core.memory.room, limitBytes: limit) else { return false }
+        let policy = configuration.maxMemoryPolicy
+        let evictsAnyKey = policy.rawValue.hasPrefix("allkeys")
+        return policy == .noEviction
+            || partitions.databases.values.allSatisfy { (evictsAnyKey ? $0.keyCount : $0.volatileCount) == 0 }
+    }
+}

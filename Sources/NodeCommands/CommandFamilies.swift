@@ -1,0 +1,56 @@
+// The list of all commands of the server, by family.
+
+package import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusFeatures
+
+package enum CommandFamilies {
+    private static let all: [[Command]] = [
+        StringCommands.all,
+        BitmapCommands.all,
+        ListCommands.all,
+        SetCommands.all,
+        SortedSetCommands.all,
+        HashCommands.all,
+        HashImportCommands.all,
+        GeoCommands.all,
+        HyperLogLogCommands.all,
+        StreamCommands.all,
+        KeyCommands.all,
+        SortCommands.all,
+        ConnectionCommands.all,
+        ClientCommands.all,
+        UserCommands.all,
+        TransactionCommands.all,
+        PubSubCommands.all,
+        ScriptCommands.all,
+        ConfigCommands.all,
+        MigrateCommand.all,
+        ReplicationCommands.all,
+        SavingCommands.all,
+        InfoCommand.all,
+        ObservationCommands.all,
+        CommandLogCommands.all,
+        HotKeysCommands.all,
+        ModuleCommands.all,
+        ClusterScanCommand.all,
+        TrimSlotsCommand.all,
+        ServerCommands.all,
+        CommandCommand.all,
+        ClusterCommands.all,
+        SentinelCommands.all,
+        DebugCommands.all,
+    ]
+
+    package static var commands: [Command] { all.joined() + Feature.all.flatMap(\.commands) }
+
+    /// The table of all nodes that rename no command.
+    static let standardTable = CommandTable(families: all, features: Feature.all)
+
+    static func table(for configuration: Configuration) -> CommandTable {
+        let renamings = configuration.renamedCommands.map { ($0.from, $0.to) }
+        return renamings.isEmpty
+            ? standardTable : CommandTable(families: all, features: Feature.all, renamings: renamings)
+    }
+}

@@ -1,0 +1,117 @@
+// CLUSTER EVERYWHERE, which changes a setting, a user or a library on all members.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
+internal import ApusServer
+internal import ApusStorage
+internal import Synchronization
+
+enum EverywhereCommand {
+    static let all = [everywhere]
+
+    static let everywhere = Command(
+        "cluster|everywhere",
+        "Applies CONFIG SET, ACL SETUSER, ACL DELUSER, FUNCTION LOAD or FUNCTION DELETE to all present and future nodes.",
+        arity: .atLeast(4),
+        flags: [.admin, .noscript, .stale, .noMulti],
+        group: .cluster,
+        since: "7.0.0",
+        complexity: "O(N) where N is the number of nodes",
+        tips: ["nondeterministic_output"],
+        scope: .nothing,
+        syntax: "<command> <subcommand> [<arg>...]",
+        secrets: .chosen { index, arguments in
+            index > 3 || index == 3 && !["config", "acl", "function"].contains(arguments[2].text.lowercased())
+        }
+    ) { call throws(CommandError) in
+        try call.requireCluster()
+        let inner = call.arguments.from(2)
+        guard let command = call.node.core.table.command(for: inner), SharedChange.commandNames.contains(command.name)
+        else { return call.reply.error("ERR " + SharedChange.usage) }
+        guard command.arity.allows(inner.count) else { return call.reply.error(.wrongArity, of: command, with: inner) }
+        if let refusal = call.executor.accessRefusal(of: command, inner, call.session, in: .toplevel) {
+            return call.reply.error(refusal)
+        }
+        do throws(SharedChange.Invalid) {
+            let change = try SharedChange(command, inner)
+            let caller = Caller(
+                id: call.session.id,
+                ticket: call.leaveGap(),
+                version: call.reply.version,
+                node: call.node
+            )
+            // This command may run beside a stalled script, and a library must not be compiled then.
+            call.node.core.post(.perform { compile(change, for: caller, $0) }, to: call.worker.index)
+        } catch {
+            call.reply.error(error.text)
+        }
+    }
+
+    /// The client that waits for the reply.
+    private struct Caller: Sendable {
+        let id: Int64
+        let ticket: Ticket
+        let version: UInt8
+        let node: Node
+
+        func answer(_ write: (ReplyBuffer) -> Void) {
+            node.sharedState.caller.withLock { if $0 == id { $0 = nil } }
+            let reply = ReplyBuffer()
+            reply.version = version
+            write(reply)
+            node.core.post(.answer(ticket, reply.unsent.array), to: ticket.worker)
+        }
+    }
+
+    private static func compile(_ change: SharedChange, for caller: Caller, _ executor: Executor) {
+        do throws(SharedChange.Invalid) {
+            let change = try change.compiled(by: executor)
+            caller.node.cluster?.tell { share(change, for: caller, $0) }
+        } catch {
+            caller.answer { $0.error(error.text) }
+        }
+    }
+
+    /// Thread: the cluster's.
+    private static func share(_ change: SharedChange, for caller: Caller, _ context: any ClusterContext) {
+        let values: [SharedKey: [UInt8]?]
+        do throws(SharedChange.Invalid) {
+            values = try change.values(after: context.state.sharedTable, on: caller.node)
+        } catch {
+            return caller.answer { $0.error(error.text) }
+        }
+        // A message above the limit would close each link on which it is sent, again and again.
+        let limit = caller.node.configuration.current.clusterLinkSendBufferLimit
+        guard limit == 0 || values.values.reduce(0, { $0 + ($1?.count ?? 0) }) <= limit / 2 else {
+            return caller.answer {
+                $0.error("ERR A shared change may have at most half of cluster-link-sendbuf-limit: \(limit / 2) bytes.")
+            }
+        }
+        do throws(SharingRefusal) {
+            try context.share(values) { report in caller.answer { write(report, to: $0) } }
+            if values.keys.contains(where: { $0.kind == .user }) {
+                caller.node.sharedState.caller.withLock { $0 = caller.id }
+            }
+        } catch {
+            caller.answer { $0.error("ERR " + error.reason) }
+        }
+    }
+
+    private static func write(_ report: SharingReport, to reply: ReplyBuffer) {
+        reply.map(3)
+        for (name, nodes) in [("confirmed", report.confirmed), ("pending", report.pending)] {
+            reply.bulk(name)
+            reply.array(nodes.count)
+            for node in nodes { reply.bulk(node.description) }
+        }
+        reply.bulk("failed")
+        reply.map(report.failures.count)
+        for (node, reason) in report.failures.sorted(by: { $0.key < $1.key }) {
+            reply.bulk(node.description)
+            reply.bulk(reason)
+        }
+    }
+}

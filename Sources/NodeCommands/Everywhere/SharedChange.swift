@@ -1,0 +1,115 @@
+// The commands that CLUSTER EVERYWHERE accepts, and the entries into which they turn.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
+internal import ApusServer
+internal import ApusStorage
+internal import Synchronization
+
+enum SharedChange: Sendable {
+    /// An error reply, with its code.
+    struct Invalid: Error {
+        let text: String
+
+        init(text: String) { self.text = text }
+        init(_ reason: String) { text = "ERR " + reason }
+    }
+
+    case settings([SharedEntry].Pairs)
+    case user([UInt8], rules: [Rule])
+    case userDeletion([[UInt8]])
+    /// The name is empty until `compiled(by:)` has found it.
+    case library(name: String, source: [UInt8], replaces: Bool)
+    case libraryDeletion([UInt8])
+
+    static let usage = "CLUSTER EVERYWHERE takes CONFIG SET, ACL SETUSER, ACL DELUSER, FUNCTION LOAD or FUNCTION DELETE"
+    static let commandNames = ["config|set", "acl|setuser", "acl|deluser", "function|load", "function|delete"]
+
+    /// - Parameter command: one of `commandNames`, whose arity allows `arguments`.
+    init(_ command: Command, _ arguments: Arguments) throws(Invalid) {
+        guard (2..<arguments.count).reduce(0, { $0 + arguments[$1].count }) <= SharedTable.changeByteLimit else {
+            throw Invalid("A shared change may have at most \(SharedTable.changeByteLimit) bytes.")
+        }
+        let words = arguments.from(2).arrays
+        switch command.name {
+        case "config|set":
+            guard words.count % 2 == 0 else { throw Invalid("syntax error") }
+            self = .settings(stride(from: 0, to: words.count, by: 2).map { (words[$0], words[$0 + 1]) })
+        case "acl|setuser": self = .user(words[0], rules: Array(words.dropFirst()))
+        case "acl|deluser": self = .userDeletion(words)
+        case "function|load":
+            if let option = words.dropLast().first(where: { $0.text.lowercased() != "replace" }) {
+                throw Invalid("Unknown option given: \(option.text)")
+            }
+            self = .library(name: "", source: words[words.count - 1], replaces: words.count > 1)
+        default: self = .libraryDeletion(words[0])
+        }
+    }
+
+    /// Checks the source of a library. Thread: a worker's, between commands.
+    func compiled(by executor: Executor) throws(Invalid) -> SharedChange {
+        guard case .library(_, let source, let replaces) = self else { return self }
+        switch executor.checkLibrary(source) {
+        case .valid(let name): return .library(name: name, source: source, replaces: replaces)
+        case .invalid(let text): throw Invalid(text: text)
+        }
+    }
+
+    /// Makes the checks of the inner command, and returns the new values. Thread: the cluster's, so that each change
+    /// builds on the one before it, even if that is not applied yet.
+    func values(after table: SharedTable, on node: Node) throws(Invalid) -> [SharedKey: [UInt8]?] {
+        func hasLibrary(_ key: SharedKey) -> Bool {
+            (table[key].map(\.value) ?? node.core.scripts.source(ofLibrary: key.text)) != nil
+        }
+        switch self {
+        case .settings(let pairs):
+            do throws(ChangeError) { return try Self.values(of: pairs, on: node) } catch {
+                throw Invalid(error.text.text)
+            }
+        case .user(let name, let rules):
+            let (key, context) = (SharedKey(.user, name), RuleContext(node.core.table, node.configuration.current))
+            var users = node.users.withLock { $0 }
+            do throws(Refusal) {
+                try table[key]?.apply(to: &users, context)
+                try users.change(name, by: rules, context)
+            } catch {
+                throw Invalid(error.reason)
+            }
+            node.warnOfPasswords(in: rules)
+            return [key: users[name].map { Array($0.declaration.dropFirst()).line }]
+        case .userDeletion(let names):
+            guard !names.contains(User.defaultName) else { throw Invalid("The 'default' user cannot be removed") }
+            // A user that is unknown here may exist on other nodes.
+            return Dictionary(names.map { (SharedKey(.user, $0), nil) }) { first, _ in first }
+        case .library(let name, let source, let replaces):
+            let key = SharedKey(.library, Array(name.utf8))
+            guard replaces || !hasLibrary(key) else { throw Invalid("Library '\(name)' already exists") }
+            return [key: source]
+        case .libraryDeletion(let name):
+            let key = SharedKey(.library, name)
+            guard hasLibrary(key) else { throw Invalid("Library not found") }
+            return [key: nil]
+        }
+    }
+
+    /// Returns the values as CONFIG GET shows them, because a given value may change only a part of a setting.
+    private static func values(
+        of pairs: [SharedEntry].Pairs,
+        on node: Node
+    ) throws(ChangeError) -> [SharedKey: [UInt8]?] {
+        var names: [String] = []
+        for (name, _) in pairs {
+            guard let directive = Directive.named(name.text.lowercased()) else { throw .unknown(name: name) }
+            if let reason = directive.obstacleToSharing { throw .refused(name: name, reason: reason) }
+            names.append(directive.name)
+        }
+        var changed = node.configuration.current
+        try changed.changeWithoutNode(pairs, crossSlotObstacle: node.crossSlotObstacle(after: changed))
+        return Dictionary(names.map { (SharedKey(.setting, Array($0.utf8)), changed.value(of: $0)) }) { first, _ in
+            first
+        }
+    }
+}

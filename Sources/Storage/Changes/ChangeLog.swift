@@ -1,0 +1,437 @@
+// The change log: the changes of the data as commands, in one order. Replicas read it, each at its own offset, and the
+// append-only file gets its changes through it.
+//
+// Its bytes are the stream of the replication protocol. The offset of a byte is the number of bytes before it. Blocks of
+// the log are freed when they are older than the backlog and no replica needs them.
+
+package import ApusCommands
+package import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+package import ApusProtocol
+internal import ApusSystem
+internal import CApusSystem
+internal import Synchronization
+
+/// The replication IDs of a history, which is a sequence of changes. Nodes with the same id have the same bytes at the
+/// same offsets.
+package struct ReplicationHistory: Equatable, Sendable {
+    /// 40 hexadecimal digits.
+    package var id = randomID()
+    /// The replication ID from which this history has branched, for example at a promotion; nil if there is none.
+    package var previousID: String?
+    /// Both histories are equal up to this offset.
+    package var previousEnd: Int64 = 0
+    /// The ID that the primary has accepted for `previousEnd`; nil if this node has branched by itself. The primary may
+    /// not know `previousID`, because this node makes up an ID at each start and promotion.
+    var acceptedID: String?
+
+    /// The ID with which a node at `offset` asks a primary to continue. If nothing has changed since the branch, this
+    /// is an older ID, because more nodes know it.
+    func resumeID(at offset: Int64) -> String { offset == previousEnd ? acceptedID ?? previousID ?? id : id }
+
+    /// Whether a node with the first `offset` bytes of the history `id` can continue with `self`. The caller checks
+    /// that the log has at least `offset` bytes.
+    func continues(_ id: String, from offset: Int64) -> Bool {
+        id.lowercased() == self.id || id.lowercased() == previousID && offset <= previousEnd
+    }
+
+    /// The beginning of a replication ID, as the cluster compares it.
+    package static func number(of id: String) -> UInt64 { UInt64(id.prefix(16), radix: 16) ?? 0 }
+
+    /// The history after a promotion at `offset`.
+    func branched(at offset: Int64) -> ReplicationHistory {
+        ReplicationHistory(previousID: id, previousEnd: offset)
+    }
+
+    /// The history after a primary with the ID `newID` has agreed to continue at `offset`.
+    func continued(as newID: String, at offset: Int64) -> ReplicationHistory {
+        ReplicationHistory(id: newID, previousID: id, previousEnd: offset, acceptedID: resumeID(at: offset))
+    }
+}
+
+/// A part of the log. Readers may keep it while they send it.
+///
+/// Memory: owns its bytes. Thread: the log's lock guards `count` and all bytes after it. The bytes before it do not change.
+@safe
+package final class ChangeBlock: @unchecked Sendable {
+    /// The offset of its first byte.
+    let start: Int64
+    let capacity: Int
+    private let base: UnsafeMutableRawPointer
+    fileprivate(set) var count = 0
+
+    fileprivate init(at start: Int64, byteCount: Int) {
+        self.start = start
+        // The whole block of the allocator, so that its memory is counted exactly.
+        capacity = apus_size_class(byteCount)
+        unsafe base = apus_allocate(capacity).unsafelyUnwrapped
+    }
+
+    deinit { unsafe apus_free(base, capacity) }
+
+    var end: Int64 { start + Int64(count) }
+
+    /// The bytes in `range`, which must be complete. They are valid as long as the block.
+    package func bytes(_ range: Range<Int>) -> Bytes { unsafe Bytes(base: base + range.lowerBound, count: range.count) }
+
+    fileprivate func append(_ bytes: Bytes) {
+        precondition(bytes.count <= capacity - count, "a block of the change log has no room")
+        unsafe (base + count).copyMemory(from: bytes.base, byteCount: bytes.count)
+        count += bytes.count
+    }
+}
+
+/// Thread: any. Its lock is taken after those of partitions, and before that of the append-only file's buffer.
+package final class ChangeLog: ChangeRecorder, Sendable {
+    private struct State {
+        var history = ReplicationHistory()
+        /// All blocks but the last are full. Their capacities may differ after a change of `backlogByteCount`.
+        var blocks: [ChangeBlock] = []
+        /// The offset after the last byte.
+        var end: Int64 = 0
+        /// The database that the stream has selected.
+        var database = 0
+        /// Whether the next change begins with SELECT, because a replica may have selected another database.
+        var mustSelect = true
+        /// Whether changes are kept for replicas.
+        var isKept = false
+        /// Whether the changes come from a primary. They are then appended as they were received.
+        var followsPrimary = false
+        /// Whether the append-only file is on.
+        var isFileOn = false
+        /// The number of running slot migrations.
+        var migrationCount = 0
+        /// The offset that each replica needs next, by the number of its client.
+        var readers: [Int64: Int64] = [:]
+        var backlogByteCount = 1 << 20
+        /// When more bytes than this are kept for a slow replica, the replica is disconnected.
+        var limit = 256 << 20
+
+        /// Whether anything needs the changes.
+        var isNeeded: Bool { isKept || isFileOn || migrationCount > 0 }
+
+        /// The position after the last change, for the append-only file; nil if it is not known. On a replica, the file gets
+        /// a change before the log does.
+        var position: AOFPosition? {
+            guard isKept, !followsPrimary else { return nil }
+            return AOFPosition(history: history.id, offset: end, database: database)
+        }
+
+        /// The log must have the byte at `offset`.
+        func block(containing offset: Int64) -> ChangeBlock {
+            var (low, high) = (0, blocks.count - 1)
+            while low < high {
+                let middle = (low + high) / 2
+                if blocks[middle].end <= offset { low = middle + 1 } else { high = middle }
+            }
+            return blocks[low]
+        }
+
+        /// Removes the readers, too. Until their workers disconnect them, they would store new bytes under the old id.
+        mutating func branch(to new: ReplicationHistory) { (history, readers) = (new, [:]) }
+    }
+
+    package enum Reading {
+        /// Bytes of a block, to be sent next.
+        case part(ChangeBlock, Range<Int>)
+        case nothingNew
+        /// The log does not have this offset any more.
+        case lost
+    }
+
+    private let file: AppendOnlyFile
+    private unowned let host: any StorageHost
+    private let isMigrating = Atomic<Bool>(false)
+    private let state = Mutex(State())
+    private let endCounter = Atomic<Int64>(0)
+    private let lastChange = Atomic<Int64>(0)
+    /// The workers that send changes to replicas, as bits.
+    private let readingWorkerBits = Atomic<UInt64>(0)
+
+    private static let blockByteCount = 64 << 10
+    /// The offsets that another node or a file may name. So sums cannot overflow.
+    package static let validOffsets = 0...Int64.max / 2
+
+    init(_ file: AppendOnlyFile, _ host: any StorageHost) { (self.file, self.host) = (file, host) }
+
+    /// The offset after the last byte.
+    package var endOffset: Int64 { endCounter.load(ordering: .acquiring) }
+    /// The offset after the last change of the data, without later messages such as PING. On a replica, these messages
+    /// count as changes.
+    package var lastChangeOffset: Int64 { lastChange.load(ordering: .acquiring) }
+    package var history: ReplicationHistory { state.withLock { $0.history } }
+    package var readingWorkers: UInt64 { readingWorkerBits.load(ordering: .relaxed) }
+
+    /// Whether the log is kept for replicas, and the offset of its oldest byte.
+    package var backlog: (isKept: Bool, start: Int64, byteCount: Int) {
+        state.withLock { ($0.isKept, $0.blocks.first?.start ?? $0.end, $0.backlogByteCount) }
+    }
+
+    /// The memory of the log in bytes: of the backlog, and of older blocks that slow replicas need.
+    package var memory: (backlog: Int, slowReplicas: Int) {
+        state.withLock { state in
+            let backlogStart = state.end - Int64(state.backlogByteCount)
+            let old = state.blocks.reduce(0) { $0 + ($1.end <= backlogStart ? $1.capacity : 0) }
+            return (state.blocks.reduce(-old) { $0 + $1.capacity }, old)
+        }
+    }
+
+    /// The lag of the slowest replica as a fraction of `State.limit`. Above 1, the replica is dropped when the next
+    /// block begins.
+    package var pressure: Double {
+        state.withLock { Double($0.end - ($0.readers.values.min() ?? $0.end)) / Double($0.limit) }
+    }
+
+    /// The database that the stream has selected.
+    package var selectedDatabase: Int { state.withLock { $0.database } }
+
+    /// The position from which this node asks a primary to continue. The history is nil if this node needs a snapshot.
+    package var resumePosition: (history: String?, offset: Int64) {
+        state.withLock { state in
+            guard state.isKept else { return (nil, state.end) }
+            return (state.history.resumeID(at: state.end), state.end)
+        }
+    }
+
+    // MARK: Appending
+
+    package func record(_ effects: Effects) {
+        if isMigrating.load(ordering: .relaxed) { host.recordForMigrations(effects) }
+        if let (database, bytes) = effects.singleCommand {
+            let change = Changes(bytes: bytes, firstDatabase: database, lastDatabase: database)
+            return record(change, inFile: change)
+        }
+        let group = ChangeGroup(effects, for: .replicas)
+        guard !effects.areForAll else { return record(group) }
+        group.withChanges { changes in ChangeGroup(effects, for: .file).withChanges { record(changes, inFile: $0) } }
+    }
+
+    func record(_ group: ChangeGroup) { group.withChanges { record($0, inFile: $0) } }
+
+    /// Appends `replicated` for the replicas, and `saved` to the append-only file.
+    private func record(_ replicated: Changes, inFile saved: Changes) {
+        state.withLock { state in
+            if state.isKept, !state.followsPrimary, !replicated.bytes.isEmpty {
+                if state.mustSelect || state.database != replicated.firstDatabase {
+                    append(ChangeGroup.select(replicated.firstDatabase), to: &state)
+                }
+                append(replicated.bytes, to: &state)
+                (state.database, state.mustSelect) = (replicated.lastDatabase, false)
+                lastChange.store(state.end, ordering: .releasing)
+            }
+            if state.isFileOn, !saved.bytes.isEmpty { file.record(saved, endingAt: state.position) }
+        }
+    }
+
+    /// Notes the present position in the append-only file. Since the last change, replicas may have got a PING.
+    func markPosition() { state.withLock { if $0.isFileOn, let position = $0.position { file.mark(position) } } }
+
+    /// Notes the position of a replica in the append-only file. All commands that have run must be in the log.
+    package func markReceivedPosition() {
+        state.withLock { state in
+            guard state.isFileOn, state.followsPrimary else { return }
+            file.mark(AOFPosition(history: state.history.id, offset: state.end, database: state.database))
+        }
+    }
+
+    /// Appends a command for the replicas only, such as PING, unless the log is not kept or follows a primary.
+    package func append(command: String...) { append(words: command) }
+    package func append(words: [String]) {
+        let command = ChangeGroup.command(words)
+        state.withLock { if $0.isKept, !$0.followsPrimary { append(command, to: &$0) } }
+    }
+
+    /// Appends complete commands of the primary's stream.
+    ///
+    /// - Parameter database: the database that the stream has selected after them.
+    package func append(received bytes: Bytes, selected database: Int) {
+        state.withLock { state in
+            append(bytes, to: &state)
+            state.database = database
+            lastChange.store(state.end, ordering: .releasing)
+        }
+    }
+
+    private func append(_ bytes: [UInt8], to state: inout State) { bytes.withBytes { append($0, to: &state) } }
+
+    private func append(_ bytes: Bytes, to state: inout State) {
+        var rest = bytes
+        let start = state.end
+        while state.isKept, !rest.isEmpty {
+            guard let block = state.blocks.last, block.count < block.capacity else {
+                // A replica that is too far behind is removed from the readers. Its worker then closes the connection.
+                // The present change does not count, because a single one may exceed the limit.
+                state.readers = state.readers.filter { start - $0.value <= Int64(state.limit) }
+                freeOldBlocks(&state)
+                let byteCount = min(Self.blockByteCount, state.backlogByteCount)
+                state.blocks.append(ChangeBlock(at: state.end, byteCount: byteCount))
+                continue
+            }
+            let count = min(rest.count, block.capacity - block.count)
+            block.append(rest[0..<count])
+            state.end += Int64(count)
+            rest = rest[count..<rest.count]
+        }
+        state.end += Int64(rest.count)
+        endCounter.store(state.end, ordering: .releasing)
+    }
+
+    private func freeOldBlocks(_ state: inout State) {
+        let backlogStart = state.end - Int64(state.backlogByteCount)
+        let needed = min(backlogStart, state.readers.values.min() ?? .max)
+        let old = state.blocks.prefix { $0.end <= needed }.count
+        if old > 0 { state.blocks.removeFirst(old) }
+    }
+
+    // MARK: Reading
+
+    /// Adds a replica that needs everything from `offset` on.
+    package func addReader(_ id: Int64, from offset: Int64, worker: Int) {
+        state.withLock { $0.readers[id] = offset }
+        readingWorkerBits.bitwiseOr(1 << UInt64(worker & 63), ordering: .relaxed)
+    }
+
+    /// Adds a replica that has everything before `offset` of the stream with the replication ID `history`.
+    ///
+    /// - Returns: the current replication ID; nil if the replica needs a snapshot instead.
+    package func addReader(_ id: Int64, continuing history: String, from offset: Int64, worker: Int) -> String? {
+        let present = state.withLock { state -> String? in
+            let start = state.blocks.first?.start ?? state.end
+            guard state.isKept, state.history.continues(history, from: offset), offset >= start, offset <= state.end
+            else { return nil }
+            state.readers[id] = offset
+            return state.history.id
+        }
+        if present != nil { readingWorkerBits.bitwiseOr(1 << UInt64(worker & 63), ordering: .relaxed) }
+        return present
+    }
+
+    package func removeReader(_ id: Int64) {
+        state.withLock { if $0.readers.removeValue(forKey: id) != nil { freeOldBlocks(&$0) } }
+    }
+
+    /// Whether the log still has everything that a replica needs.
+    package func hasReader(_ id: Int64) -> Bool { state.withLock { $0.readers[id] != nil } }
+
+    /// Returns the next bytes for a replica that has everything before `offset`.
+    package func read(from offset: Int64, by id: Int64) -> Reading {
+        guard offset < endOffset else { return .nothingNew }
+        return state.withLock { state in
+            guard state.readers.updateValue(offset, forKey: id) != nil else {
+                state.readers[id] = nil
+                return .lost
+            }
+            guard let first = state.blocks.first, (first.start..<state.end).contains(offset) else { return .lost }
+            let block = state.block(containing: offset)
+            return .part(block, Int(offset - block.start)..<block.count)
+        }
+    }
+
+    // MARK: Histories
+
+    /// Begins to keep changes for replicas, if it does not do so yet. All partitions must be locked.
+    package func keep(_ executor: Executor) {
+        let isFirst = state.withLock { state in
+            defer { state.isKept = true }
+            // Changes before this moment were not counted, so the old replication ID must not be used again.
+            if !state.isKept, !state.followsPrimary { state.history = ReplicationHistory() }
+            return !state.isKept
+        }
+        if isFirst { executor.record(to: self) }
+    }
+
+    /// Makes the next change begin with SELECT, because a new replica does not know the selected database.
+    package func selectAgain() { state.withLock { $0.mustSelect = true } }
+
+    /// Changes the replication ID, so that replicas need a snapshot.
+    package func renameHistory() { state.withLock { $0.history = ReplicationHistory() } }
+
+    /// Forgets all changes and the history. All partitions must be locked.
+    package func forget(_ executor: Executor) {
+        let isNeeded = state.withLock { state in
+            (state.isKept, state.blocks, state.history) = (false, [], ReplicationHistory())
+            (state.readers, state.followsPrimary) = ([:], false)
+            return state.isNeeded
+        }
+        if !isNeeded { executor.record(to: nil) }
+    }
+
+    /// Continues the history of a primary at `offset`. All partitions must be locked.
+    ///
+    /// - Parameter snapshotDatabase: after a full resynchronization, the database selected at the time of the snapshot.
+    package func follow(_ id: String, at offset: Int64, snapshotDatabase: Int?, _ executor: Executor) {
+        state.withLock { state in
+            if let snapshotDatabase {
+                (state.blocks, state.history) = ([], ReplicationHistory(id: id))
+                (state.readers, state.database) = ([:], snapshotDatabase)
+            } else {
+                // Clients may have written to this replica while it connected. Their changes are then in the log where
+                // those of the primary belong.
+                if state.end != offset { (state.blocks, state.readers) = ([], [:]) }
+                if id != state.history.id { state.branch(to: state.history.continued(as: id, at: offset)) }
+            }
+            (state.end, state.isKept, state.followsPrimary) = (offset, true, true)
+        }
+        endCounter.store(offset, ordering: .releasing)
+        lastChange.store(offset, ordering: .releasing)
+        executor.record(to: self)
+    }
+
+    /// Continues at the replication ID and offset of a loaded file. All partitions must be locked.
+    func restore(_ id: String, at offset: Int64, selected database: Int, _ executor: Executor) {
+        state.withLock { state in
+            state.history = ReplicationHistory(id: id).branched(at: offset)
+            (state.blocks, state.end, state.isKept, state.database) = ([], offset, true, database)
+            state.mustSelect = true
+        }
+        endCounter.store(offset, ordering: .releasing)
+        lastChange.store(offset, ordering: .releasing)
+        executor.record(to: self)
+    }
+
+    /// Switches to a new replication ID, because this node has become a primary. All partitions must be locked.
+    package func lead() {
+        state.withLock { state in
+            guard state.followsPrimary else { return }
+            state.branch(to: state.history.branched(at: state.end))
+            (state.followsPrimary, state.mustSelect) = (false, true)
+        }
+    }
+
+    // MARK: Settings
+
+    /// Switches the append-only file on or off. All partitions must be locked.
+    package func recordToFile(_ isOn: Bool, _ executor: Executor) {
+        let isNeeded = state.withLock { state in
+            state.isFileOn = isOn
+            return state.isNeeded
+        }
+        executor.record(to: isNeeded ? self : nil)
+    }
+
+    /// Notes that a slot migration begins or ends, because it needs the changes. All partitions must be locked.
+    package func migrationsDidChange(by change: Int, _ executor: Executor) {
+        let (count, isNeeded) = state.withLock { state in
+            state.migrationCount += change
+            return (state.migrationCount, state.isNeeded)
+        }
+        isMigrating.store(count > 0, ordering: .relaxed)
+        executor.record(to: isNeeded ? self : nil)
+    }
+
+    func setLimits(backlogByteCount: Int, replicaLimit: Int) {
+        state.withLock { state in
+            state.backlogByteCount = backlogByteCount
+            // A replica may lag by at least the size of the backlog.
+            state.limit = replicaLimit == 0 ? .max : max(replicaLimit, backlogByteCount)
+            freeOldBlocks(&state)
+        }
+    }
+}
+
+extension Executor {
+    /// Whether the end of the change log matches the data when this worker has locked all partitions. On a replica, the
+    /// first worker logs commands only after it has unlocked their partitions.
+    package var seesExactOffset: Bool { index == 0 || !core.conditions.current.isReplica }
+}

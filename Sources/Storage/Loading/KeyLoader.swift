@@ -1,0 +1,198 @@
+// Stores the keys of an RDB file. One thread reads the file, and the workers decode the values.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
+internal import ApusSystem
+internal import Glibc
+internal import Synchronization
+
+/// Collects keys by partition, and passes them to the workers in batches. A worker stores the keys of its own
+/// partitions, so the workers hardly wait for each other.
+///
+/// Thread: the one that reads the file, which must not be a worker.
+package final class KeyLoader {
+    private struct Batch {
+        var keys: [RDBKey] = []
+        /// The size of the keys and their values in the file.
+        var byteCount = 0
+    }
+
+    private let storage: Storage
+    private let keepsExpired: Bool
+    private let isStaged: Bool
+    private let backlogByteCount: Int
+    private var batches: [Batch]
+    private var delayedKeyCount = 0
+    private var skippedModules: Set<String> = []
+    /// The database that is being read, and its number of keys in the file divided by the number of partitions.
+    private var expected = (database: 0, keyCount: 0)
+    private let tasks: LoadingTasks<RDBFileError>
+
+    /// A batch is passed on when it reaches this size. It is small, so that workers can serve clients in between.
+    private static let batchByteCount = 64 << 10
+    /// The estimated overhead of each key in a batch.
+    private static let keyByteCount = 64
+
+    /// - Parameters:
+    ///   - keepsExpired: whether expired keys are stored, too. The commands of an append-only file may use them.
+    ///   - isStaged: whether the keys are stored in the staged databases, which clients do not see yet.
+    package init(_ storage: Storage, keepsExpired: Bool, isStaged: Bool = false) {
+        self.storage = storage
+        (self.keepsExpired, self.isStaged) = (keepsExpired, isStaged)
+        backlogByteCount = storage.changeLog.backlog.byteCount
+        batches = [Batch](repeating: Batch(), count: storage.core.partitions.count)
+        tasks = LoadingTasks(storage.core, limit: 4 * storage.core.workerCount)
+    }
+
+    func add(_ item: RDBItem) throws(RDBFileError) {
+        switch item {
+        case .key(let key): try add(key)
+        case .library(let source): try add(library: source)
+        case .database(let database): expected = (database, 0)
+        case .sizes(let keyCount, _): expected.keyCount = keyCount / batches.count
+        case .fact(let name, let value) where name.text == "used-mem":
+            let used = value.withBytes { parseInteger($0) }
+            storage.loading.withLock { $0.usedMemory = Int(used ?? 0) }
+        case .fact(let name, let value) where name.text == "repl-id":
+            storage.loading.withLock { $0.history = value.text }
+        case .fact(let name, let value) where name.text == "repl-offset":
+            let offset = value.withBytes { parseInteger($0) }
+            storage.loading.withLock { $0.historyOffset = offset ?? -1 }
+        case .fact(let name, let value) where name.text == "repl-stream-db":
+            let database = value.withBytes { parseInteger($0) } ?? 0
+            let isValid = (0..<Int64(storage.core.partitions.databaseCount)).contains(database)
+            storage.loading.withLock { $0.streamDatabase = isValid ? Int(database) : 0 }
+        case .fact(let name, let value) where name.text == DumpHeader.slotImport:
+            storage.loading.withLock { $0.slotImports.append(value.text) }
+        case .fact(let name, let value) where name.text == MigrationNotice.fieldName:
+            guard let notice = MigrationNotice(value.text), !notice.isExport, notice.result == nil else { break }
+            storage.loading.withLock { $0.slotImports.append("\(notice.name) \(notice.ranges)") }
+        case .fact(let name, let value) where name.text == OpenSlots.fieldName:
+            storage.loading.withLock { $0.openSlots = value.text }
+        case .slotImport(let job, let slots):
+            let ranges = slots.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: " ")
+            storage.loading.withLock { $0.slotImports.append("\(job.text) \(ranges)") }
+        case .skippedModule(let name, _):
+            if skippedModules.insert(name).inserted {
+                storage.log.warning("Skipping all data of the module type '\(name)'")
+            }
+        default: break
+        }
+    }
+
+    private func add(library source: [UInt8]) throws(RDBFileError) {
+        try tasks.run(on: 0) { [isStaged] (executor) throws(RDBFileError) in
+            if let refusal = executor.restoreLibrary(source, isStaged: isStaged) { throw .invalidLibrary(refusal) }
+        }
+    }
+
+    private func add(_ key: RDBKey) throws(RDBFileError) {
+        pause()
+        if !keepsExpired, let expiry = key.expiry, expiry < Clock.unixMilliseconds() {
+            return storage.loading.withLock { $0.noteExpired(key, limit: backlogByteCount) }
+        }
+        let partitions = storage.core.partitions
+        // With a single partition, the hash of the key is not needed.
+        let partition =
+            partitions.count == 1 ? 0 : partitions.partition(ofSlot: key.withName { partitions.key($0).slot })
+        batches[partition].keys.append(key)
+        batches[partition].byteCount += key.byteCount + Self.keyByteCount
+        if batches[partition].byteCount >= Self.batchByteCount { try pass(partition) }
+    }
+
+    private func pass(_ partition: Int) throws(RDBFileError) {
+        let keys = batches[partition].keys
+        batches[partition] = Batch()
+        guard !keys.isEmpty else { return }
+        try tasks.run(on: partition % storage.core.workerCount) {
+            [storage, isStaged, expected] (executor) throws(RDBFileError) in
+            try storage.store(keys, in: partition, expected, isStaged: isStaged, executor)
+        }
+    }
+
+    /// Waits until all keys are stored.
+    func finish() throws(RDBFileError) {
+        for partition in batches.indices { try pass(partition) }
+        try tasks.finish()
+    }
+
+    /// Waits for the batches that the workers have got, so that they store no keys after a failed loading has ended.
+    package func waitForWorkers() { tasks.wait() }
+
+    /// Waits as `key-load-delay` says.
+    private func pause() {
+        let delay = storage.loadDelay.load(ordering: .relaxed)
+        guard delay != 0 else { return }
+        delayedKeyCount += 1
+        if delay > 0 {
+            usleep(UInt32(delay))
+        } else if delayedKeyCount % -delay == 0 {
+            usleep(1)
+        }
+    }
+}
+
+extension Storage {
+    /// As in Redis, only the names of the first empty keys are logged.
+    private static let loggedEmptyKeys = 10
+
+    /// Stores keys of a file in their partition. Thread: a worker's.
+    fileprivate func store(
+        _ keys: [RDBKey],
+        in partition: Int,
+        _ expected: (database: Int, keyCount: Int),
+        isStaged: Bool,
+        _ executor: Executor
+    ) throws(RDBFileError) {
+        var failure: RDBFileError?
+        var tally = LoadingTally()
+        let names = KeyBatch()
+        executor.withPartitions(.only(partition)) {
+            let keyspace = executor.call.keyspace(ofSlot: partition)
+            // A key that has expired must be found, so that it is not stored twice.
+            let mode = keyspace.lazyExpiry
+            keyspace.lazyExpiry = .ignore
+            defer { keyspace.lazyExpiry = mode }
+            if expected.database < keyspace.databaseCount {
+                let database = isStaged ? keyspace.staged(expected.database) : expected.database
+                keyspace.expect(expected.keyCount, in: database)
+            }
+            do throws(RDBFileError) {
+                for (index, key) in keys.enumerated() {
+                    if index % KeyBatch.capacity == 0 {
+                        prefetch(keys[index...].prefix(KeyBatch.capacity), names, keyspace, isStaged: isStaged)
+                    }
+                    switch try key.load(into: keyspace, isStaged: isStaged) {
+                    case .done: tally.keyCount += 1
+                    case .duplicate: tally.duplicateCount += 1
+                    case .empty:
+                        tally.emptyCount += 1
+                        reportEmpty(key, tally.emptyCount)
+                    }
+                }
+            } catch {
+                failure = error
+            }
+        }
+        loading.withLock { $0.keys.add(tally) }
+        if let failure { throw failure }
+    }
+
+    /// Prefetches the buckets of the next keys, so that the waits for memory overlap. All keys of a batch usually have the
+    /// same database.
+    private func prefetch(_ keys: ArraySlice<RDBKey>, _ names: KeyBatch, _ keyspace: Keyspace, isStaged: Bool) {
+        guard let database = keys.first?.database, database < keyspace.databaseCount else { return }
+        names.removeAll()
+        for key in keys { if let name = key.nameInBlock { _ = names.append(name) } }
+        core.partitions.prepare(names, in: isStaged ? keyspace.staged(database) : database, areHeld: true)
+    }
+
+    private func reportEmpty(_ key: RDBKey, _ count: Int) {
+        guard loading.withLock({ $0.keys.emptyCount }) + count <= Self.loggedEmptyKeys else { return }
+        log.notice("skipping empty key: \(log.userData(key.withName { $0.text }))")
+    }
+}

@@ -1,0 +1,104 @@
+// How far the current loading is, for INFO and the log.
+
+internal import ApusPersistence
+internal import ApusProtocol
+internal import ApusSystem
+internal import Synchronization
+
+/// The state of the current loading, or of the last one.
+package struct LoadingStatus: Sendable {
+    /// In steady milliseconds.
+    package let startTime: Int64
+    /// The size of all files that are loaded.
+    package var totalBytes = 0
+    /// The number of bytes that were read.
+    package var loadedBytes = 0
+    /// The memory that the data had used when the file was written; 0 if the file does not tell.
+    package var usedMemory = 0
+    /// The replication ID in the file, and its offset; nil if it has none.
+    package var history: String?
+    package var historyOffset: Int64 = 0
+    /// The database that the replication stream had selected.
+    package var streamDatabase = 0
+    /// The slots that the primary is importing (`SlotMigration.fact`).
+    package var slotImports: [String] = []
+    /// The slots that the primary is moving with CLUSTER SETSLOT, as `OpenSlots` reads them.
+    package var openSlots = ""
+    /// Whether a command of the append-only file has failed.
+    package var hasFailedChange = false
+    /// Commands for the replicas that continue the history: they remove the keys that have expired meanwhile.
+    private var removals = ChangeGroup()
+    /// The numbers of keys from RDB files.
+    package var keys = LoadingTally()
+    /// The time of the last line in the log.
+    var lastReport: Int64 = 0
+
+    package var percent: Double { totalBytes > 0 ? min(100, Double(loadedBytes) * 100 / Double(totalBytes)) : 0 }
+
+    /// Notes where the data end in the replication history.
+    mutating func note(_ position: AOFPosition) {
+        (history, historyOffset, streamDatabase) = (position.history, position.offset, position.database)
+    }
+
+    /// Counts a key that is not stored because it has expired.
+    ///
+    /// - Parameter limit: the size of the backlog. If the removals do not fit, replicas need a snapshot.
+    mutating func noteExpired(_ key: RDBKey, limit: Int) {
+        keys.expiredCount += 1
+        guard history != nil else { return }
+        key.withName { removals.addRemoval(of: $0, in: key.database) }
+        if removals.bytes.count > limit { (history, removals) = (nil, ChangeGroup()) }
+    }
+
+    /// Returns the removals, and frees their memory.
+    mutating func takeRemovals() -> ChangeGroup {
+        defer { removals = ChangeGroup() }
+        return removals
+    }
+
+    init(startTime: Int64 = 0) { self.startTime = startTime }
+
+    /// The estimated number of seconds until the end.
+    package func secondsLeft(at now: Int64) -> Int {
+        guard loadedBytes > 0 else { return 1 }
+        let elapsed = Double(max(0, now - startTime)) / 1000
+        return Int(elapsed * Double(max(0, totalBytes - loadedBytes)) / Double(loadedBytes))
+    }
+}
+
+/// The numbers of keys that were read from a file.
+package struct LoadingTally: Sendable {
+    package var keyCount = 0
+    package var expiredCount = 0
+    var emptyCount = 0
+    /// Keys that existed already.
+    var duplicateCount = 0
+
+    mutating func add(_ other: LoadingTally) {
+        keyCount += other.keyCount
+        expiredCount += other.expiredCount
+        emptyCount += other.emptyCount
+        duplicateCount += other.duplicateCount
+    }
+}
+
+extension Storage {
+    /// The time between two lines in the log, in milliseconds.
+    private static let reportInterval: Int64 = 5000
+
+    /// Records that `byteCount` more bytes were read. Writes a line to the log every few seconds.
+    func noteLoaded(byteCount: Int) {
+        let now = Clock.steadyMilliseconds()
+        let due = loading.withLock { status -> LoadingStatus? in
+            status.loadedBytes += byteCount
+            guard now - max(status.lastReport, status.startTime) >= Self.reportInterval else { return nil }
+            status.lastReport = now
+            return status
+        }
+        guard let due else { return }
+        log.notice(
+            "Loading: \(Int(due.percent)) % of \(human(due.totalBytes)), \(due.keys.keyCount) keys, about "
+                + "\(due.secondsLeft(at: now)) seconds left"
+        )
+    }
+}

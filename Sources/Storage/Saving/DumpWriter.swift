@@ -1,0 +1,191 @@
+// Encodes the keys of a node as an RDB file, or as commands that create them again.
+
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
+internal import ApusSystem
+
+/// The auxiliary fields (`facts`) and other metadata of an RDB file. They are collected when the snapshot begins.
+struct DumpHeader: Sendable {
+    struct Sizes { let keyCount, volatileCount: Int }
+
+    /// The name of the auxiliary fields that tell replicas which keys to hide.
+    static let slotImport = "slot-import"
+
+    let facts: [(name: String, value: String)]
+    let version: RDBVersion
+    let compresses: Bool
+    let hasChecksum: Bool
+    /// The sizes of each database.
+    let sizes: [Sizes]
+    /// The source of each library of functions.
+    let libraries: [[UInt8]]
+
+    /// - Parameter call: a call that has locked all partitions.
+    init(
+        _ call: Call,
+        _ storage: Storage,
+        _ configuration: Configuration,
+        for reader: DumpReader = .file,
+        isBase: Bool = false,
+        hasPosition: Bool = true
+    ) {
+        let keyspaces = call.keyspaces
+        let used = keyspaces.reduce(0) { $0 + $1.usedBytes }
+        var facts = [
+            ("redis-ver", Product.dumpWriterVersion), ("redis-bits", "64"), ("ctime", "\(call.now / 1000)"),
+            ("used-mem", "\(used)"), ("apus-ver", Product.version),
+        ]
+        // After a restart, replicas can continue from here.
+        let log = storage.changeLog
+        if let history = log.resumePosition.history, hasPosition, !isBase, call.executor.seesExactOffset {
+            facts += [
+                ("repl-stream-db", "\(log.selectedDatabase)"), ("repl-id", history),
+                ("repl-offset", "\(log.endOffset)"),
+            ]
+        }
+        if !isBase { facts += storage.host.slotImports.map { (Self.slotImport, $0) } }
+        self.facts = facts + [("aof-base", isBase ? "1" : "0")]
+        sizes = (0..<call.databaseCount).map { database in
+            Sizes(
+                keyCount: keyspaces.reduce(0) { $0 + $1.count(in: database) },
+                volatileCount: keyspaces.reduce(0) { $0 + $1.volatileCount(in: database) }
+            )
+        }
+        libraries = storage.core.scripts.librarySources
+        version = reader.version(configuration, for: DumpContents(call))
+        (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)
+    }
+}
+
+extension Configuration {
+    /// Returns a writer for the base of an append-only file, which is an RDB file or consists of commands.
+    func baseWriter(_ header: DumpHeader, _ output: @escaping (Bytes) -> Void) -> any DataWriter {
+        hasRDBBase ? DumpWriter(header, output) : CommandsWriter(header, at: secondsForLog, output)
+    }
+}
+
+/// Writes keys to a file. Thread: one at a time.
+protocol DataWriter {
+    mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int)
+    /// Begins a large value. Its elements follow in parts.
+    mutating func begin(_ value: CopiedValue)
+    mutating func write(_ part: CopiedPart, of value: CopiedValue)
+    mutating func end(_ value: CopiedValue)
+    /// Completes the file. Nothing may be written after it.
+    mutating func finish()
+}
+
+extension DataWriter {
+    /// Writes all keys of a call that has all partitions locked.
+    mutating func writeEverything(_ call: Call) {
+        for database in 0..<call.databaseCount {
+            for keyspace in call.keyspaces {
+                keyspace.forEachKey(in: database, includingHidden: true) { write($0, in: keyspace, of: database) }
+            }
+        }
+    }
+}
+
+/// Turns keys into the commands that create them again.
+protocol CommandEncoder {
+    mutating func begin(database: Int)
+    mutating func write(_ entry: Entry, in keyspace: Keyspace)
+    mutating func begin(_ value: CopiedValue)
+    mutating func write(_ part: CopiedPart, of value: CopiedValue)
+    mutating func end(_ value: CopiedValue)
+    mutating func finish()
+}
+
+extension AOFBaseEncoder: CommandEncoder {}
+extension SlotEncoder: CommandEncoder {}
+
+/// Writes commands that create the keys again.
+struct CommandsWriter<Encoder: CommandEncoder>: DataWriter {
+    private var encoder: Encoder
+    private var database: Int?
+
+    /// Writes the base of an append-only file without `aof-use-rdb-preamble`.
+    ///
+    /// - Parameter seconds: the Unix time to note first; nil without `aof-timestamp-enabled`.
+    init(_ header: DumpHeader, at seconds: Int64?, _ output: @escaping (Bytes) -> Void)
+    where Encoder == AOFBaseEncoder {
+        if let seconds { Array("#TS:\(seconds)\r\n".utf8).withBytes { output($0) } }
+        encoder = AOFBaseEncoder(logOffset: 0, serverVersion: Product.version, output: output)
+        for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
+    }
+
+    /// Writes the keys of moving slots for another node.
+    init(for target: SlotEncoder.Target, _ output: @escaping (Bytes) -> Void) where Encoder == SlotEncoder {
+        encoder = SlotEncoder(for: target, output: output)
+    }
+
+    mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int) {
+        select(database)
+        encoder.write(entry, in: keyspace)
+    }
+
+    private mutating func select(_ database: Int) {
+        if database != self.database { encoder.begin(database: database) }
+        self.database = database
+    }
+
+    mutating func begin(_ value: CopiedValue) {
+        select(value.database)
+        encoder.begin(value)
+    }
+
+    mutating func write(_ part: CopiedPart, of value: CopiedValue) { encoder.write(part, of: value) }
+    mutating func end(_ value: CopiedValue) { encoder.end(value) }
+
+    mutating func finish() { encoder.finish() }
+}
+
+/// Writes an RDB file.
+struct DumpWriter: DataWriter {
+    private var encoder: RDBFileEncoder
+    private let header: DumpHeader
+    private var database: Int?
+    private var begunDatabases: Set<Int> = []
+
+    init(_ header: DumpHeader, _ output: @escaping (Bytes) -> Void) {
+        self.header = header
+        encoder = RDBFileEncoder(
+            version: header.version,
+            compresses: header.compresses,
+            hasChecksum: header.hasChecksum,
+            facts: header.facts,
+            output: output
+        )
+        for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
+    }
+
+    mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int) {
+        select(database)
+        encoder.write(entry, in: keyspace)
+    }
+
+    private mutating func select(_ database: Int) {
+        guard database != self.database else { return }
+        if begunDatabases.insert(database).inserted {
+            let sizes = header.sizes[database]
+            encoder.begin(database: database, keyCount: sizes.keyCount, volatileCount: sizes.volatileCount)
+        } else {
+            encoder.select(database: database)
+        }
+        self.database = database
+    }
+
+    mutating func begin(_ value: CopiedValue) {
+        select(value.database)
+        encoder.begin(value)
+    }
+
+    mutating func write(_ part: CopiedPart, of value: CopiedValue) { encoder.write(part, of: value) }
+    mutating func end(_ value: CopiedValue) { encoder.end(value) }
+
+    mutating func finish() { encoder.finish() }
+}
