@@ -67,7 +67,7 @@ let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: 
 let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
 let features = ["Arrays", "VectorSets"]
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
-let belowServer = belowEngine + ["Engine", "System", "Storage"]
+let belowServer = belowEngine + ["Engine", "System", "Link", "Storage"]
 
 let package = Package(
     name: "apus",
@@ -99,13 +99,14 @@ let package = Package(
         floor("Engine", on: belowEngine + ["CSystem", "Scripting"]),
         floor("Features", on: belowFeatures + features + ["COpenSSL"]),
         floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
-        floor("Storage", on: belowEngine + ["Engine", "System"]),
+        floor("Link", on: ["Protocol", "Cluster", "System"]),
+        floor("Storage", on: belowEngine + ["Engine", "System", "Link"]),
         floor("Server", on: belowServer),
         floor("Metrics", on: belowServer + ["Server"]),
         floor("NodeCommands", on: belowServer + ["Features", "Server", "Metrics"], settings: small),
         floor("NodeSimulator", on: belowEngine + features + ["Simulator", "Engine"]),
         floor("Library", named: "Apus", on: belowServer + ["Server", "NodeCommands"]),
-        floor("Admin", on: belowEngine + ["Features", "System"], settings: small),
+        floor("Admin", on: belowEngine + ["Features", "System", "Link"], settings: small),
         floor(
             "Console",
             on: ["CHTTP", "CPages", "Protocol", "Cluster", "Configuration", "System", "Server", "Admin"],
@@ -155,6 +156,7 @@ let package = Package(
             dependencies: ["Apus"] + modules(["Cluster", "CSystem", "Protocol"]),
             swiftSettings: rules
         ),
+        tests(of: "Link", with: "Cluster", "Protocol", "System"),
         tests(of: "Server", with: "NodeCommands", "Metrics", "Storage", "System", "Engine"),
     ]
 )

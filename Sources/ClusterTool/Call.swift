@@ -1,7 +1,7 @@
 // The subcommand that runs a command on many nodes.
 
 internal import ApusAdmin
-internal import ApusProtocol
+internal import ApusLink
 internal import ArgumentParser
 
 struct Call: ClusterCommand {

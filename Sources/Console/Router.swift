@@ -1,7 +1,7 @@
 // Lists all paths of the HTTP port, and the checks that come before each.
 
 internal import ApusAdmin
-internal import ApusProtocol
+internal import ApusLink
 internal import ApusServer
 internal import ApusSystem
 

@@ -1,5 +1,7 @@
 // A whole cluster inside a Swift program, for the tests of cluster clients.
 
+internal import ApusLink
+
 /// Servers in this process that form a cluster on free ports of 127.0.0.1.
 ///
 /// ```swift
@@ -70,23 +72,19 @@ public final class ApusCluster: Sendable {
     /// Like ``call(_:)``, with the command's name and its arguments in an array.
     @discardableResult
     public func call(arguments: [any ApusArgument]) async throws -> ApusReply {
-        var server = servers.first { !$0.hasStopped } ?? primaries[0]
-        var (isAsking, redirectionCount) = (false, 0)
+        let first = servers.first { !$0.hasStopped } ?? primaries[0]
+        var route = Route(from: first, hopLimit: Self.greatestRedirectionCount)
         while true {
             do {
-                guard isAsking else { return try await server.call(arguments: arguments) }
-                return try await server.withConnection { connection in
+                guard route.isAsking else { return try await route.node.call(arguments: arguments) }
+                return try await route.node.withConnection { connection in
                     try await connection.call("ASKING")
                     return try await connection.call(arguments: arguments)
                 }
             } catch ApusError.commandFailed(let text) {
-                let words = text.split(separator: " ")
-                redirectionCount += 1
-                guard words.count == 3, words[0] == "MOVED" || words[0] == "ASK",
-                    redirectionCount <= Self.greatestRedirectionCount,
-                    let next = servers.first(where: { words[2].hasSuffix(":\($0.address.port)") })
-                else { throw ApusError.commandFailed(text) }
-                (server, isAsking) = (next, words[0] == "ASK")
+                guard route.follow(text, to: { target in servers.first { $0.address.port == target.port } }) else {
+                    throw ApusError.commandFailed(text)
+                }
             }
         }
     }

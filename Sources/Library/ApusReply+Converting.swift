@@ -1,6 +1,6 @@
 // Turns the parser's replies into those of the public interface.
 
-internal import ApusProtocol
+internal import ApusLink
 
 extension ApusReply {
     init(_ reply: Reply) {

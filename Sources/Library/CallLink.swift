@@ -1,9 +1,8 @@
 // One connection from a program to its node, with the calls that wait for their replies.
 
-internal import ApusProtocol
+internal import ApusLink
 internal import ApusServer
 internal import ApusSystem
-internal import Glibc
 
 /// Memory: owns its descriptor until `close`. Thread: `calls`.
 final class CallLink {
@@ -16,10 +15,11 @@ final class CallLink {
     private var firstWaiting = 0
     /// The blocking calls that were cancelled. They end with their replies, or with the link.
     private var cancelled: [PendingCall] = []
-    private let output = ReplyBuffer(capacity: 1024)
-    private var reader = ReplyParser()
+    private let link: Link
 
-    init(_ connection: InProcessConnection, token: Poller.Token) { (self.connection, self.token) = (connection, token) }
+    init(_ connection: InProcessConnection, token: Poller.Token) {
+        (self.connection, self.token, link) = (connection, token, Link(connection.transport))
+    }
 
     var transport: Transport { connection.transport }
     var isCancelling: Bool { !cancelled.isEmpty }
@@ -31,8 +31,8 @@ final class CallLink {
 
     func send(_ call: PendingCall, mayBlock: Bool) {
         calls.append((call, mayBlock))
-        call.write(to: output)
-        flush()
+        link.queue(Request(words: call.words))
+        link.flush()
     }
 
     /// Asks the node to end the link, unless it has served the blocking `call`. Only the node knows which comes first.
@@ -43,33 +43,23 @@ final class CallLink {
 
     func repeatCancellation() { connection.cancelWait() }
 
-    /// Sends as much as the socket takes. `receive` reports an error.
-    func flush() {
-        while !output.isEmpty {
-            let count = transport.send(output.unsent)
-            if count > 0 { output.didSend(count) } else if errno != EINTR { return }
-        }
-        output.clear(keeping: 64 << 10)
-    }
-
-    /// Completes the calls whose replies have arrived. Throws if the link cannot be used any more.
-    func receive(using buffer: inout [UInt8]) throws(ApusError) {
-        while true {
-            let count = transport.receive(into: &buffer)
-            if count < 0, errno == EINTR { continue }
-            if count < 0, errno == EAGAIN { return }
-            guard count > 0 else { throw .connectionLost("the server has closed its connection") }
-            reader.append(buffer[..<count])
-            do throws(ReplyParser.Malformed) {
-                while callCount > 0, let reply = try reader.next() { takeFirst().finish(with: ApusReply(reply)) }
+    /// Sends waiting calls, and completes those whose replies have arrived. Throws if the link cannot be used any more.
+    func serve() throws(ApusError) {
+        link.flush()
+        var isDrained = false
+        while !isDrained {
+            isDrained = link.read() < Link.portion
+            do throws(LinkError) {
+                while callCount > 0, let reply = try link.takeReply() { takeFirst().finish(with: ApusReply(reply)) }
             } catch {
                 throw .connectionLost("the reply is malformed, or has more than \(ReplyParser.greatestDepth) levels")
             }
         }
+        if link.isClosed { throw .connectionLost("the server has closed its connection") }
     }
 
     func close(with error: ApusError) {
-        transport.close()
+        link.close()
         let error = isCancelling ? .connectionLost("a blocking call on its connection was cancelled") : error
         for call in cancelled { call.fail(CancellationError()) }
         while callCount > 0 { takeFirst().fail(error) }

@@ -31,7 +31,6 @@ final class CallThread: @unchecked Sendable {
     private var cancelling: [CallLink] = []
     private var nextCancellation: Int64 = 0
     private var lastToken: Poller.Token = 0
-    private var received = [UInt8](repeating: 0, count: 64 << 10)
 
     /// Starts the thread.
     init(_ node: Node) throws(StartFailure) {
@@ -122,7 +121,6 @@ final class CallThread: @unchecked Sendable {
             lastToken += 1
             let link = CallLink(try InProcessConnection(to: node), token: lastToken)
             guard poller.watch(link.transport.file, token: link.token) else {
-                defer { link.transport.close() }
                 throw SystemError("epoll_ctl")
             }
             links[link.token] = link
@@ -133,9 +131,8 @@ final class CallThread: @unchecked Sendable {
     }
 
     private func serve(_ link: CallLink) {
-        link.flush()
         do throws(ApusError) {
-            try link.receive(using: &received)
+            try link.serve()
             if link.isForOneCall, link.callCount == 0 { close(link, with: Self.closed) }
         } catch {
             // After the node's end, `dispose` gives the better reason.

@@ -1,6 +1,5 @@
 // A call on its way to a node, and the rules for the connection that it needs.
 
-internal import ApusProtocol
 internal import ApusServer
 
 /// Thread: any.
@@ -45,11 +44,6 @@ final class PendingCall: Sendable {
             throw .invalidCall("'\(name)' depends on its connection, which other calls share. Use withConnection")
         }
         return command.mayBlock
-    }
-
-    func write(to buffer: ReplyBuffer) {
-        buffer.array(words.count)
-        for word in words { word.withBytes { buffer.bulk($0) } }
     }
 
     func fail(_ error: any Error) { result.set(.failure(error)) }

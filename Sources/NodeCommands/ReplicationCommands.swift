@@ -5,6 +5,7 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusLink
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusServer
@@ -177,7 +178,7 @@ enum ReplicationCommands {
     private static func catchUp(_ call: Call) -> String {
         guard let replica = call.client?.replica, replica.knownEpoch != nil else { return "" }
         let isPrimary = call.node.replication.primary == nil
-        replica.catchUpOffset = isPrimary ? call.node.storage.changeLog.endOffset : ChangeLog.validOffsets.upperBound
+        replica.catchUpOffset = isPrimary ? call.node.storage.changeLog.endOffset : Resynchronization.validOffsets.upperBound
         return " \(replica.catchUpOffset)"
     }
 
@@ -385,7 +386,7 @@ enum ReplicationCommands {
     private static func confirm(_ call: Call) {
         let arguments = call.arguments
         guard let client = call.client, client.isReplica, let offset = parseInteger(arguments[2]),
-            ChangeLog.validOffsets.contains(offset)
+            Resynchronization.validOffsets.contains(offset)
         else { return }
         let synced = arguments.count > 4 && arguments[3].isWord("FACK") ? parseInteger(arguments[4]) : nil
         call.worker.replicaDidConfirm(client, offset: offset, syncedOffset: synced)

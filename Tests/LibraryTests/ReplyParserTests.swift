@@ -1,6 +1,7 @@
 // Tests the reader of replies with whole, split and damaged input.
 
 import ApusCluster
+import ApusLink
 import ApusProtocol
 import Testing
 
@@ -18,10 +19,11 @@ import Testing
     private static let stream = Array(samples.map(\.0).joined().utf8)
 
     private func read(_ bytes: [UInt8], inPiecesOf size: Int) throws -> [ApusReply] {
+        let input = InputBuffer()
         var (reader, replies) = (ReplyParser(), [ApusReply]())
         for start in stride(from: 0, to: bytes.count, by: size) {
-            reader.append(bytes[start...].prefix(size))
-            while let reply = try reader.next() { replies.append(ApusReply(reply)) }
+            Array(bytes[start...].prefix(size)).withBytes(input.append)
+            while let reply = try reader.next(from: input) { replies.append(ApusReply(reply)) }
         }
         return replies
     }

@@ -42,9 +42,9 @@ import Testing
         var conversation = conversation(transfer(keys: ["a", "b"]))
 
         #expect(said(&conversation) == restore("a") + restore("b"))
-        try conversation.receive(Array("+OK\r\n+O".utf8), at: Self.now)
+        try conversation.receive(Array("+OK\r\n".utf8), at: Self.now)
         #expect(!conversation.isDone)
-        try conversation.receive(Array("K\r\n".utf8), at: Self.now)
+        try conversation.receive(Array("+OK\r\n".utf8), at: Self.now)
 
         #expect(conversation.isDone)
         #expect(conversation.result == .init(arrived: [0, 1], failure: nil))
@@ -130,14 +130,6 @@ import Testing
         }
     }
 
-    @Test func `does not accept an endless line`() {
-        var conversation = conversation(transfer(keys: ["a"]))
-
-        #expect(throws: TransferConversation.UnknownAnswer.self) {
-            try conversation.receive([UInt8](repeating: UInt8(ascii: "+"), count: 100_000), at: Self.now)
-        }
-    }
-
     @Test func `does not copy large payloads`() {
         let payload = [UInt8](repeating: 7, count: 1 << 20)
         let transfer = Transfer(
@@ -154,5 +146,11 @@ import Testing
 
         #expect(blocks.contains(payload))
         #expect(blocks.reduce(0) { $0 + $1.count } < payload.count + 100)
+    }
+}
+
+extension TransferConversation {
+    fileprivate mutating func receive(_ lines: [UInt8], at now: Int64) throws(UnknownAnswer) {
+        for line in lines.split(separator: UInt8(ascii: "\n")) { try receive(line: line.dropLast(), at: now) }
     }
 }

@@ -1,7 +1,7 @@
 // Lets a node hand over slots by atomic migration. The nodes do the work, so it goes on if this program is killed.
 
 internal import ApusCluster
-internal import ApusProtocol
+internal import ApusLink
 
 struct AtomicMover {
     /// Valkey 9 and Redis 8.4 have different commands and protocols.

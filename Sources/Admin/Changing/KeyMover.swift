@@ -1,7 +1,7 @@
 // Moves a slot key by key, as all servers can. At each moment, every key is on a node to which clients are sent.
 
 internal import ApusCluster
-internal import ApusProtocol
+internal import ApusLink
 
 struct KeyMover {
     private let cluster: RemoteCluster

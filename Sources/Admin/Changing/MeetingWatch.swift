@@ -1,7 +1,7 @@
 // Recognizes nodes that can never meet, so that the tool need not wait for them.
 
 internal import ApusCluster
-internal import ApusProtocol
+internal import ApusLink
 
 struct MeetingWatch {
     private let cluster: RemoteCluster

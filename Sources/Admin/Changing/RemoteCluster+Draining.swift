@@ -1,7 +1,7 @@
 // Removes nodes from a cluster whose autopilot runs. Steps of the tool would compete with those of the autopilot.
 
 internal import ApusCluster
-internal import ApusProtocol
+internal import ApusLink
 internal import ApusSystem
 internal import Glibc
 

@@ -1,7 +1,7 @@
 // Warns of a removal that leaves a shard with too few replicas.
 
 internal import ApusCluster
-internal import ApusProtocol
+internal import ApusLink
 
 extension RemoteCluster {
     /// Returns a sentence for each shard that keeps no replica, or fewer than its writes need.

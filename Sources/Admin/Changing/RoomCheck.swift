@@ -2,7 +2,6 @@
 // as a whole: Redis and Valkey would evict keys, and a move key by key would stop in the middle of a slot.
 
 internal import ApusCluster
-internal import ApusProtocol
 
 struct RoomCheck {
     private let cluster: RemoteCluster

@@ -1,7 +1,9 @@
-// A blocking connection to a node of Apus, Redis or Valkey. It speaks RESP2, which all versions know.
+// A tool's connection to a node of Apus, Redis or Valkey: logs in, and turns failures into advice for the operator.
+// It speaks RESP2, which all versions know.
 
 internal import ApusConfiguration
-package import ApusProtocol
+package import ApusLink
+internal import ApusProtocol
 package import ApusSystem
 internal import Glibc
 
@@ -37,12 +39,9 @@ package final class Connection: @unchecked Sendable {
     private(set) var isBroken = false
     /// Whether the node has accepted a password.
     private(set) var hasLoggedIn = false
-    var timeoutMilliseconds: Int
 
-    private let transport: Transport
+    private let connection: BlockingLink
     private let replyByteLimit: Int
-    private var parser = ReplyParser()
-    private var buffer = [UInt8](repeating: 0, count: 64 << 10)
     private var database = 0
     private var hasTimedOut = false
 
@@ -51,20 +50,28 @@ package final class Connection: @unchecked Sendable {
     /// Connects and logs in.
     package init(to address: NodeAddress, _ access: Access) throws {
         self.address = address
-        timeoutMilliseconds = min(access.timeoutMilliseconds, Self.connectingMilliseconds)
+        let patience = min(access.timeoutMilliseconds, Self.connectingMilliseconds)
         replyByteLimit = access.replyByteLimit
         let routed = try access.route(address)
         if let routed {
-            (transport, ip) = (routed, address.host)
+            (connection, ip) = (BlockingLink(Link(routed), timeoutMilliseconds: patience), address.host)
         } else {
-            (transport, ip) = try Self.open(address, access.connector, milliseconds: timeoutMilliseconds)
+            (connection, ip) = try Self.open(address, access.connector, milliseconds: patience)
         }
         try transport.expect(access.serverName ?? address.host, isChecked: access.checksName)
         try logIn(access, mayProbe: routed == nil)
         timeoutMilliseconds = access.timeoutMilliseconds
     }
 
-    deinit { transport.close() }
+    var timeoutMilliseconds: Int {
+        get { connection.timeoutMilliseconds }
+        set { connection.timeoutMilliseconds = newValue }
+    }
+
+    /// Whether the connection can take a request. A node closes one that is idle for longer than its `timeout`.
+    var isOpen: Bool { !isBroken && connection.link.read() == 0 && !connection.link.isClosed }
+
+    private var transport: Transport { connection.link.transport }
 
     // MARK: Commands
 
@@ -85,7 +92,8 @@ package final class Connection: @unchecked Sendable {
     /// Sends all requests without waiting, and returns one reply for each. Errors are returned as replies.
     package func pipeline(_ requests: [Request]) throws -> [Reply] {
         do {
-            return zip(try exchange(requests), requests).map { reply, request in
+            let replies = try withLink { try $0.pipeline(requests, byteLimit: replyByteLimit) }
+            return zip(replies, requests).map { reply, request in
                 guard let error = reply.error, error.hasPrefix("ERR Protocol error"), let limits = request.sizeLimits
                 else { return reply }
                 return .error("\(error). \(limits)")
@@ -94,29 +102,6 @@ package final class Connection: @unchecked Sendable {
             guard !hasTimedOut, let limits = requests.lazy.compactMap(\.sizeLimits).first else { throw error }
             throw AdminError("\(error) \(limits)", cause: .connection)
         }
-    }
-
-    private func exchange(_ requests: [Request]) throws -> [Reply] {
-        var (bytes, replies) = ([UInt8](), [Reply]())
-        for request in requests { request.encode(into: &bytes) }
-        var (sentCount, receivedCount) = (0, 0)
-        isBroken = true
-        while replies.count < requests.count {
-            // A server may stop reading until its replies are read, so sending and receiving take turns.
-            sentCount += try send(bytes, from: sentCount)
-            guard let piece = try receiveNow() else {
-                try wait(for: sentCount < bytes.count || transport.waitsForRoom ? POLLIN | POLLOUT : POLLIN)
-                continue
-            }
-            receivedCount += piece.count
-            guard receivedCount <= replyByteLimit else {
-                throw AdminError("The reply of \(address) is larger than \(replyByteLimit >> 20) MiB.")
-            }
-            parser.append(piece)
-            while replies.count < requests.count, let reply = try nextReply() { replies.append(reply) }
-        }
-        isBroken = false
-        return replies
     }
 
     /// Throws if `reply` is an error.
@@ -136,87 +121,51 @@ package final class Connection: @unchecked Sendable {
     /// Returns the fields of INFO.
     package func info(_ section: String = "default") throws -> InfoFields { InfoFields(try call("INFO", section)) }
 
-    // MARK: Bytes
+    // MARK: The link
 
-    /// Sends a request to which the server gives no reply, or none in RESP.
-    func post(_ request: Request) throws {
-        var (bytes, sentCount) = ([UInt8](), 0)
-        request.encode(into: &bytes)
-        while sentCount < bytes.count {
-            try wait(for: POLLOUT)
-            sentCount += try send(bytes, from: sentCount)
+    /// Lets `body` use the link, and describes a failure of the link.
+    func withLink<Value>(_ body: (BlockingLink) throws -> Value) throws -> Value {
+        do { return try body(connection) } catch let error as LinkError {
+            isBroken = true
+            if case .timeout = error { hasTimedOut = true }
+            throw describe(error)
         }
     }
 
-    /// Returns the bytes that arrive within `milliseconds`; nil if there are none.
-    func receive(within milliseconds: Int32) throws -> ArraySlice<UInt8>? {
-        if let piece = try receiveNow() { return piece }
-        try? Socket.wait(for: POLLIN, of: transport.file, milliseconds: milliseconds)
-        return try receiveNow()
-    }
-
-    private func receiveNow() throws -> ArraySlice<UInt8>? {
-        while true {
-            let count = transport.receive(into: &buffer)
-            if count > 0 { return buffer[..<count] }
-            if count < 0, errno == EAGAIN { return nil }
-            guard count < 0, errno == EINTR else { throw lost() }
+    private func describe(_ error: LinkError) -> AdminError {
+        if case .oversizedReply = error {
+            return AdminError("The reply of \(address) is larger than \(replyByteLimit >> 20) MiB.")
         }
-    }
-
-    private func send(_ bytes: [UInt8], from offset: Int) throws -> Int {
-        guard offset < bytes.count else { return 0 }
-        let count = bytes.withBytes { transport.send($0[offset..<$0.count]) }
-        // After a failed write, the next read finds the server's last words, or the end.
-        guard count < 0, errno != EAGAIN, errno != EINTR else { return max(0, count) }
-        return bytes.count - offset
-    }
-
-    private func nextReply() throws -> Reply? {
-        do { return try parser.next() } catch {
-            throw AdminError(
-                "\(address) does not speak the protocol of Redis. Is it the port for clients?",
-                cause: .connection
-            )
-        }
-    }
-
-    private func wait(for events: Int32) throws {
-        do {
-            try Socket.wait(for: events, of: transport.file, milliseconds: Int32(clamping: timeoutMilliseconds))
-        } catch {
-            hasTimedOut = true
-            throw AdminError(
-                "\(address) has not answered for \(timeoutMilliseconds / 1000) seconds.",
-                cause: .connection
-            )
-        }
-    }
-
-    private func lost() -> AdminError {
-        let reason = transport.encryptionFailure.map { ": \($0)" } ?? ""
-        return AdminError("\(address) has closed the connection\(reason).", cause: .connection)
+        let text =
+            switch error {
+            case .timeout: "has not answered for \(timeoutMilliseconds / 1000) seconds."
+            case .malformed: "does not speak the protocol of Redis. Is it the port for clients?"
+            default: "has closed the connection\(transport.encryptionFailure.map { ": \($0)" } ?? "")."
+            }
+        return AdminError("\(address) \(text)", cause: .connection)
     }
 
     // MARK: Opening
 
     private static func open(_ address: NodeAddress, _ connector: Connector, milliseconds: Int) throws -> (
-        Transport, String
+        BlockingLink, String
     ) {
-        var reason = "its name is not known"
-        for ip in Socket.addresses(of: address.host) {
-            do throws(SystemError) {
-                return (try connector.connect(host: ip, port: address.port, within: Int32(milliseconds)), ip)
-            } catch {
-                reason = error.reason
-            }
+        do throws(LinkError) {
+            let target = SocketAddress(host: address.host, port: address.port)
+            return try BlockingLink.connect(to: target, connector, timeoutMilliseconds: milliseconds)
+        } catch {
+            let reason =
+                switch error {
+                case .system(let error): error.code == ENOENT ? "its name is not known" : error.reason
+                default: "Connection timed out"
+                }
+            throw AdminError("Cannot reach \(address): \(reason).", cause: .connection)
         }
-        throw AdminError("Cannot reach \(address): \(reason).", cause: .connection)
     }
 
     private func logIn(_ access: Access, mayProbe: Bool) throws {
         let needsLogin = access.password != nil || access.user != nil
-        let login = Request(["AUTH"] + (access.user.map { [$0] } ?? []) + [access.password ?? []])
+        let login = Request.login(user: access.user?.requestBytes, password: access.password ?? [])
         let reply: Reply
         do { reply = try pipeline([needsLogin ? login : ["HELLO", 2]])[0] } catch let error as AdminError {
             let port = PortDiagnosis(address: address, ip: ip, access: access, transport: transport)

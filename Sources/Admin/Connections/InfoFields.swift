@@ -1,6 +1,6 @@
 // The `name:value` lines of INFO and CLUSTER INFO.
 
-package import ApusProtocol
+package import ApusLink
 
 package struct InfoFields: Sendable {
     package private(set) var values: [String: String] = [:]

@@ -1,6 +1,6 @@
 // Replies as JSON.
 
-package import ApusProtocol
+internal import ApusLink
 internal import FoundationEssentials
 
 extension Reply: Encodable {

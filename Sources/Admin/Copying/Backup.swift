@@ -48,10 +48,10 @@ extension RemoteCluster {
         let file = unsafe open("\(folder)/\(name)", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw SystemError("open") }
         defer { close(file) }
-        var stream = try SnapshotStream(Connection(to: node.address, access), for: .backup)
+        let stream = try SnapshotStream(Connection(to: node.address, access), for: .backup)
         var byteCount = 0
         let digest = try FileDigest()
-        _ = try stream.read { piece in
+        try stream.read { piece in
             try Array(piece).withBytes { try Files.write($0, to: file) }
             digest.update(with: piece)
             byteCount += piece.count

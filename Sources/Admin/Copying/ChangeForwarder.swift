@@ -7,6 +7,7 @@
 // reading are in the copy and are skipped, changes after the second are passed on, and a change between the two makes
 // the key stale again.
 
+internal import ApusLink
 internal import ApusProtocol
 internal import ApusSystem
 

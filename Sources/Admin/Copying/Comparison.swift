@@ -2,7 +2,7 @@
 
 internal import ApusCluster
 internal import ApusFeatures
-internal import ApusProtocol
+internal import ApusLink
 internal import ApusSystem
 
 struct Comparison: SnapshotConsumer {

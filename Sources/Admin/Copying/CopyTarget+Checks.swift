@@ -1,6 +1,7 @@
 // Checks whether a cluster can take the data of a backup or a source. Nothing is changed here.
 
 internal import ApusCluster
+internal import ApusLink
 internal import ApusProtocol
 
 extension CopyTarget {

@@ -1,6 +1,7 @@
 // The cluster that a restore or an import writes into, and what happens to the keys that it has.
 
 internal import ApusCluster
+internal import ApusLink
 internal import ApusProtocol
 internal import Glibc
 
@@ -89,7 +90,7 @@ struct CopyTarget: Sendable {
             }
             // Room and rights have checks of their own, and the autopilot may have moved the slot.
             refusal = replies.compactMap(\.error).first { !["OOM", "NOPERM", "MOVED"].contains(where: $0.hasPrefix) }
-            return refusal.map { !KeyWriter.passingErrors.contains(where: $0.hasPrefix) } ?? true
+            return refusal.map { !Redirection.allowsRetry(after: $0) } ?? true
         }
         if let refusal { throw AdminError("\(owner.address) would refuse the keys: \(refusal)") }
     }

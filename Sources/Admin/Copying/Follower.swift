@@ -67,11 +67,10 @@ final class Follower: Sendable {
     func state() throws -> State { try shared.withLock { $0 }.get() }
 
     private func run(_ stream: SnapshotStream) throws {
-        var stream = stream
         let writer = try KeyWriter(entry: target.cluster.entry, target.cluster.access)
         let reader = SnapshotReader(shard.address.description, slots: shard.slots)
         var loader = SnapshotLoader(to: writer, present: present)
-        let rest = try stream.read { piece in
+        try stream.read { piece in
             let count = loader.keyCount
             try reader.read(piece, into: &loader)
             tally.add(loader.keyCount - count)
@@ -86,16 +85,12 @@ final class Follower: Sendable {
             offset: stream.offset,
             extra: loader.extra
         )
-        try follow(stream.connection, startingWith: rest, &forwarder)
+        try follow(stream, &forwarder)
     }
 
-    private func follow(_ link: Connection, startingWith first: [UInt8], _ forwarder: inout ChangeForwarder) throws {
-        var parser = ReplyParser()
-        parser.append(first[...])
+    private func follow(_ stream: SnapshotStream, _ forwarder: inout ChangeForwarder) throws {
         while !isStopped.load(ordering: .relaxed) {
-            while let command = try parser.next() {
-                try forwarder.forward(Request(words: command.elements.map { $0.bytes ?? [] }))
-            }
+            while let change = try stream.nextChange() { try forwarder.forward(change) }
             forwarder.distrust(distrusted.withLock { exchange(&$0, with: []) })
             try forwarder.flush()
             let keys = exchange(&forwarder.changedKeys, with: [])
@@ -103,7 +98,7 @@ final class Follower: Sendable {
                 changed?.formUnion(keys)
                 if changed?.count ?? 0 > Self.mostChangedKeys { changed = nil }
             }
-            try link.post(["REPLCONF", "ACK", forwarder.offset])
+            try stream.acknowledge(forwarder.offset)
             var state = State(
                 hasSnapshot: true,
                 offset: forwarder.offset,
@@ -115,7 +110,7 @@ final class Follower: Sendable {
                 if !distrusted.isEmpty { state.isExact = false }
                 shared.withLock { $0 = .success(state) }
             }
-            do { parser.append(try link.receive(within: 100) ?? []) } catch {
+            do { try stream.waitForChanges() } catch {
                 throw AdminError(
                     "\(error) If the import was too slow, raise the source's `client-output-buffer-limit replica`."
                 )

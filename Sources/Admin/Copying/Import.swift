@@ -1,7 +1,7 @@
 // Plans and starts the copy of a running server or cluster.
 
 internal import ApusCluster
-internal import ApusProtocol
+internal import ApusLink
 
 extension RemoteCluster {
     /// Plans an import. It runs until the process ends, or with `untilIdle` until clients can switch.

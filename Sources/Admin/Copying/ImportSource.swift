@@ -1,6 +1,7 @@
 // The servers that an import reads: one that stands alone, or the primaries of a cluster.
 
 internal import ApusCluster
+internal import ApusLink
 internal import ApusProtocol
 
 struct ImportSource: Sendable {
@@ -11,9 +12,9 @@ struct ImportSource: Sendable {
         let access: Access
 
         func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws {
-            var stream = try SnapshotStream(Connection(to: address, access), for: .comparison)
+            let stream = try SnapshotStream(Connection(to: address, access), for: .comparison)
             let reader = SnapshotReader(address.description, slots: slots)
-            _ = try stream.read { piece in
+            try stream.read { piece in
                 try reader.read(piece, into: &consumer)
                 try onPiece(piece.count)
             }

@@ -1,7 +1,7 @@
 // Watches a running import, verifies the copy when the source rests, and says when clients can switch.
 
 internal import ApusCluster
-internal import ApusProtocol
+internal import ApusLink
 internal import Glibc
 
 struct ImportWatch {

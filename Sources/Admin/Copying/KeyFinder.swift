@@ -1,5 +1,6 @@
 // Finds the keys of a command by asking the server that has run it, which may know commands that Apus does not.
 
+internal import ApusLink
 internal import ApusProtocol
 
 struct KeyFinder {

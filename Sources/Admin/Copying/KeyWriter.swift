@@ -1,6 +1,7 @@
 // Sends requests to the owners of their keys in pipelines, and follows failovers and moves of the cluster.
 
 internal import ApusCluster
+internal import ApusLink
 internal import ApusProtocol
 internal import Glibc
 
@@ -34,8 +35,6 @@ final class KeyWriter {
     private var byteCount = 0
 
     private static let batchLimits = (writes: 4000, bytes: 4 << 20)
-    /// After these errors, a write has not run, and may succeed later.
-    static let passingErrors = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY", "NOREPLICAS"]
 
     init(entry: NodeAddress, _ access: Access) throws {
         cluster = RemoteCluster(entry: entry, access)
@@ -60,7 +59,7 @@ final class KeyWriter {
                 try connection.select(forCopy: place.database)
                 let replies = try connection.pipeline(share.flatMap { requests(keys[$0].name) })
                 for (index, replies) in zip(share, replies.chunks(of: replies.count / share.count)) {
-                    let refusal = replies.compactMap(\.error).first { Self.passingErrors.contains(where: $0.hasPrefix) }
+                    let refusal = replies.compactMap(\.error).first(where: Redirection.allowsRetry)
                     if let refusal {
                         failure = AdminError("\(connection.address) refuses the key \(keys[index]): \(refusal)")
                     } else {
@@ -97,7 +96,7 @@ final class KeyWriter {
                     try connection.select(database)
                     let reply = try connection.pipeline([request])[0]
                     guard let error = reply.error, !isHarmless(error) else { continue }
-                    guard Self.passingErrors.contains(where: error.hasPrefix) else {
+                    guard Redirection.allowsRetry(after: error) else {
                         _ = try connection.checked(reply, of: request)
                         continue
                     }
@@ -153,7 +152,7 @@ final class KeyWriter {
                 continue
             }
             let refusal = AdminError("\(node.address) refuses the key \(write.key): \(error)")
-            let isPassing = Self.passingErrors.contains(where: error.hasPrefix)
+            let isPassing = Redirection.allowsRetry(after: error)
             guard isPassing || write.check != nil else { throw refusal }
             if isPassing { failure = refusal }
             repeatLater(write)

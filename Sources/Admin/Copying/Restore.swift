@@ -1,7 +1,6 @@
 // Sends the keys of a backup to their present owners, so the cluster may have any size.
 
 internal import ApusCluster
-internal import ApusProtocol
 internal import ApusSystem
 internal import Glibc
 

@@ -1,5 +1,6 @@
 // Stores the contents of a snapshot in a cluster, with RESTORE and FUNCTION LOAD.
 
+internal import ApusLink
 internal import ApusSystem
 
 struct SnapshotLoader: SnapshotConsumer {

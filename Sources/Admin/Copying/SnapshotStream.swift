@@ -1,11 +1,6 @@
 // Asks a node for a snapshot as a replica does, and passes on the bytes of the RDB file.
-//
-//     +FULLRESYNC <id> <offset>           only after PSYNC
-//     $<size>       the file              or
-//     $EOF:<mark>   the file  <mark>      with a mark of 40 bytes
-//
-// Empty lines may come before each of the first lines. After PSYNC, the changes follow the file.
 
+internal import ApusLink
 internal import ApusProtocol
 
 struct SnapshotStream {
@@ -13,11 +8,9 @@ struct SnapshotStream {
     enum Purpose { case backup, comparison, following }
 
     let connection: Connection
-    private var pending: [UInt8] = []
     /// The replication offset at which the snapshot was taken; 0 for a backup.
     private(set) var offset = 0
 
-    private static let markByteCount = 40
     /// A node is silent while it waits for more replicas, or for another save.
     private static let patienceSeconds = 120
 
@@ -32,62 +25,50 @@ struct SnapshotStream {
         if purpose == .following, let refusal, refusal.hasPrefix("NOPERM") {
             throw AdminError("\(connection.address) refuses REPLCONF: \(refusal)", cause: .access)
         }
-        try connection.post(purpose == .backup ? ["SYNC"] : ["PSYNC", "?", -1])
-        guard purpose != .backup else { return }
-        let words = try readLine().split(separator: " ")
-        guard words.count == 3, words[0] == "+FULLRESYNC", let offset = Int(words[2]), (0...1 << 60).contains(offset)
-        else { throw malformed }
-        self.offset = offset
+        connection.timeoutMilliseconds = Self.patienceSeconds * 1000
+        offset = try asReplica { link in
+            try link.post(purpose == .backup ? ["SYNC"] : ["PSYNC", "?", -1])
+            guard purpose != .backup else { return 0 }
+            let line = try link.line()
+            guard case .full(_, let offset) = Resynchronization(line) else { throw LinkError.unexpected(line) }
+            return Int(offset)
+        }
     }
 
-    /// Passes the file to `consume` in pieces, and returns the bytes that have arrived after it.
-    mutating func read(_ consume: (ArraySlice<UInt8>) throws -> Void) throws -> [UInt8] {
-        let line = try readLine()
-        if line.hasPrefix("$EOF:"), line.utf8.count == 5 + Self.markByteCount {
-            return try read(until: Array(line.utf8.suffix(Self.markByteCount)), consume)
+    /// Passes the file to `consume` in pieces.
+    func read(_ consume: (ArraySlice<UInt8>) throws -> Void) throws {
+        try asReplica { link in
+            let download = try SnapshotDownload(on: link)
+            while let piece = try download.nextPiece() { try consume(piece.array[...]) }
         }
-        guard line.hasPrefix("$"), var left = Int(line.dropFirst()), left >= 0 else { throw malformed }
-        while left > pending.count {
-            try consume(pending[...])
-            left -= pending.count
-            pending = Array(try receive())
-        }
-        try consume(pending[..<left])
-        return Array(pending[left...])
     }
 
-    /// The node sends nothing after the mark until it gets an acknowledgement.
-    private mutating func read(until mark: [UInt8], _ consume: (ArraySlice<UInt8>) throws -> Void) throws -> [UInt8] {
-        while !pending.suffix(mark.count).elementsEqual(mark) {
-            try consume(pending.dropLast(mark.count))
-            pending = pending.suffix(mark.count) + (try receive())
-        }
-        try consume(pending.dropLast(mark.count))
-        return []
+    /// Returns the next change after the file; nil if it has not arrived yet.
+    func nextChange() throws -> Request? {
+        try asReplica { try $0.link.takeReply() }.map { Request(words: $0.elements.map { $0.bytes ?? [] }) }
     }
 
-    private mutating func readLine() throws -> String {
-        while true {
-            pending = Array(pending.drop { $0 == UInt8(ascii: "\n") })
-            if let end = pending.firstIndex(of: UInt8(ascii: "\n")) {
-                let line = String(decoding: pending[..<end].dropLast(), as: UTF8.self)
-                pending.removeFirst(end + 1)
-                guard line.hasPrefix("-") else { return line }
-                throw AdminError("\(connection.address) refuses to send a snapshot: \(line.dropFirst())")
+    func acknowledge(_ offset: Int) throws { try connection.withLink { try $0.post(["REPLCONF", "ACK", offset]) } }
+
+    /// Returns when bytes have arrived, or after 100 ms.
+    func waitForChanges() throws {
+        try connection.withLink { link in
+            do { try link.receive(within: 100) } catch LinkError.timeout { return }
+        }
+    }
+
+    private func asReplica<Value>(_ body: (BlockingLink) throws -> Value) throws -> Value {
+        let address = connection.address
+        return try connection.withLink { link in
+            do {
+                return try body(link)
+            } catch LinkError.timeout {
+                throw AdminError("\(address) has stopped sending its snapshot.", cause: .connection)
+            } catch LinkError.unexpected(let line) where line.hasPrefix("-") {
+                throw AdminError("\(address) refuses to send a snapshot: \(line.dropFirst())")
+            } catch LinkError.unexpected, LinkError.malformed {
+                throw AdminError("\(address) does not answer as a primary answers a replica.")
             }
-            guard pending.count < 1024 else { throw malformed }
-            pending += try receive()
         }
-    }
-
-    private func receive() throws -> ArraySlice<UInt8> {
-        for _ in 0..<Self.patienceSeconds {
-            if let piece = try connection.receive(within: 1000) { return piece }
-        }
-        throw AdminError("\(connection.address) has stopped sending its snapshot.", cause: .connection)
-    }
-
-    private var malformed: AdminError {
-        AdminError("\(connection.address) does not answer as a primary answers a replica.")
     }
 }

@@ -1,7 +1,7 @@
 // Finds out what the user may do on the primaries of a cluster. A server checks the rights for a command before its arguments,
 // so the writes here have arguments with which they fail.
 
-internal import ApusProtocol
+internal import ApusLink
 
 struct TargetRights: Sendable {
     /// Whether the user may read the keys back.

@@ -1,6 +1,6 @@
 // The present activity of the autopilot, according to CLUSTER PLAN.
 
-internal import ApusProtocol
+internal import ApusLink
 
 package struct AutopilotReport: Sendable, Encodable {
     /// `paused`, `forming`, `working`, `waiting` or `idle`.

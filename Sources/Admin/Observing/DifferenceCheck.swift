@@ -2,7 +2,7 @@
 
 internal import ApusCluster
 internal import ApusConfiguration
-internal import ApusProtocol
+internal import ApusLink
 
 struct DifferenceCheck {
     private typealias Values = [(node: Survey.Node, byName: [String: String])]

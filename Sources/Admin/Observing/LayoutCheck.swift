@@ -1,7 +1,6 @@
 // Finds what is wrong with the members, the slots and the shards of a cluster. It asks the nodes nothing.
 
 internal import ApusCluster
-internal import ApusProtocol
 
 struct LayoutCheck {
     private let survey: Survey

@@ -1,6 +1,6 @@
 // The function libraries of a node. They belong to no slot, so each primary needs all of them.
 
-internal import ApusProtocol
+internal import ApusLink
 
 enum Libraries {
     static let request: Request = ["FUNCTION", "LIST", "WITHCODE"]

@@ -1,6 +1,7 @@
 // Finds the reasons for which one node refuses or delays commands.
 
 internal import ApusCluster
+internal import ApusLink
 internal import ApusProtocol
 
 struct NodeCheck {

@@ -1,7 +1,7 @@
 // A cluster as a client sees it: connections to its nodes, and surveys of them.
 
 internal import ApusCluster
-internal import ApusProtocol
+internal import ApusLink
 internal import Synchronization
 
 /// Connects only to the entry node, to nodes that members name, and to those that the operator adds.
@@ -117,12 +117,5 @@ package final class RemoteCluster: Sendable {
             let failure = error as? AdminError ?? AdminError("\(error)")
             return Survey.Node(line: line, address: line.address, failure: failure, ip: line.address.host)
         }
-    }
-}
-
-extension Connection {
-    /// Whether the connection can take a request. A node closes one that is idle for longer than its `timeout`.
-    fileprivate var isOpen: Bool {
-        do { return try !isBroken && receive(within: 0) == nil } catch { return false }
     }
 }

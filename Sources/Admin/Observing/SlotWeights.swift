@@ -1,6 +1,7 @@
 // Measures how much memory or processor time each slot costs.
 
 internal import ApusCluster
+internal import ApusLink
 internal import ApusProtocol
 internal import Glibc
 

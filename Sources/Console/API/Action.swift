@@ -2,7 +2,6 @@
 
 internal import ApusAdmin
 internal import ApusCluster
-internal import ApusProtocol
 
 /// In JSON: `{"failOver": {"node": "…"}}`. A node is named by its id.
 enum Action: Decodable {

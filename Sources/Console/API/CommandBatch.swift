@@ -2,6 +2,7 @@
 
 internal import ApusAdmin
 internal import ApusCluster
+internal import ApusLink
 internal import ApusProtocol
 internal import FoundationEssentials
 
@@ -51,25 +52,22 @@ struct CommandBatch: Decodable {
             }
             return try send(requests, to: member)
         }
-        var outcome = try send(requests, to: nil)
-        for _ in 0..<Self.greatestRedirectionCount where requests.count == 1 {
-            guard let (member, isAsk) = redirection(in: outcome.replies[0], visitor) else { break }
-            let next = try send((isAsk ? [["ASKING"]] : []) + requests, to: member)
-            outcome = Outcome(address: next.address, replies: next.replies.suffix(1))
+        guard requests.count == 1 else { return try send(requests, to: nil) }
+        var route = Route<NodeLine?>(from: nil, hopLimit: Self.greatestRedirectionCount)
+        while true {
+            let outcome = try send((route.isAsking ? [["ASKING"]] : []) + requests, to: route.node)
+            if route.follow(outcome.replies.last?.error, to: { member(for: $0, visitor).map(Optional.some) }) {
+                continue
+            }
+            return Outcome(address: outcome.address, replies: outcome.replies.suffix(1))
         }
-        return outcome
     }
 
-    /// Parses `MOVED slot host:port`. A script can return any such error, so only a member is accepted as its target.
-    private func redirection(in reply: Reply, _ visitor: Visitor) -> (NodeLine, isAsk: Bool)? {
-        guard let words = reply.error?.split(separator: " "), words.count == 3, ["MOVED", "ASK"].contains(words[0]),
-            let slot = Int(words[1]), (0..<slotCount).contains(slot)
-        else { return nil }
-        let isAsk = words[0] == "ASK"
-        let member = visitor.members.first { line in
-            guard isAsk else { return line.slots.contains(slot) }
-            return [line.address.host, line.hostname, ""].contains { words[2] == "\($0):\(line.address.port)" }
+    private func member(for redirection: Redirection, _ visitor: Visitor) -> NodeLine? {
+        visitor.members.first { line in
+            guard redirection.isAsk else { return line.slots.contains(redirection.slot) }
+            return line.address.port == redirection.port
+                && [line.address.host, line.hostname, ""].contains(redirection.host)
         }
-        return member.map { ($0, isAsk) }
     }
 }

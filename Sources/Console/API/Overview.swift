@@ -2,7 +2,7 @@
 
 internal import ApusAdmin
 internal import ApusCluster
-internal import ApusProtocol
+internal import ApusLink
 
 struct Overview: Sendable, Encodable {
     struct Query: Decodable {

@@ -1,9 +1,9 @@
 // MIGRATE's connections to other servers, on a thread of their own, so that no worker waits for a network.
 
 internal import ApusEngine
+internal import ApusLink
 internal import ApusProtocol
 package import ApusSystem
-internal import Glibc
 internal import Synchronization
 
 /// Sends the keys of many transfers at the same time. Connections are kept for up to ten seconds after a transfer.
@@ -28,7 +28,6 @@ package final class MigrationThread: @unchecked Sendable {
     private var connections: [Poller.Token: TargetConnection] = [:]
     private var lastToken: Poller.Token = 0
     private let connectionCounter = Atomic<Int>(0)
-    private var received = [UInt8](repeating: 0, count: 64 * 1024)
 
     init(_ poller: Poller) {
         self.poller = poller
@@ -110,17 +109,16 @@ package final class MigrationThread: @unchecked Sendable {
 
     private func connect(for order: Order) {
         let target = order.transfer.target
-        let transport: Transport
+        let link: Link
         do throws(SystemError) {
             // An invalid port fails like a port on which nothing listens.
-            transport = try order.connector.connect(host: target.host, port: Int(UInt16(target.port) ?? 0))
+            link = try Link(to: SocketAddress(host: target.host, port: Int(UInt16(target.port) ?? 0)), order.connector)
         } catch {
             return finish(order, .init(failure: error.operation == "connect" ? .writing : .connecting))
         }
         lastToken += 1
-        let connection = TargetConnection(token: lastToken, transport: transport, target: target)
-        guard poller.watch(transport.file, token: connection.token) else {
-            transport.close()
+        let connection = TargetConnection(token: lastToken, link: link, target: target)
+        guard poller.watch(link.transport.file, token: connection.token) else {
             return finish(order, .init(failure: .connecting))
         }
         if connections.count >= Self.mostConnections { closeLongestIdle() }
@@ -143,18 +141,20 @@ package final class MigrationThread: @unchecked Sendable {
             mayTryAgain: !isSecondTry
         )
         connection.deadline = deadline(of: order.transfer)
-        guard connection.isConnected else { return }
+        guard !connection.link.isConnecting else { return }
         continueTransfer(connection)
     }
 
     /// Sends waiting bytes, and ends the transfer when the target has answered everything.
     private func continueTransfer(_ connection: TargetConnection) {
-        connection.takeOutput()
-        guard connection.send() else { return fail(connection, .writing, isTimeout: false) }
-        guard let job = connection.job, job.conversation.isDone else { return }
+        connection.send()
+        guard let job = connection.job, job.conversation.isDone else {
+            if connection.link.isClosed { fail(connection, .writing, isTimeout: false) }
+            return
+        }
         connection.job = nil
         connection.deadline = now() + Self.idleMilliseconds
-        if let database = job.conversation.database {
+        if let database = job.conversation.database, !connection.link.isClosed {
             connection.database = database
         } else {
             discard(connection)
@@ -175,7 +175,9 @@ package final class MigrationThread: @unchecked Sendable {
         guard let job = connection.job else { return }
         connection.job = nil
         let order = Order(transfer: job.transfer, connector: job.connector, done: job.done)
-        if job.mayTryAgain, !isTimeout, !job.conversation.isAnswered { return connect(for: order) }
+        if job.mayTryAgain, !isTimeout, !job.conversation.isAnswered, connection.link.unread.isEmpty {
+            return connect(for: order)
+        }
         var result = job.conversation.result
         if result.failure == nil { result.failure = failure }
         finish(order, result)
@@ -184,46 +186,19 @@ package final class MigrationThread: @unchecked Sendable {
     // MARK: Events
 
     private func handle(_ connection: TargetConnection, _ readiness: Poller.Readiness) {
-        if !connection.isConnected {
+        let link = connection.link
+        if link.isConnecting {
             guard readiness.contains(.writable) || readiness.contains(.failed) else { return }
-            guard Socket.pendingError(connection.transport.file) == 0 else {
-                return fail(connection, .writing, isTimeout: false)
-            }
-            connection.isConnected = true
+            link.finishConnecting()
+            guard !link.isClosed else { return fail(connection, .writing, isTimeout: false) }
         }
-        noteProgress(connection)
-        if readiness.contains(.writable) {
-            continueTransfer(connection)
-            guard connections[connection.token] != nil else { return }
+        if let job = connection.job { connection.deadline = deadline(of: job.transfer) }
+        guard connection.receive() else { return fail(connection, .reading, isTimeout: false) }
+        // The target may close the connection directly after its last answer.
+        guard !link.isClosed || connection.job?.conversation.isDone == true else {
+            return fail(connection, connection.stage, isTimeout: false)
         }
-        if readiness.contains(.readable) || readiness.contains(.peerClosed) || readiness.contains(.failed) {
-            receive(connection)
-            // Commands may have waited for the end of the TLS handshake.
-            if connection.isEncrypted, connections[connection.token] != nil { continueTransfer(connection) }
-        }
-    }
-
-    private func noteProgress(_ connection: TargetConnection) {
-        guard let job = connection.job else { return }
-        connection.deadline = deadline(of: job.transfer)
-    }
-
-    private func receive(_ connection: TargetConnection) {
-        while connections[connection.token] != nil {
-            let count = connection.transport.receive(into: &received)
-            if count < 0, errno == EINTR { continue }
-            if count < 0, errno == EAGAIN { return }
-            guard count > 0, connection.job != nil else {
-                // The target has closed the connection, or has sent an answer without a request.
-                return fail(connection, .reading, isTimeout: false)
-            }
-            do throws(TransferConversation.UnknownAnswer) {
-                try connection.job?.conversation.receive(received[..<count], at: Clock.unixMilliseconds())
-            } catch {
-                return fail(connection, .reading, isTimeout: false)
-            }
-            continueTransfer(connection)
-        }
+        continueTransfer(connection)
     }
 
     // MARK: Connections
@@ -235,8 +210,8 @@ package final class MigrationThread: @unchecked Sendable {
 
     private func discard(_ connection: TargetConnection) {
         guard connections.removeValue(forKey: connection.token) != nil else { return }
-        poller.unwatch(connection.transport.file)
-        connection.transport.close()
+        poller.unwatch(connection.link.transport.file)
+        connection.link.close()
         countConnections()
     }
 
@@ -254,42 +229,49 @@ private final class TargetConnection {
     }
 
     let token: Poller.Token
-    let transport: Transport
+    let link: Link
     let target: TransferTarget
-    var isConnected = false
     /// The selected database.
     var database: Int64 = 0
     var job: Job?
     /// When the target must have answered, or when an idle connection is closed; monotonic milliseconds.
     var deadline: Int64 = .max
-    private var unsent: [[UInt8]] = []
-    /// The number of bytes of the first block that have been sent.
-    private var sentByteCount = 0
+    /// The blocks that the link has yet to get. It gets them in portions, so that it holds no copy of a large value.
+    private var unqueued: [ArraySlice<UInt8>] = []
 
-    init(token: Poller.Token, transport: Transport, target: TransferTarget) {
-        (self.token, self.transport, self.target) = (token, transport, target)
+    init(token: Poller.Token, link: Link, target: TransferTarget) {
+        (self.token, self.link, self.target) = (token, link, target)
     }
 
-    var isEncrypted: Bool { transport.tls != nil }
+    var isEncrypted: Bool { link.transport.isEncrypted }
 
     /// The failure to report if the target does not respond now.
-    var stage: Transfer.Failure { !isConnected ? .connecting : unsent.isEmpty ? .reading : .writing }
+    var stage: Transfer.Failure { link.isConnecting ? .connecting : link.unsentByteCount > 0 ? .writing : .reading }
 
-    func takeOutput() { unsent += job?.conversation.takeOutput() ?? [] }
-
-    /// Writes until everything is sent or the socket is full. Returns false if the connection is broken.
-    func send() -> Bool {
-        while let block = unsent.first {
-            let count = block.withBytes { transport.send($0[sentByteCount..<$0.count]) }
-            guard count >= 0 else {
-                if errno == EINTR { continue }
-                return errno == EAGAIN
-            }
-            sentByteCount += count
-            guard sentByteCount == block.count else { continue }
-            unsent.removeFirst()
-            sentByteCount = 0
+    /// Writes until everything is sent, the socket is full, or the connection is broken.
+    func send() {
+        unqueued += job?.conversation.takeOutput().map { $0[...] } ?? []
+        link.flush()
+        while let block = unqueued.first, link.unsentByteCount == 0, !link.isClosed {
+            link.queue(Array(block.prefix(Link.portion)))
+            if block.count > Link.portion { unqueued[0].removeFirst(Link.portion) } else { unqueued.removeFirst() }
+            link.flush()
         }
-        return true
+    }
+
+    /// Passes the answers that have arrived to the conversation. Returns false if the target has sent anything else.
+    func receive() -> Bool {
+        while true {
+            let isDrained = link.read() < Link.portion
+            do {
+                while job != nil, let line = try link.takeLine() {
+                    try job?.conversation.receive(line: line, at: Clock.unixMilliseconds())
+                }
+            } catch {
+                return false
+            }
+            guard job != nil else { return link.unread.isEmpty }
+            if isDrained { return true }
+        }
     }
 }

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusLink
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusStorage
@@ -41,13 +42,13 @@ final class SlotExport: Sendable {
     /// Nil if the process had no free descriptors.
     private let poller: Poller?
     /// The connection that the target has opened for a `MigrationTask`, until the thread takes it.
-    private let accepted: Mutex<MigrationConnection?>
+    private let accepted: Mutex<Link?>
 
     init(
         _ migration: SlotMigration,
         _ request: SlotExportRequest,
         _ migrations: SlotMigrations,
-        accepted: MigrationConnection? = nil
+        accepted: Link? = nil
     ) {
         self.accepted = Mutex(accepted)
         isOfTask = accepted != nil
@@ -85,24 +86,20 @@ final class SlotExport: Sendable {
     }
 
     /// Answers the target of a `MigrationTask`.
-    private func takeAccepted() -> MigrationConnection? {
+    private func takeAccepted() -> Link? {
         guard let connection = accepted.withLock({ $0.take() }) else { return nil }
         if !request.runsRedis8 { connection.queue(Array("+OK\r\n".utf8)) }  // Redis gets its reply from the relay.
         return connection
     }
 
     /// Connects to the target, authenticates if configured, and sends CLUSTER SYNCSLOTS ESTABLISH with the slot ranges.
-    private func connect() throws(SlotMigrationFailure) -> MigrationConnection {
+    private func connect() throws(SlotMigrationFailure) -> Link {
         let configuration = migrations.storage.configuration.current
         let port = configuration.tls.encryptsReplication ? request.tlsPort : request.port
         let address = SocketAddress(host: request.host, port: port)
-        let connection: PrimaryConnection
-        do throws(PrimaryLinkError) {
-            connection = try PrimaryConnection(
-                address,
-                migrations.replication.encryption.replicationConnector(configuration),
-                timeoutSeconds: configuration.replicationTimeoutSeconds
-            )
+        let connection: BlockingLink
+        do throws(LinkError) {
+            connection = try BlockingLink.connect(to: address, migrations.replication.encryption, configuration)
         } catch .tls(let error) {
             throw SlotMigrationFailure("Unable to connect to target node: \(error)")
         } catch {
@@ -117,7 +114,7 @@ final class SlotExport: Sendable {
             }
         }
         migration.move(to: .readsReply)
-        do throws(PrimaryLinkError) {
+        do throws(LinkError) {
             if !request.checksOwnID, let cluster = migrations.cluster {
                 try connection.requireNode(request.target, at: address, cluster)
             }
@@ -130,31 +127,31 @@ final class SlotExport: Sendable {
         }
         if targetKind == .valkey { try loadLibraries(on: connection) }
         let words = migration.beginning + (request.checksOwnID ? ["TARGET", "\(request.target)"] : [])
-        let reply = try ask(words.map { Array($0.utf8) }, on: connection)
+        let reply = try ask(Request(words), on: connection)
         guard reply == "+OK" else {
             // A server refuses a long command of a stranger for its size.
             let isStranger = reply.split(separator: " ").contains("unauthenticated")
             let cause = isStranger ? ". The target needs a password: set masterauth here" : ""
             throw SlotMigrationFailure("Received error during handshake to target: \(reply)\(cause)")
         }
-        return MigrationConnection(connection)
+        return connection.link
     }
 
     /// Gives a target of Valkey the libraries that it lacks. It refuses the others, which would end a migration that
     /// has begun.
-    private func loadLibraries(on connection: PrimaryConnection) throws(SlotMigrationFailure) {
+    private func loadLibraries(on connection: BlockingLink) throws(SlotMigrationFailure) {
         for source in migrations.core.scripts.librarySources {
-            let reply = try ask([Array("FUNCTION".utf8), Array("LOAD".utf8), source], on: connection)
+            let reply = try ask(["FUNCTION", "LOAD", source], on: connection)
             if reply.hasPrefix("$"), (try? connection.line()) == nil { throw .lostTarget }
         }
     }
 
     private func ask(
-        _ words: [[UInt8]],
-        on connection: PrimaryConnection
+        _ request: Request,
+        on connection: BlockingLink
     ) throws(SlotMigrationFailure) -> String {
-        do throws(PrimaryLinkError) {
-            return try connection.ask(words)
+        do throws(LinkError) {
+            return try connection.ask(request)
         } catch .timeout {
             throw .silence
         } catch {

@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusLink
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusStorage
@@ -14,7 +15,7 @@ internal import Synchronization
 /// Thread: that of the export.
 final class SlotExportConversation {
     private let export: SlotExport
-    private let connection: MigrationConnection
+    private let connection: Link
     private let migrations: SlotMigrations
     private let configuration: Configuration
     private var snapshot: SnapshotThread?
@@ -49,7 +50,7 @@ final class SlotExportConversation {
 
     private var migration: SlotMigration { export.migration }
 
-    init(_ export: SlotExport, _ connection: MigrationConnection, _ migrations: SlotMigrations) {
+    init(_ export: SlotExport, _ connection: Link, _ migrations: SlotMigrations) {
         (self.export, self.connection, self.migrations) = (export, connection, migrations)
         configuration = migrations.storage.configuration.current
     }
@@ -70,7 +71,7 @@ final class SlotExportConversation {
             guard !migrations.storage.lifecycle.hasEnded else { throw SlotMigrationFailure("The node has stopped") }
             for event in batch { try handle(event) }
             batch.removeAll(keepingCapacity: true)
-            for message in try connection.receive() { try handle(message) }
+            for message in try connection.receiveSlotMessages() { try handle(message) }
             try advance(at: Clock.steadyMilliseconds())
             if snapshot == nil { connection.flush() }
             noteUnsentChanges()
@@ -278,7 +279,7 @@ final class SlotExportConversation {
         case .snapshotDidEnd(let failure):
             snapshot = nil
             if let failure {
-                _ = try connection.receive()  // The target may have told why it has closed the connection.
+                _ = try connection.receiveSlotMessages()  // The target may have told why it has closed the connection.
                 throw SlotMigrationFailure("The snapshot of the slots failed: \(failure)")
             }
             if export.targetKind == .apus { connection.queue(SourceNote.command(serves: migrations.isClusterUp)) }

@@ -1,4 +1,4 @@
-// The protocol with a MIGRATE target as a value type without a socket or a clock: it receives bytes and returns bytes.
+// The protocol with a MIGRATE target as a value type without a socket or a clock: it receives lines and returns bytes.
 //
 // No key is sent before the target has accepted AUTH and SELECT. Redis sends everything at once: if the target then
 // refuses AUTH, keys may still arrive, and exist on both servers.
@@ -6,12 +6,12 @@
 internal import ApusProtocol
 
 struct TransferConversation {
-    /// The target has sent a line that is too long, was not asked for, or is neither a status nor an error.
+    /// The target has sent a line that was not asked for, or is neither a status nor an error.
     struct UnknownAnswer: Error {}
 
     private let transfer: Transfer
     private(set) var result = Transfer.Result()
-    /// Whether the target has sent anything.
+    /// Whether the target has sent a line.
     private(set) var isAnswered = false
     private(set) var isDone = false
     /// The connection's selected database; nil if it is unknown and the connection cannot be reused.
@@ -19,7 +19,6 @@ struct TransferConversation {
     /// Blocks of bytes to send. They are kept apart so that a large payload is not copied.
     private(set) var output: [[UInt8]] = []
     private var expected: [Question] = []
-    private var line: [UInt8] = []
 
     private enum Question: Equatable {
         case introduction
@@ -28,7 +27,6 @@ struct TransferConversation {
     }
 
     private static let blockByteCount = 64 * 1024
-    private static let longestLine = 64 * 1024
 
     /// - Parameter now: Unix milliseconds.
     init(_ transfer: Transfer, database: Int64, at now: Int64) {
@@ -51,25 +49,11 @@ struct TransferConversation {
         return output
     }
 
-    /// Handles bytes from the target.
+    /// Handles a line from the target.
     ///
     /// - Parameter now: Unix milliseconds.
-    mutating func receive(_ bytes: some Sequence<UInt8>, at now: Int64) throws(UnknownAnswer) {
-        for byte in bytes {
-            isAnswered = true
-            guard byte == UInt8(ascii: "\n") else {
-                guard line.count < Self.longestLine else { throw UnknownAnswer() }
-                line.append(byte)
-                continue
-            }
-            if line.last == UInt8(ascii: "\r") { line.removeLast() }
-            let answer = line
-            line.removeAll(keepingCapacity: true)
-            try receive(line: answer, at: now)
-        }
-    }
-
-    private mutating func receive(line: [UInt8], at now: Int64) throws(UnknownAnswer) {
+    mutating func receive(line: [UInt8], at now: Int64) throws(UnknownAnswer) {
+        isAnswered = true
         guard !expected.isEmpty, let kind = line.first, kind == UInt8(ascii: "+") || kind == UInt8(ascii: "-") else {
             throw UnknownAnswer()
         }

@@ -1,6 +1,7 @@
 // Receives the RDB file of a full resynchronization, and stores it on the disk or loads it directly.
 
 internal import ApusConfiguration
+internal import ApusLink
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
@@ -9,44 +10,37 @@ internal import Synchronization
 
 /// Thread: that of the link.
 struct IncomingSnapshot {
-    private let connection: PrimaryConnection
+    private let download: SnapshotDownload
     private let link: PrimaryLink
     private let configuration: Configuration
-    /// Nil if the primary does not know the size yet, and sends `endMark` after the snapshot.
-    private let byteCount: Int?
-    private let endMark: [UInt8]
 
-    /// Reads the line before the snapshot: `$` and the size, or `$EOF:` and an end mark of 40 bytes.
-    init(on connection: PrimaryConnection, _ link: PrimaryLink, _ configuration: Configuration) throws(PrimaryLinkError)
-    {
-        (self.connection, self.link, self.configuration) = (connection, link, configuration)
-        let header = try connection.line()
-        byteCount = Int(header.dropFirst())
-        endMark = header.hasPrefix("$EOF:") ? Array(header.dropFirst(5).utf8) : []
-        guard header.hasPrefix("$"), byteCount ?? -1 >= 0 || endMark.count == 40 else { throw .unexpected(header) }
-        link.replication.changeStatus(link) { ($0.snapshotByteCount, $0.receivedByteCount) = (byteCount ?? -1, 0) }
+    init(on connection: BlockingLink, _ link: PrimaryLink, _ configuration: Configuration) throws(LinkError) {
+        (download, self.link, self.configuration) = (try SnapshotDownload(on: connection), link, configuration)
+        link.replication.changeStatus(link) {
+            ($0.snapshotByteCount, $0.receivedByteCount) = (download.byteCount ?? -1, 0)
+        }
     }
 
     /// Loads the keys while they arrive.
     ///
     /// - Parameter isStaged: whether they are stored beside the present data.
-    func load(isStaged: Bool) throws(PrimaryLinkError) {
+    func load(isStaged: Bool) throws(LinkError) {
         let keys = KeyLoader(link.storage, keepsExpired: true, isStaged: isStaged)
         defer { keys.waitForWorkers() }
         let loader = DumpLoader("the primary's snapshot", into: keys, link.storage, configuration)
-        link.storage.loading.withLock { $0.totalBytes = byteCount ?? 0 }
-        try receive { (bytes) throws(PrimaryLinkError) in
-            connection.keepAlive()
+        link.storage.loading.withLock { $0.totalBytes = download.byteCount ?? 0 }
+        try receive { (bytes) throws(LinkError) in
+            download.keepAlive()
             do throws(LoadingFailure) { try loader.append(bytes) } catch { throw .loading(error) }
         }
         do throws(LoadingFailure) { try loader.finish() } catch { throw .loading(error) }
     }
 
     /// Writes the snapshot to a file that can replace the RDB file.
-    func store() throws(PrimaryLinkError) -> ReplacementFile {
+    func store() throws(LinkError) -> ReplacementFile {
         let name = "temp-\(getpid()).\(Clock.unixMilliseconds()).rdb"
         let file = ReplacementFile(configuration.dumpPath, temporaryName: name, listedIn: link.storage.incompleteFiles)
-        try receive { (bytes) throws(PrimaryLinkError) in
+        try receive { (bytes) throws(LinkError) in
             file.write(bytes)
             if let failure = file.failure { throw .system(failure) }
         }
@@ -55,12 +49,12 @@ struct IncomingSnapshot {
     }
 
     /// Loads the result of `store`.
-    func load(_ file: ReplacementFile) throws(PrimaryLinkError) {
+    func load(_ file: ReplacementFile) throws(LinkError) {
         let keys = KeyLoader(link.storage, keepsExpired: true)
         do throws(LoadingFailure) {
             try DumpLoader(file.temporaryPath, into: keys, link.storage, configuration).load(
                 file.file,
-                connection.keepAlive
+                download.keepAlive
             )
         } catch {
             throw .loading(error)
@@ -76,9 +70,9 @@ struct IncomingSnapshot {
         }
     }
 
-    private func receive(_ body: (Bytes) throws(PrimaryLinkError) -> Void) throws(PrimaryLinkError) {
+    private func receive(_ body: (Bytes) throws(LinkError) -> Void) throws(LinkError) {
         let replication = link.replication
-        try connection.receive(byteCount, endMark: endMark) { (bytes) throws(PrimaryLinkError) in
+        while let bytes = try download.nextPiece() {
             guard link.isCurrent else { throw .stopped }
             let now = Clock.steadyMilliseconds()
             replication.receivedBytes.add(bytes.count, ordering: .relaxed)

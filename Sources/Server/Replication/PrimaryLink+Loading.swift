@@ -5,6 +5,7 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusLink
 internal import ApusStorage
 internal import ApusSystem
 internal import Synchronization
@@ -14,7 +15,7 @@ extension PrimaryLink {
     ///
     /// - Parameter continuesHistory: whether the present data are an older state of those of the primary.
     func load(_ snapshot: IncomingSnapshot, _ configuration: Configuration, continuesHistory: Bool)
-        throws(PrimaryLinkError)
+        throws(LinkError)
     {
         let mode = configuration.snapshotLoading
         var file: ReplacementFile?
@@ -38,7 +39,7 @@ extension PrimaryLink {
         var isUseful = false
     }
 
-    private func describeData() throws(PrimaryLinkError) -> OldData {
+    private func describeData() throws(LinkError) -> OldData {
         let result = Mutex(OldData())
         try whenAllValuesAreHere { executor in
             let (keyspaces, map) = (executor.call.keyspaces, executor.core.conditions.current.slotMap)
@@ -57,7 +58,7 @@ extension PrimaryLink {
     // MARK: Removing the old data first
 
     private func loadAfterRemoval(_ snapshot: IncomingSnapshot, storedIn file: ReplacementFile?)
-        throws(PrimaryLinkError)
+        throws(LinkError)
     {
         logLoading()
         withdrawFromElections()
@@ -65,7 +66,7 @@ extension PrimaryLink {
         defer { replication.cluster?.tell { $0.state.handle(.loaded(history: 0, offset: 0), at: $0.now) } }
         try replaceData { [self] in removeData($0) }
         defer { storage.endLoading() }
-        do throws(PrimaryLinkError) {
+        do throws(LinkError) {
             if let file { try snapshot.load(file) } else { try snapshot.load(isStaged: false) }
         } catch {
             // Clients must not see a part of the data.
@@ -102,7 +103,7 @@ extension PrimaryLink {
         _ snapshot: IncomingSnapshot,
         _ configuration: Configuration,
         _ continuesHistory: Bool
-    ) throws(PrimaryLinkError) -> Bool {
+    ) throws(LinkError) -> Bool {
         logLoading()
         let old = try describeData()
         // The new data probably need as much memory as the old ones.
@@ -114,7 +115,7 @@ extension PrimaryLink {
         try whenAllValuesAreHere { [storage] in storage.beginLoading($0, oldData: isUseful ? .served : .kept) }
         var hasNewData = false
         defer { storage.endLoading(hasNewData: hasNewData) }
-        do throws(PrimaryLinkError) {
+        do throws(LinkError) {
             try snapshot.load(isStaged: true)
             try replaceData { executor in
                 for keyspace in executor.call.keyspaces {
@@ -142,7 +143,7 @@ extension PrimaryLink {
 
     /// Calls `replace`, which replaces all data, while nothing else uses them. Then discards the backlog and the
     /// replication ID, restarts the append-only file, and disconnects the replicas.
-    private func replaceData(_ replace: @escaping @Sendable (Executor) -> Void) throws(PrimaryLinkError) {
+    private func replaceData(_ replace: @escaping @Sendable (Executor) -> Void) throws(LinkError) {
         try whenAllValuesAreHere { [self] executor in
             executor.abortSnapshot()
             storage.saver.discardRunningSave()

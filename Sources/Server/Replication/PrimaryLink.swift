@@ -6,38 +6,30 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusLink
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
 internal import Glibc
 internal import Synchronization
 
-enum PrimaryLinkError: Error, CustomStringConvertible {
-    case system(SystemError)
-    case tls(TLSError)
-    case timeout
-    case closed
-    case refused(String)
-    case authentication(String)
-    case unexpected(String)
-    case loading(LoadingFailure)
-    case otherNode(expected: NodeID)
-    case unconfirmedNode(NodeID)
-    /// This link was replaced or stopped.
-    case stopped
+extension LinkError {
+    static func refused(_ reply: String) -> LinkError { .abandoned("the primary refuses: \(reply)") }
 
-    init(_ error: SystemError) { self = error.code == ETIMEDOUT ? .timeout : .system(error) }
+    static func loading(_ failure: LoadingFailure) -> LinkError {
+        .abandoned("Failed trying to load the MASTER synchronization DB from disk: \(failure)")
+    }
 
-    var description: String {
+    /// The failure of the link to the primary, for the log.
+    var replicationText: String {
         switch self {
         case .system(let error): error.description
         case .tls(let error): error.description
         case .timeout: "Timeout connecting to the MASTER... It does not answer"
         case .closed: "the primary has closed the connection"
-        case .refused(let reply): "the primary refuses: \(reply)"
-        case .authentication(let reply): "Unable to AUTH to MASTER: \(reply)"
+        case .malformed, .oversizedReply: "the primary sent an unexpected reply"
         case .unexpected(let line): "the primary sent an unexpected line: \(line)"
-        case .loading(let failure): "Failed trying to load the MASTER synchronization DB from disk: \(failure)"
+        case .abandoned(let reason): reason
         case .otherNode(let id): "another server has the address of node \(id), so no data are copied"
         case .unconfirmedNode(let id):
             "node \(id) does not answer on the cluster bus, and CLUSTER MYID is refused, so no data are copied"
@@ -125,13 +117,13 @@ final class PrimaryLink: Sendable {
         while isCurrent, storage.isLoading || storage.isStaging { sleep(milliseconds: 10) }
         while isCurrent {
             log.notice("Connecting to MASTER \(address.description)")
-            do throws(PrimaryLinkError) {
+            do throws(LinkError) {
                 try connect()
                 while isCurrent, isHandedOver.load(ordering: .sequentiallyConsistent) { change.wait() }
                 replication.changeStatus(self) { $0.phase = .connect }
             } catch {
                 guard isCurrent else { return }
-                log.warning("Replication: \(error)")
+                log.warning("Replication: \(error.replicationText)")
                 replication.changeStatus(self) { $0.phase = .connect }
                 sleep(milliseconds: 1000)
             }
@@ -143,14 +135,10 @@ final class PrimaryLink: Sendable {
     }
 
     /// Synchronizes with the primary, and passes the connection to a worker.
-    private func connect() throws(PrimaryLinkError) {
+    private func connect() throws(LinkError) {
         let configuration = storage.configuration.current
         replication.changeStatus(self) { $0.phase = .connecting }
-        let connection = try PrimaryConnection(
-            address,
-            replication.encryption.replicationConnector(configuration),
-            timeoutSeconds: configuration.replicationTimeoutSeconds
-        )
+        let connection = try BlockingLink.connect(to: address, replication.encryption, configuration)
         connection.isWanted = { self.isCurrent }
         replication.changeStatus(self) { $0.phase = .handshake }
         try introduce(on: connection, configuration)
@@ -160,7 +148,7 @@ final class PrimaryLink: Sendable {
         let (history, offset) = storage.changeLog.resumePosition
         let isFailover = asksForPromotion && replication.failover != nil
         let position = [history ?? "?", history == nil ? "-1" : "\(offset + 1)"]
-        let reply = try connection.ask(["PSYNC"] + position + (isFailover ? ["FAILOVER"] : []))
+        let reply = try connection.ask(Request(["PSYNC"] + position + (isFailover ? ["FAILOVER"] : [])))
         if isFailover {
             guard reply.hasPrefix("+CONTINUE") || reply.hasPrefix("+FULLRESYNC") else {
                 log.warning("Failover target rejected psync request: \(reply)")
@@ -169,37 +157,25 @@ final class PrimaryLink: Sendable {
             }
             replication.endFailover(returnsToPrimary: false)
         }
-        let words = reply.split(separator: " ").map(String.init)
-        if words.first == "+CONTINUE" {
+        switch Resynchronization(reply) {
+        case .partial(let newHistory, let catchUp):
             log.notice("Successful partial resynchronization with master.")
-            let catchUp = words.count > 2 ? Int64(words[2]) ?? 0 : 0
-            return handOver(
-                connection,
-                history: words.count > 1 ? words[1] : history ?? "",
-                at: offset,
-                catchUp: catchUp
-            )
+            handOver(connection, history: newHistory ?? history ?? "", at: offset, catchUp: catchUp)
+        case .full(let newHistory, let start):
+            log.notice("Full resync from master: \(newHistory):\(start)")
+            replication.changeStatus(self) { $0.phase = .sync }
+            let snapshot = try IncomingSnapshot(on: connection, self, configuration)
+            try load(snapshot, configuration, continuesHistory: newHistory == history)
+            handOver(connection, history: newHistory, at: start, isNew: true)
+        case nil: throw .refused(reply)
         }
-        guard words.count == 3, words[0] == "+FULLRESYNC", let start = Int64(words[2]),
-            ChangeLog.validOffsets.contains(start)
-        else {
-            throw .refused(reply)
-        }
-        log.notice("Full resync from master: \(words[1]):\(start)")
-        replication.changeStatus(self) { $0.phase = .sync }
-        try load(
-            IncomingSnapshot(on: connection, self, configuration),
-            configuration,
-            continuesHistory: words[1] == history
-        )
-        handOver(connection, history: words[1], at: start, isNew: true)
     }
 
     /// Runs `body` on the first worker when no long command is running, because such a command borrows the values of
     /// its keys.
     func whenAllValuesAreHere(
         _ body: @escaping @Sendable (Executor) -> Void = { _ in }
-    ) throws(PrimaryLinkError) {
+    ) throws(LinkError) {
         let isDone = Atomic<Bool>(false)
         while true {
             guard isCurrent else { throw .stopped }
@@ -216,29 +192,29 @@ final class PrimaryLink: Sendable {
         }
     }
 
-    private func introduce(on connection: PrimaryConnection, _ configuration: Configuration) throws(PrimaryLinkError) {
-        let greeting = try connection.ask("PING")
+    private func introduce(on connection: BlockingLink, _ configuration: Configuration) throws(LinkError) {
+        let greeting = try connection.ask(["PING"])
         guard greeting == "+PONG" || greeting.hasPrefix("-NOAUTH") || greeting.hasPrefix("-NOPERM") else {
             throw .refused(greeting)
         }
         if let authentication = configuration.authentication {
             let reply = try connection.ask(authentication)
-            guard reply == "+OK" else { throw .authentication(reply) }
+            guard reply == "+OK" else { throw .abandoned("Unable to AUTH to MASTER: \(reply)") }
         }
         if let nodeID, let cluster = replication.cluster { try connection.requireNode(nodeID, at: address, cluster) }
-        _ = try connection.ask("REPLCONF", "listening-port", "\(configuration.replicaPort)")
+        _ = try connection.ask(["REPLCONF", "listening-port", "\(configuration.replicaPort)"])
         if !configuration.replicaAnnouncedHost.isEmpty {
-            _ = try connection.ask("REPLCONF", "ip-address", configuration.replicaAnnouncedHost)
+            _ = try connection.ask(["REPLCONF", "ip-address", configuration.replicaAnnouncedHost])
         }
-        _ = try connection.ask("REPLCONF", "capa", "eof", "capa", "psync2")
+        _ = try connection.ask(["REPLCONF", "capa", "eof", "capa", "psync2"])
         // Valkey then sends the newest RDB version that this server reads. Older servers refuse the option.
-        _ = try connection.ask("REPLCONF", "version", Product.snapshotReaderVersion)
+        _ = try connection.ask(["REPLCONF", "version", Product.snapshotReaderVersion])
         // With this node's id, the primary can ask this replica to take over its slots.
         if let id = core.conditions.current.slotMap?.ownID {
-            _ = try connection.ask("REPLCONF", "set-cluster-node-id", id.description)
-            _ = try connection.ask("REPLCONF", "primary-epoch", "\(replication.writeQuorum.shardEpoch)")
+            _ = try connection.ask(["REPLCONF", "set-cluster-node-id", id.description])
+            _ = try connection.ask(["REPLCONF", "primary-epoch", "\(replication.writeQuorum.shardEpoch)"])
             if let run = replication.cluster?.roster.withLock({ $0.ownRun }) {
-                _ = try connection.ask("REPLCONF", "node-run", "\(run.rawValue)")
+                _ = try connection.ask(["REPLCONF", "node-run", "\(run.rawValue)"])
             }
         }
     }
@@ -247,14 +223,14 @@ final class PrimaryLink: Sendable {
     ///
     /// - Parameter isNew: whether this was a full resynchronization, not a partial one.
     private func handOver(
-        _ connection: PrimaryConnection,
+        _ connection: BlockingLink,
         history: String,
         at offset: Int64,
         isNew: Bool = false,
         catchUp: Int64 = 0
     ) {
         isHandedOver.store(true, ordering: .sequentiallyConsistent)
-        let (transport, received) = connection.release()
+        let (transport, received) = connection.link.release()
         let stream = PrimaryStream(
             link: self,
             transport: transport,

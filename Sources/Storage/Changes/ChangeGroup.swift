@@ -1,6 +1,7 @@
 // Commands as the change log stores them.
 
 internal import ApusCommands
+internal import ApusLink
 internal import ApusProtocol
 
 /// A sequence of changes, usually of one command or transaction. If they must be applied together, they are enclosed in
@@ -55,9 +56,7 @@ package struct ChangeGroup {
     package static func command(_ words: [String]) -> [UInt8] { command(words.map { Array($0.utf8) }) }
 
     package static func command(_ words: [[UInt8]]) -> [UInt8] {
-        var bytes = Array("*\(words.count)\r\n".utf8)
-        for word in words { bytes += Array("$\(word.count)\r\n".utf8) + word + Array("\r\n".utf8) }
-        return bytes
+        Request(words: words).encoded
     }
 }
 

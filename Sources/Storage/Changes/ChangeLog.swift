@@ -150,8 +150,6 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     private let readingWorkerBits = Atomic<UInt64>(0)
 
     private static let blockByteCount = 64 << 10
-    /// The offsets that another node or a file may name. So sums cannot overflow.
-    package static let validOffsets = 0...Int64.max / 2
 
     init(_ file: AppendOnlyFile, _ host: any StorageHost) { (self.file, self.host) = (file, host) }
 

@@ -5,6 +5,7 @@ internal import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
 internal import ApusKeyspace
+internal import ApusLink
 package import ApusPersistence
 internal import ApusProtocol
 package import ApusSystem
@@ -106,7 +107,9 @@ extension Storage {
     package func restoreHistory() {
         let status = loading.withLock { $0 }
         let removals = loading.withLock { $0.takeRemovals() }
-        guard let history = status.history, ChangeLog.validOffsets.contains(status.historyOffset) else { return }
+        guard let history = status.history, Resynchronization.validOffsets.contains(status.historyOffset) else {
+            return
+        }
         core.onFirstWorker { [self] executor in
             executor.withPartitions(core.partitions.all) {
                 changeLog.restore(history, at: status.historyOffset, selected: status.streamDatabase, executor)

@@ -10,6 +10,7 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusLink
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
@@ -31,7 +32,7 @@ extension SlotMigrations {
 
     /// Answers the requests of a target on a new thread. Closes the connection if too many are open. Thread: any.
     func answerRequests(on transport: Transport) {
-        let connection = MigrationConnection(transport)
+        let connection = Link(transport)
         let isStarted =
             tasks.requesterCount.add(1, ordering: .relaxed).newValue <= Self.greatestRequesterCount
             && storage.lifecycle.start("slot-request") { [self] in
@@ -44,7 +45,7 @@ extension SlotMigrations {
 
 /// Thread: `slot-request`.
 private final class ExportRequests {
-    private let connection: MigrationConnection
+    private let connection: Link
     private let migrations: SlotMigrations
     private let cluster: ClusterPort
     private let poller: Poller
@@ -55,7 +56,7 @@ private final class ExportRequests {
     /// Enough for a request with a range for each slot.
     private static let longestRequest = 1 << 20
 
-    init?(_ connection: MigrationConnection, _ migrations: SlotMigrations) {
+    init?(_ connection: Link, _ migrations: SlotMigrations) {
         guard let cluster = migrations.cluster, let poller = Poller(), poller.watch(connection.transport.file, token: 1)
         else { return nil }
         (self.connection, self.migrations, self.cluster, self.poller) = (connection, migrations, cluster, poller)
@@ -78,11 +79,11 @@ private final class ExportRequests {
         while Clock.steadyMilliseconds() < deadline, !migrations.storage.lifecycle.hasEnded {
             connection.flush()
             if connection.unsentByteCount == 0 {
-                let isValid = try? connection.takeCommands(upTo: 1) { arguments, _ in
+                let isValid = try? connection.takeSlotCommands(upTo: 1) { arguments, _ in
                     words = (0..<arguments.count).map { arguments[$0].text }
                 }
                 guard isValid != nil, words == nil else { return words }
-                guard connection.unreadByteCount < Self.longestRequest else { return nil }
+                guard connection.unread.count < Self.longestRequest else { return nil }
                 if connection.read() > 0 || isValid != 0 { continue }
             }
             guard !connection.isClosed else { return nil }
@@ -159,9 +160,9 @@ private final class ExportRequests {
             isOfRedis: true
         )
         guard let (near, far) = try? Transport.pair() else { throw .noDescriptors }
-        let export = MigrationConnection(near)
-        let attempt = try start(order, over: MigrationConnection(far))
-        let channels = Mailbox<MigrationConnection> { [poller] in poller.wake() }
+        let export = Link(near)
+        let attempt = try start(order, over: Link(far))
+        let channels = Mailbox<Link> { [poller] in poller.wake() }
         migrations.tasks.snapshotChannels.withLock { $0[order.task] = channels }
         defer { migrations.tasks.snapshotChannels.withLock { if $0[order.task] === channels { $0[order.task] = nil } } }
         reply("+RDBCHANNELSYNCSLOTS")
@@ -182,8 +183,7 @@ private final class ExportRequests {
         channels.post(connection)
     }
 
-    private func start(_ order: ExportOrder, over connection: MigrationConnection) throws(ClusterError) -> SlotMigration
-    {
+    private func start(_ order: ExportOrder, over connection: Link) throws(ClusterError) -> SlotMigration {
         try cluster.wait { [migrations] context in
             Result { () throws(ClusterError) in try migrations.startExport(order, over: connection, context.state) }
         }.get()

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusLink
 internal import ApusStorage
 internal import ApusSystem
 internal import Glibc
@@ -76,10 +77,10 @@ struct ImportAttempts {
             let order = ["EXPORT", "\(task.id)", "\(attempt.name)", "\(source.id)", "\(task.target)"]
             try ask(order + task.ranges.words, for: "+OK", on: connection)
             try register(attempt, cluster, configuration)
-            let (transport, received) = connection.release()
+            let (transport, received) = connection.link.release()
             begin(attempt, on: transport, received: received, peer: address)
         case .redis(let secret):
-            let login = [Array("AUTH".utf8), Array(InternalSecret.userName.utf8), secret.bytes]
+            let login = Request.login(user: Array(InternalSecret.userName.utf8), password: secret.bytes)
             let changes = try connect(to: address, configuration, login: login)
             attempt.move(to: .readsReply)
             // Another node at this address would refuse, because it does not own the slots.
@@ -90,9 +91,9 @@ struct ImportAttempts {
             guard let poller = Poller(), let (near, far) = try? Transport.pair() else { throw .noDescriptors }
             let relay = RedisSourceRelay(
                 attempt,
-                snapshot: MigrationConnection(snapshot),
-                changes: MigrationConnection(changes),
-                worker: MigrationConnection(near),
+                snapshot: snapshot.link,
+                changes: changes.link,
+                worker: Link(near),
                 configuration.migrationTasks
             )
             do throws(SlotMigrationFailure) {
@@ -116,15 +117,11 @@ struct ImportAttempts {
     private func connect(
         to address: SocketAddress,
         _ configuration: Configuration,
-        login: [[UInt8]]?
-    ) throws(SlotMigrationFailure) -> PrimaryConnection {
-        let (connection, reply): (PrimaryConnection, String?)
-        do throws(PrimaryLinkError) {
-            connection = try PrimaryConnection(
-                address,
-                migrations.replication.encryption.replicationConnector(configuration),
-                timeoutSeconds: configuration.replicationTimeoutSeconds
-            )
+        login: Request?
+    ) throws(SlotMigrationFailure) -> BlockingLink {
+        let (connection, reply): (BlockingLink, String?)
+        do throws(LinkError) {
+            connection = try BlockingLink.connect(to: address, migrations.replication.encryption, configuration)
             connection.isWanted = { isWanted }
             reply = if let login { try connection.ask(login) } else { nil }
         } catch {
@@ -138,11 +135,11 @@ struct ImportAttempts {
     private func ask(
         _ arguments: [String],
         for expected: String,
-        on connection: PrimaryConnection
+        on connection: BlockingLink
     ) throws(SlotMigrationFailure) {
         let reply: String
-        do throws(PrimaryLinkError) {
-            reply = try connection.ask(["CLUSTER", "SYNCSLOTS"] + arguments)
+        do throws(LinkError) {
+            reply = try connection.ask(Request(["CLUSTER", "SYNCSLOTS"] + arguments))
         } catch {
             throw SlotMigrationFailure(toSource: error)
         }
@@ -195,9 +192,9 @@ struct ImportConnection: Sendable {
 }
 
 extension SlotMigrationFailure {
-    fileprivate init(toSource error: PrimaryLinkError) {
+    fileprivate init(toSource error: LinkError) {
         switch error {
-        case .system, .tls: self.init("Failed to connect to source node: \(error)")
+        case .system, .tls: self.init("Failed to connect to source node: \(error.replicationText)")
         case .timeout: self = .silence
         default: self = .lostSource
         }

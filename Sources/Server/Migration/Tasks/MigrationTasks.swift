@@ -3,6 +3,7 @@
 package import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusLink
 internal import ApusStorage
 internal import ApusSystem
 internal import Synchronization
@@ -12,7 +13,7 @@ package final class MigrationTasks: Sendable {
     /// Newest first.
     private let log = Mutex<[MigrationTask]>([])
     /// The relays that wait for their second connection, by the id of their task.
-    let snapshotChannels = Mutex<[NodeID: Mailbox<MigrationConnection>]>([:])
+    let snapshotChannels = Mutex<[NodeID: Mailbox<Link>]>([:])
     /// The number of threads of `ExportRequests`.
     let requesterCount = Atomic<Int>(0)
 
@@ -44,7 +45,7 @@ extension SlotMigrations {
     /// - Parameter connection: the connection on which the export talks to the target, or to a relay.
     func startExport(
         _ order: ExportOrder,
-        over connection: MigrationConnection,
+        over connection: Link,
         _ state: ClusterState
     ) throws(ClusterError) -> SlotMigration {
         let repeated = tasks.running.flatMap {

@@ -12,6 +12,7 @@
 
 internal import ApusCluster
 internal import ApusConfiguration
+internal import ApusLink
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
@@ -30,9 +31,9 @@ final class RedisSourceRelay {
 
     private let migration: SlotMigration
     /// Nil after the end of the snapshot.
-    private var snapshot: MigrationConnection?
-    private let changes: MigrationConnection
-    private let worker: MigrationConnection
+    private var snapshot: Link?
+    private let changes: Link
+    private let worker: Link
     private let settings: MigrationTaskSettings
     private var phase = Phase.catchesUp(since: 0)
     /// The number of bytes of `changes` that were passed to the worker, and the last number that Redis was told.
@@ -45,9 +46,9 @@ final class RedisSourceRelay {
 
     init(
         _ migration: SlotMigration,
-        snapshot: MigrationConnection,
-        changes: MigrationConnection,
-        worker: MigrationConnection,
+        snapshot: Link,
+        changes: Link,
+        worker: Link,
         _ settings: MigrationTaskSettings
     ) {
         (self.migration, self.snapshot, self.changes, self.worker) = (migration, snapshot, changes, worker)
@@ -62,10 +63,10 @@ final class RedisSourceRelay {
         worker.queue(.acknowledgement)
         while !migration.hasEnded, !worker.isClosed, !Lifecycle.hasEndedForThisThread {
             let now = Clock.bootMilliseconds()
-            for message in try worker.receive() { try handle(message, at: now) }
+            for message in try worker.receiveSlotMessages() { try handle(message, at: now) }
             var movedCount = 0
             if let snapshot {
-                if changes.unreadByteCount < Self.backlogByteCount { movedCount += changes.read() }
+                if changes.unread.count < Self.backlogByteCount { movedCount += changes.read() }
                 if worker.unsentByteCount == 0 { movedCount += try pass(snapshot, at: now) }
             } else if worker.unsentByteCount == 0 {
                 movedCount += try passChanges()
@@ -77,10 +78,10 @@ final class RedisSourceRelay {
     }
 
     /// Passes on the next keys. Returns 0 if there was nothing to do.
-    private func pass(_ snapshot: MigrationConnection, at now: Int64) throws(SlotMigrationFailure) -> Int {
+    private func pass(_ snapshot: Link, at now: Int64) throws(SlotMigrationFailure) -> Int {
         let count =
             try snapshot.read()
-            + snapshot.takeCommands { words, command in
+            + snapshot.takeSlotCommands { words, command in
                 // The other messages announce the sizes of slots.
                 guard let message = words.slotMessage else { return worker.queue(command) }
                 if message == "SNAPSHOT-EOF" { (self.snapshot, phase) = (nil, .catchesUp(since: now)) }
@@ -93,7 +94,7 @@ final class RedisSourceRelay {
     private func passChanges() throws(SlotMigrationFailure) -> Int {
         var hasEnd = false
         func pass() throws(SlotMigrationFailure) -> Int {
-            let count = try changes.takeCommands { words, command in
+            let count = try changes.takeSlotCommands { words, command in
                 if let message = words.slotMessage {
                     hasEnd = hasEnd || message == "STREAM-EOF"
                 } else {
@@ -104,10 +105,10 @@ final class RedisSourceRelay {
             return count
         }
         var count = try pass()
-        if count < MigrationConnection.portion {
+        if count < Link.portion {
             let readCount = changes.read()
             count += try readCount + pass()
-            if case .catchesUp = phase, readCount < MigrationConnection.portion {
+            if case .catchesUp = phase, readCount < Link.portion {
                 phase = .waitsForWorker
                 worker.queue(.snapshotEnd)
             }
@@ -148,7 +149,7 @@ final class RedisSourceRelay {
             changes.queue(ChangeGroup.command(["CLUSTER", "SYNCSLOTS", "ACK", "wait-stream-eof", "\(offset)"]))
         case _ where now - lastKeepAlive >= 1000:
             lastKeepAlive = now
-            changes.queue(MigrationConnection.emptyLine)
+            changes.queue(Link.emptyLine)
         default: break
         }
     }

@@ -11,6 +11,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusLink
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusStorage
@@ -21,10 +22,10 @@ final class RedisTargetRelay {
     private enum Phase { case sendsSnapshot, sendsChanges, handsOver, hasSentEnd }
 
     private let migration: SlotMigration
-    private let export: MigrationConnection
-    private let changes: MigrationConnection
+    private let export: Link
+    private let changes: Link
     /// Nil until Redis has opened it.
-    private var snapshot: MigrationConnection?
+    private var snapshot: Link?
     private let settings: MigrationTaskSettings
     private var phase = Phase.sendsSnapshot
     /// The number of bytes that were queued on `changes`.
@@ -35,8 +36,8 @@ final class RedisTargetRelay {
 
     init(
         _ migration: SlotMigration,
-        export: MigrationConnection,
-        changes: MigrationConnection,
+        export: Link,
+        changes: Link,
         _ settings: MigrationTaskSettings
     ) {
         (self.migration, self.export, self.changes, self.settings) = (migration, export, changes, settings)
@@ -45,11 +46,11 @@ final class RedisTargetRelay {
     /// Returns when the migration has ended.
     ///
     /// - Parameter poller: watches `changes` already.
-    func run(_ poller: Poller, snapshotChannels: Mailbox<MigrationConnection>) throws(SlotMigrationFailure) {
+    func run(_ poller: Poller, snapshotChannels: Mailbox<Link>) throws(SlotMigrationFailure) {
         guard poller.watch(export.transport.file, token: 1) else { throw .noDescriptors }
         // Redis takes the slots whenever STREAM-EOF arrives, so it must not arrive after the pause.
         defer { Socket.dropUnsentBytesAtClose(changes.transport.file) }
-        var arrived: [MigrationConnection] = []
+        var arrived: [Link] = []
         while !migration.current.isFinal, !Lifecycle.hasEndedForThisThread {
             if snapshot == nil { snapshotChannels.takeAll(swapping: &arrived) }
             if let channel = arrived.popLast() {
@@ -67,13 +68,13 @@ final class RedisTargetRelay {
         var passedCount = 0
         if let snapshot, snapshot.unsentByteCount == 0 || snapshot.isClosed, changes.unsentByteCount == 0 {
             passedCount = export.read()
-            passedCount += try export.takeCommands { words, command throws(SlotMigrationFailure) in
+            passedCount += try export.takeSlotCommands { words, command throws(SlotMigrationFailure) in
                 try pass(words, command, snapshot)
             }
         }
         var targetCount = changes.read()
-        targetCount += try changes.takeCommands { words, _ in handle(words, at: now) }
-        guard changes.unreadByteCount <= MigrationConnection.portion else { throw .unknownMessage }
+        targetCount += try changes.takeSlotCommands { words, _ in handle(words, at: now) }
+        guard changes.unread.count <= Link.portion else { throw .unknownMessage }
         targetCount += changes.flush() + (snapshot?.flush() ?? 0)
         // Redis closes the connections when it has all that it needs of them.
         if changes.isClosed && phase != .hasSentEnd || snapshot?.isClosed == true && phase == .sendsSnapshot {
@@ -91,11 +92,11 @@ final class RedisTargetRelay {
     }
 
     /// Handles a command of the export.
-    private func pass(_ words: Arguments, _ command: Bytes, _ snapshot: MigrationConnection)
+    private func pass(_ words: Arguments, _ command: Bytes, _ snapshot: Link)
         throws(SlotMigrationFailure)
     {
         switch words.slotMessage.flatMap(SlotMigrationMessage.init(word:)) {
-        case .acknowledgement: if phase == .sendsSnapshot { snapshot.queue(MigrationConnection.emptyLine) }
+        case .acknowledgement: if phase == .sendsSnapshot { snapshot.queue(Link.emptyLine) }
         case .snapshotEnd:
             snapshot.queue(command)
             phase = .sendsChanges

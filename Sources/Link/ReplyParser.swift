@@ -1,5 +1,7 @@
 // Turns the bytes of RESP2 and RESP3 replies into values. The bytes may arrive in pieces of any size.
 
+package import ApusProtocol
+
 /// Reads the replies of one connection. Push messages and attributes are skipped.
 package struct ReplyParser {
     package struct Malformed: Error {}
@@ -14,20 +16,12 @@ package struct ReplyParser {
     /// Values are freed, compared and printed by recursion, on stacks that may be small.
     package static let greatestDepth = 128
 
-    private var bytes: [UInt8] = []
-    private var offset = 0
     private var open: [Container] = []
 
     package init() {}
 
-    package mutating func append(_ piece: ArraySlice<UInt8>) {
-        if offset == bytes.count { bytes = [] } else { bytes.removeFirst(offset) }
-        offset = 0
-        bytes += piece
-    }
-
-    /// Returns the next reply; nil if it is not complete yet.
-    package mutating func next() throws(Malformed) -> Reply? {
+    /// Takes the next reply out of `input`; nil if it is not complete yet.
+    package mutating func next(from input: InputBuffer) throws(Malformed) -> Reply? {
         while true {
             let value: Reply
             if let last = open.last, last.elements.count == last.count {
@@ -36,7 +30,7 @@ package struct ReplyParser {
                 value = whole
             } else {
                 let depth = open.count
-                guard let read = try readElement() else {
+                guard let read = try readElement(input) else {
                     if open.count > depth { continue }
                     return nil
                 }
@@ -48,22 +42,23 @@ package struct ReplyParser {
     }
 
     /// Returns nil if bytes are missing, or if it has opened a container.
-    private mutating func readElement() throws(Malformed) -> Reply? {
-        guard let end = bytes[offset...].firstIndex(of: UInt8(ascii: "\n")) else { return nil }
-        guard end - offset >= 2, bytes[end - 1] == UInt8(ascii: "\r") else { throw Malformed() }
-        let (kind, line) = (Unicode.Scalar(bytes[offset]), bytes[(offset + 1)..<(end - 1)])
-        let text = String(decoding: line, as: UTF8.self)
+    private mutating func readElement(_ input: InputBuffer) throws(Malformed) -> Reply? {
+        let bytes = input.bytes
+        guard let end = bytes.lineEnd else { return nil }
+        guard end >= 2, bytes[end - 1] == UInt8(ascii: "\r") else { throw Malformed() }
+        let (kind, line) = (Unicode.Scalar(bytes[0]), bytes[1..<(end - 1)])
+        let text = line.text
         if "$=!".unicodeScalars.contains(kind), text != "-1" {
-            return try readString(kind, byteCount: Self.count(text), at: end + 1)
+            return try Self.readString(kind, at: end + 1..<end + 1 + Self.count(text), of: input)
         }
-        offset = end + 1
+        defer { input.consume(end + 1) }
         switch (kind, text) {
         case ("_", ""), ("$", "-1"), ("*", "-1"): return .null
-        case ("+", _), ("(", _): return .string(Array(line))
+        case ("+", _), ("(", _): return .string(line.array)
         case ("-", _): return .error(text)
         case ("#", "t"), ("#", "f"): return .boolean(text == "t")
         // Some counters, such as the cursors of scans, are above `Int.max`.
-        case (":", _): return Int(text).map(Reply.integer) ?? .string(Array(line))
+        case (":", _): return Int(text).map(Reply.integer) ?? .string(line.array)
         case (",", _):
             guard let number = Double(text) else { throw Malformed() }
             return .double(number)
@@ -75,15 +70,16 @@ package struct ReplyParser {
         }
     }
 
-    private mutating func readString(_ kind: Unicode.Scalar, byteCount: Int, at start: Int) throws(Malformed)
+    private static func readString(_ kind: Unicode.Scalar, at range: Range<Int>, of input: InputBuffer)
+        throws(Malformed)
         -> Reply?
     {
-        guard bytes.count - start >= byteCount + 2 else { return nil }
-        let content = bytes[start..<start + byteCount]
-        offset = content.endIndex + 2
-        guard bytes[content.endIndex..<offset].elementsEqual("\r\n".utf8) else { throw Malformed() }
-        if kind == "!" { return .error(String(decoding: content, as: UTF8.self)) }
-        return .string(Array(content.dropFirst(kind == "=" ? "txt:".count : 0)))
+        let (bytes, end) = (input.bytes, range.upperBound)
+        guard bytes.count >= end + 2 else { return nil }
+        guard bytes[end] == UInt8(ascii: "\r"), bytes[end + 1] == UInt8(ascii: "\n") else { throw Malformed() }
+        defer { input.consume(end + 2) }
+        if kind == "!" { return .error(bytes[range].text) }
+        return .string(bytes[range.dropFirst(kind == "=" ? "txt:".count : 0)].array)
     }
 
     private static func count(_ text: String) throws(Malformed) -> Int {
@@ -100,4 +96,9 @@ package struct ReplyParser {
         default: return .array(elements)
         }
     }
+}
+
+extension Bytes {
+    /// The offset of the first line feed.
+    var lineEnd: Int? { (0..<count).first { self[$0] == UInt8(ascii: "\n") } }
 }
