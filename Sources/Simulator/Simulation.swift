@@ -304,10 +304,12 @@ public struct Simulation {
     }
 
     private mutating func carryOut(_ effect: ClusterEffect, of number: Int) {
+        if keepsHistory { trace.mix(effect) }
         switch effect {
         case .saveNodesConfiguration(let durably):
             guard keepsHistory else { return }
             nodes[number].disk.written = nodes[number].state?.nodesConfiguration
+            trace.mix(nodes[number].disk.written ?? "")
             if durably { nodes[number].disk.synced = nodes[number].disk.written }
         case .syncNodesConfiguration: nodes[number].disk.synced = nodes[number].disk.written
         case .openLink(let link, let ip, let port): open(link, of: number, to: ip, port: port)

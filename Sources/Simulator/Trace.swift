@@ -2,7 +2,7 @@
 
 import ApusCluster
 
-/// A hash of the ticks and network events, and a ring buffer of the last entries.
+/// A hash of the ticks, network events and effects, and a ring buffer of the last entries.
 struct Trace {
     enum Entry {
         case packet([UInt8], from: Int, to: Int)
