@@ -1,6 +1,6 @@
 // CLUSTER commands about nodes, epochs and roles. `ClusterState+SlotAdministration.swift` has the commands about slots.
 
-import ApusProtocol
+internal import ApusProtocol
 
 extension ClusterState {
     public enum EpochBump: Equatable, Sendable {
@@ -20,7 +20,7 @@ extension ClusterState {
         isForced: Bool = false,
         at now: Instant
     ) throws(ClusterError) {
-        self.now = now
+        core.now = now
         // The order of the checks is that of Redis 7.0.
         guard let givenPort = Int64(decimal: portText) else { throw .invalidBasePort(portText) }
         var givenBusPort = givenPort
@@ -33,7 +33,14 @@ extension ClusterState {
                 ? ClusterConfiguration.defaultBusPort(for: port) : UInt16(exactly: givenBusPort),
             busPort != 0
         else { throw .invalidNodeAddress("\(address):\(portText)") }
-        start(Handshake(purpose: .meeting(isForced: isForced)), ip: ip, port: port, busPort: busPort)
+        Membership.start(Handshake(purpose: .meeting(isForced: isForced)), ip: ip, port: port, busPort: busPort, &core)
+    }
+
+    /// CLUSTER MEET with the address of a known node.
+    package mutating func meetAgain(_ index: NodeIndex) {
+        let (ip, busPort) = (core.nodes[index].ip, core.nodes[index].busPort)
+        let port = core.nodes[index].ports(onTLSBus: core.configuration.usesTLS).first
+        Membership.start(Handshake(purpose: .meeting(isForced: false)), ip: ip, port: port, busPort: busPort, &core)
     }
 
     /// CLUSTER FORGET: removes a node. Gossip cannot add it again for `cluster-blacklist-ttl`.
@@ -41,21 +48,20 @@ extension ClusterState {
     /// - Parameter everywhere: whether to repeat the removal until every member has confirmed it, including members
     ///   that cannot be reached now.
     public mutating func forget(_ text: String, everywhere: Bool = false, at now: Instant) throws(ClusterError) {
-        self.now = now
+        core.now = now
         guard let id = NodeID(text) else { throw .unknownNode(text) }
-        guard let index = nodes.index(of: id) else {
+        guard let index = core.nodes.index(of: id) else {
             // Another node may have spread the removal before the administrator sent the command here.
-            guard removedNodes.isBlocked(id, at: now) else { throw .unknownNode(text) }
-            if everywhere { removeEverywhere(id) }
+            guard core.removedNodes.isBlocked(id, at: now) else { throw .unknownNode(text) }
+            if everywhere { Removals.removeEverywhere(id, &core) }
             return
         }
         guard index != .myself else { throw .cannotForgetMyself }
-        guard index != myself.replicaOf else { throw .cannotForgetPrimary }
-        log(.notice, "An administrator has removed node \(id)")
-        removedNodes.block(id, until: now + configuration.blacklistTime)
-        removeNode(index)
-        overruleRoll(includesSilent: false)
-        if everywhere { removeEverywhere(id) }
+        guard index != core.myself.replicaOf else { throw .cannotForgetPrimary }
+        core.log(.notice, "An administrator has removed node \(id)")
+        removeMember(index, blockingFor: core.configuration.blacklistTime)
+        RollExchange.overrule(includesSilent: false, &lease, &core)
+        if everywhere { Removals.removeEverywhere(id, &core) }
     }
 
     /// CLUSTER RESET: leaves the cluster and the shard, unassigns all slots, and makes this node a primary. `hard` also
@@ -63,124 +69,113 @@ extension ClusterState {
     ///
     /// - Parameter hasKeys: whether this node has data. A primary must be empty, a replica deletes its copy.
     public mutating func reset(hard: Bool, hasKeys: Bool, at now: Instant) throws(ClusterError) {
-        self.now = now
-        if myself.isPrimary {
+        core.now = now
+        if core.myself.isPrimary {
             guard !hasKeys else { throw .resetWithKeys }
         } else {
             becomeEmptyPrimary()
         }
         // Nodes that have left must not form a second cluster with the seeds of the first, also after a second reset.
-        let hasLeft = configuration.autopilot.isOn && (autopilot.record.hasLeft || hasOtherMembers && !isUnformed)
-        leaveCluster()
-        slots.closeAll()
-        for slot in 0..<slotCount where slots.owner(of: slot) != nil { setOwner(of: slot, to: nil) }
-        for index in nodes.indices where index != .myself { removeNode(index) }
-        nodes[.myself].flags.remove(.attractsReplicas)
-        removedNodes = RemovedNodes()
-        if case .departing = autopilot.task { add(.limitConfirmations(to: nil)) }
-        autopilot = Autopilot()
-        autopilot.record.hasLeft = hasLeft
-        resetSharing()
-        (reentry.isForgotten, reentry.lacksSharedState, copyStatus) = (false, false, CopyStatus())
+        let hasLeft =
+            core.configuration.autopilot.isOn
+            && (core.autopilotRecord.hasLeft || core.hasOtherMembers && !core.isUnformed)
+        membership.leaveCluster(&core)
+        core.slots.closeAll()
+        for slot in 0..<slotCount where core.slots.owner(of: slot) != nil { core.setOwner(of: slot, to: nil) }
+        for index in core.nodes.indices where index != .myself { removeMember(index) }
+        core.nodes[.myself].flags.remove(.attractsReplicas)
+        core.removedNodes = RemovedNodes()
+        core.autopilotRecord = AutopilotRecord(hasLeft: hasLeft)
+        forEachService { $0.reset(&$1) }
+        seeds.reset()
+        reentry.reset(&core)
+        failover.reset()
         withdrawOffers()
-        (renewal, postponedRequest, collidingEpoch) = (Renewal(), nil, nil)
-        (nodes.roll, wonEpoch) = (VoterRoll(), nil)
+        handOver.reset(&core)
+        (voter, readiness) = (Voter(), Readiness())
+        (core.nodes.roll, core.epochs.lastWon) = (VoterRoll(), nil)
         if hard {
-            (reentry.isNew, reentry.start) = (true, nil)
-            currentEpoch = 0
-            lastVoteEpoch = 0
-            nodes[.myself].configEpoch = 0
-            let former = myself.id
-            nodes.rename(.myself, to: .random(using: &random))
-            nodes[.myself].shard = .random(using: &random)
-            log(.notice, "Reset: this node was \(former) and is \(myself.id) now")
+            core.standing.isNew = true
+            restart.forgetStart(&core)
+            core.epochs.current = 0
+            core.epochs.lastVote = 0
+            core.nodes[.myself].configEpoch = 0
+            let former = core.myself.id
+            core.nodes.rename(.myself, to: .random(using: &core.random))
+            core.nodes[.myself].shard = .random(using: &core.random)
+            core.log(.notice, "Reset: this node was \(former) and is \(core.myself.id) now")
         }
-        deferred.durableSave = true
-        deferred.healthCheck = true
-        deferred.slotMap = true
-    }
-
-    private mutating func leaveCluster() {
-        guard !configuration.usesClassicMembership else { return }
-        let members = nodes.indices.filter { $0 != .myself && !nodes[$0].isInHandshake }
-        identity.leave(members: members.map { nodes[$0].id })
-        (admissions, seedAnswers) = (Admissions(), SeedAnswers())
-        if !shardMembers.isEmpty { nodes[.myself].shard = .random(using: &random) }
-        add(.forgetConfirmations)
+        core.schedule([.durableSave, .healthCheck, .slotMap])
     }
 
     /// CLUSTER REPLICATE: becomes the replica of a primary, whose data replaces that of this node.
     ///
     /// - Parameter hasKeys: whether this node has data. A primary must be empty.
     public mutating func replicate(_ text: String, hasKeys: Bool, at now: Instant) throws(ClusterError) {
-        self.now = now
-        let primary = try node(named: text)
+        core.now = now
+        let primary = try core.node(named: text)
         guard primary != .myself else { throw .cannotReplicateMyself }
-        guard nodes[primary].isPrimary else { throw .cannotReplicateReplica }
-        guard myself.isReplica || (myself.slots.isEmpty && !hasKeys) else { throw .notEmptyEnoughToReplicate }
-        let isEmpty = myself.isPrimary
+        guard core.nodes[primary].isPrimary else { throw .cannotReplicateReplica }
+        guard core.myself.isReplica || (core.myself.slots.isEmpty && !hasKeys) else { throw .notEmptyEnoughToReplicate }
+        let isEmpty = core.myself.isPrimary
         follow(primary)
         // A primary that has lost its slots keeps the id of its former shard.
-        if isEmpty { replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil) }
+        if isEmpty { core.replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil) }
     }
 
     /// CLUSTER REPLICATE NO ONE: becomes a primary without slots and without data.
     public mutating func replicateNoOne(at now: Instant) {
-        self.now = now
-        guard myself.isReplica else { return }
-        log(.notice, "An administrator has made this node a primary without slots")
+        core.now = now
+        guard core.myself.isReplica else { return }
+        core.log(.notice, "An administrator has made this node a primary without slots")
         becomeEmptyPrimary()
-        deferred.durableSave = true
-        deferred.pongBroadcast = true
+        core.schedule([.durableSave, .pongBroadcast])
     }
 
     /// CLUSTER SET-CONFIG-EPOCH: sets the config epoch of this node before it knows other nodes. If each node of a new
     /// cluster gets a different epoch, no epoch collisions have to be resolved.
     public mutating func setConfigEpoch(_ epoch: Int64, at now: Instant) throws(ClusterError) {
-        self.now = now
+        core.now = now
         guard epoch >= 0 else { throw .invalidConfigEpoch(epoch) }
-        guard nodes.count == 1 else { throw .otherNodesKnown }
-        guard myself.configEpoch == 0 else { throw .configEpochSet }
-        nodes[.myself].configEpoch = UInt64(epoch)
-        currentEpoch = max(currentEpoch, UInt64(epoch))
-        deferred.durableSave = true
-        deferred.healthCheck = true
+        guard core.nodes.count == 1 else { throw .otherNodesKnown }
+        guard core.myself.configEpoch == 0 else { throw .configEpochSet }
+        core.nodes[.myself].configEpoch = UInt64(epoch)
+        core.epochs.current = max(core.epochs.current, UInt64(epoch))
+        core.schedule([.durableSave, .healthCheck])
     }
 
     /// CLUSTER BUMPEPOCH: takes a new config epoch without a vote, unless this node alone has the greatest one and that
     /// is not 0. It also ends the offers of this node, which then serves their slots again.
     public mutating func bumpEpoch(at now: Instant) -> EpochBump {
-        self.now = now
-        overruleRoll(includesSilent: true)
+        core.now = now
+        RollExchange.overrule(includesSilent: true, &lease, &core)
         if withdrawOffers() {
-            log(.warning, "An administrator has ended the hand-over. This node keeps its slots")
-            outrunUnknownEpoch()
-            deferred.pongBroadcast = true
-            return .bumped(myself.configEpoch)
+            core.log(.warning, "An administrator has ended the hand-over. This node keeps its slots")
+            core.outrunUnknownEpoch()
+            core.schedule(.pongBroadcast)
+            return .bumped(core.myself.configEpoch)
         }
-        return bumpEpochWithoutConsensus() ? .bumped(myself.configEpoch) : .still(myself.configEpoch)
+        return core.bumpEpochWithoutConsensus() ? .bumped(core.myself.configEpoch) : .still(core.myself.configEpoch)
     }
 
     /// CLUSTER SAVECONFIG.
-    public mutating func saveConfiguration() { deferred.durableSave = true }
+    public mutating func saveConfiguration() { core.schedule(.durableSave) }
 
     /// CLUSTER COUNT-FAILURE-REPORTS.
     public mutating func countFailureReports(of text: String, at now: Instant) throws(ClusterError) -> Int {
-        self.now = now
-        return failureReportCount(of: try node(named: text))
+        core.now = now
+        return failureDetector.failureReportCount(of: try core.node(named: text), &core)
     }
 
     /// CLUSTER REPLICAS.
     public func replicas(of text: String) throws(ClusterError) -> [NodeIndex] {
-        let index = try node(named: text)
-        guard nodes[index].isPrimary else { throw .notPrimary }
-        return nodes.sorted(nodes.replicas(of: index))
+        let index = try core.node(named: text)
+        guard core.nodes[index].isPrimary else { throw .notPrimary }
+        return core.nodes.sorted(core.nodes.replicas(of: index))
     }
 
-    func node(named text: String) throws(ClusterError) -> NodeIndex {
-        guard let id = NodeID(text), let index = nodes.index(of: id) else { throw .unknownNode(text) }
-        return index
-    }
+    /// Makes the id of this cluster outrank those of other groups of new nodes.
+    package mutating func backdateClusterID() { Recognition.join(core.identity.cluster?.backdated, &core) }
 }
 
 extension Int64 {

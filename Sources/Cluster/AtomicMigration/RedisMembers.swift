@@ -30,13 +30,13 @@ public struct RedisMembers: Sendable {
     public init() {}
 }
 
-extension ClusterState {
-    public var redisMembers: RedisMembers {
+extension RedisMembers {
+    static func current(_ core: ClusterCore) -> RedisMembers {
         var members = RedisMembers()
-        members.secrets = nodes.indices.compactMap { nodes[$0].internalSecret }
+        members.secrets = core.nodes.indices.compactMap { core.nodes[$0].internalSecret }
         guard !members.secrets.isEmpty else { return members }
-        let others = nodes.replicas(of: .myself).filter { !nodes[$0].hasIdentity }
-        members.wantNotices = !others.isEmpty && others.allSatisfy { nodes[$0].internalSecret != nil }
+        let others = core.nodes.replicas(of: .myself).filter { !core.nodes[$0].hasIdentity }
+        members.wantNotices = !others.isEmpty && others.allSatisfy { core.nodes[$0].internalSecret != nil }
         return members
     }
 }

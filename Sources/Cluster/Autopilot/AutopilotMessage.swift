@@ -16,7 +16,7 @@ enum AutopilotMessage: Equatable, Sendable {
     /// The sender resets itself, and wants to be forgotten.
     case farewell
 
-    private static let module = ContactQuery.moduleID("apuspilot")
+    private static let module = ModuleMessage.moduleID("apuspilot")
     /// Longer messages are ignored.
     private static let greatestByteCount = 1 << 17
 

@@ -38,5 +38,5 @@ extension Duration {
 }
 
 extension Instant? {
-    func isAfter(_ limit: Instant) -> Bool { map { $0 > limit } ?? false }
+    package func isAfter(_ limit: Instant) -> Bool { map { $0 > limit } ?? false }
 }

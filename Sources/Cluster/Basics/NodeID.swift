@@ -65,7 +65,7 @@ public struct NodeID: Hashable, Comparable, Sendable {
     }
 
     /// The first 64 bits. They name a node where a packet has no room for more.
-    var prefix: UInt64 { high }
+    package var prefix: UInt64 { high }
 
     public init?(_ text: some StringProtocol) { self.init(digits: Array(text.utf8)) }
 

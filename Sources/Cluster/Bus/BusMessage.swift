@@ -156,6 +156,19 @@ public struct ModuleMessage: Equatable, Sendable {
     public var module: UInt64
     public var type: UInt8
     public var payload: [UInt8]
+
+    package init(module: UInt64, type: UInt8, payload: [UInt8]) {
+        (self.module, self.type, self.payload) = (module, type, payload)
+    }
+
+    /// Encodes a name as a module id: nine characters of six bits each, the first in the highest bits, then ten bits
+    /// for the version, which is 0.
+    ///
+    /// - Source: Redis's documentation of module data types.
+    package static func moduleID(_ name: String) -> UInt64 {
+        let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
+        return name.reduce(0) { $0 << 6 | UInt64(alphabet.firstIndex(of: $1) ?? 0) } << 10
+    }
 }
 
 /// One extension of a heartbeat: something about the sender, or a node that the sender has removed.

@@ -4,7 +4,7 @@
 /// The query “do you hear me?” and its answer, as a MODULE message.
 struct ContactQuery: Equatable {
     /// The module id that marks these messages: the name “apuslease” with version 0.
-    static let module = moduleID("apuslease")
+    static let module = ModuleMessage.moduleID("apuslease")
 
     enum Kind: UInt8 {
         case question, answer
@@ -32,12 +32,4 @@ struct ContactQuery: Equatable {
         return ModuleMessage(module: Self.module, type: kind.rawValue, payload: payload)
     }
 
-    /// Encodes a name as a module id: nine characters of six bits each, the first in the highest bits, then ten bits
-    /// for the version, which is 0.
-    ///
-    /// - Source: Redis's documentation of module data types.
-    static func moduleID(_ name: String) -> UInt64 {
-        let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
-        return name.reduce(0) { $0 << 6 | UInt64(alphabet.firstIndex(of: $1) ?? 0) } << 10
-    }
 }

@@ -2,7 +2,7 @@
 
 /// A MODULE message with the 40 digits of the node's id.
 struct Readmission: Equatable {
-    private static let module = ContactQuery.moduleID("apusnodes")
+    private static let module = ModuleMessage.moduleID("apusnodes")
 
     let node: NodeID
 

@@ -31,19 +31,3 @@ struct CopyRecord: Equatable, Sendable {
         return true
     }
 }
-
-extension ClusterState {
-    var copyRecord: CopyRecord {
-        var record = CopyRecord(lateCopies: lateCopies, hasGoneBack: restartWait?.hasGoneBack == true)
-        for index in nodes.indices { record.successors[nodes[index].id] = nodes[index].succession.successor }
-        return record
-    }
-
-    mutating func restore(_ record: CopyRecord) {
-        for index in nodes.indices.dropFirst() {
-            nodes[index].succession.successor = record.successors[nodes[index].id]
-        }
-        if record.hasGoneBack { waitForReplicas(hasGoneBack: true) }
-        lateCopies = record.lateCopies
-    }
-}

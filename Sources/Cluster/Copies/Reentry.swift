@@ -1,43 +1,88 @@
-// The doubts of a process about its files, which may be an old copy or those of a node that the cluster has forgotten.
+// A node that was away may have users that the cluster has deleted since. So it serves no client until a member has
+// compared the shared entries with it. A node that the cluster has forgotten must join again first.
 
 struct Reentry: Sendable {
-    /// The facts of a start from nodes.conf.
-    struct Start: Sendable {
-        /// The current epoch in the file. The node had made no claim with a greater one when the file was written.
-        let epoch: UInt64
-        /// Whether the data files should have all changes.
-        var trustsFiles = false
-        var hasLoadedKeys = false
-        /// The end of the loaded data.
-        var loaded: (history: UInt64, offset: UInt64)?
-        /// Whether the node has served clients as a primary, or has compared its data with those of its shard.
-        var hasServed = false
-        var hasCompared = false
-        /// The end of the last change that a member has heard of.
-        private(set) var recollectedOffset: UInt64 = 0
-
-        mutating func noteRecollectedOffset(_ offset: UInt64) { recollectedOffset = max(recollectedOffset, offset) }
-    }
-
-    let run: RunID
-    /// Whether the process has started without members or slots, or has got a new id since.
-    var isNew = true
-    /// Nil if the process has started without nodes.conf.
-    var start: Start?
     /// Whether the shared users here may be older than those of the members.
-    var lacksSharedState = false
+    private var lacksSharedState = false
     /// Whether most members that answer have removed this node.
-    var isForgotten = false
+    private(set) var isForgotten = false
 
-    /// Whether this node asks each member what it remembers.
-    var asksMembers: Bool { start != nil || lacksSharedState }
+    func publish(to standing: inout Standing) { standing.lacksSharedState = lacksSharedState }
 
-    /// Whether files that should have all changes end before one that a member knows of, so they are an old copy.
-    var lacksChanges: Bool {
-        guard let start, start.trustsFiles, !start.hasServed, let loaded = start.loaded else { return false }
-        return start.recollectedOffset > loaded.offset
+    /// Records a start from nodes.conf. The tables must have its contents.
+    mutating func noteStart(_ core: inout ClusterCore) {
+        lacksSharedState = core.configuration.isBusAuthenticated && core.hasOtherMembers
+        publish(to: &core.standing)
     }
 
-    /// Whether nothing has shown yet that the loaded data are the newest of their shard.
-    var isUnproven: Bool { start.map { !$0.hasServed && !$0.hasCompared } ?? false }
+    mutating func reset(_ core: inout ClusterCore) {
+        (isForgotten, lacksSharedState) = (false, false)
+        publish(to: &core.standing)
+    }
+
+    /// Called at every tick.
+    mutating func tick(_ core: inout ClusterCore) {
+        if isForgotten {
+            checkIfForgotten(&core)
+            if core.tickCount % 10 == 0 { for index in membersWithoutThisNode(core) { core.ping(index) } }
+        }
+        guard lacksSharedState, !needsMembers(core) else { return }
+        if !core.hasOtherMembers || core.healthCheck.hasListenedSinceStart(at: core.now) {
+            noteSharedStateIsCurrent(&core)
+        }
+    }
+
+    /// Applies a PONG on the link to a member.
+    mutating func noteRegard(of index: NodeIndex, in header: BusHeader, on id: LinkID, _ core: inout ClusterCore) {
+        if core.links[id].hasAnswered {
+            core.nodes[index].hasKnownThisNode = true
+            // An older version gives no recollection.
+            if header.membership?.run == nil { noteSharedStateIsCurrent(&core) }
+        }
+        if isForgotten || !core.links[id].hasAnswered && core.nodes[index].hasKnownThisNode { checkIfForgotten(&core) }
+    }
+
+    mutating func noteSharedStateIsCurrent(_ core: inout ClusterCore) {
+        guard lacksSharedState, !isForgotten else { return }
+        lacksSharedState = false
+        publish(to: &core.standing)
+        core.schedule(.healthCheck)
+    }
+
+    /// Whether this node depends on others. The only voter of a cluster serves clients also while all others are down.
+    private func needsMembers(_ core: ClusterCore) -> Bool {
+        core.configuration.isBusAuthenticated && core.hasOtherMembers && !(core.isVoter && core.nodes.voterCount == 1)
+    }
+
+    /// The members that have known this node, and answer it as a stranger now.
+    private func membersWithoutThisNode(_ core: ClusterCore) -> [NodeIndex] {
+        core.nodes.indices.filter { index in
+            guard core.nodes[index].hasKnownThisNode, let link = core.nodes[index].outbound else { return false }
+            return core.links[link].answeredPing != nil && !core.links[link].hasAnswered
+        }
+    }
+
+    private mutating func checkIfForgotten(_ core: inout ClusterCore) {
+        let strangers = membersWithoutThisNode(core)
+        let friendCount = core.nodes.indices.count {
+            core.nodes[$0].outbound.map { core.links[$0].hasAnswered } ?? false
+        }
+        let isForgottenNow = needsMembers(core) && (strangers.count > friendCount || isForgotten && friendCount == 0)
+        // The shard has done without this copy, which must not hold up an election when it joins again. A single
+        // stranger may be a primary that has gone back in time.
+        if isForgottenNow, strangers.count > 1, core.myself.isReplica, !core.replication.isLoadingFiles {
+            core.replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil)
+        }
+        guard isForgottenNow != isForgotten else { return }
+        core.log(
+            isForgottenNow ? .warning : .notice,
+            isForgottenNow
+                ? "The cluster has forgotten this node. It serves no client until it has joined again"
+                : "The members know this node again"
+        )
+        (isForgotten, lacksSharedState) = (isForgottenNow, true)
+        publish(to: &core.standing)
+        for index in core.nodes.indices { core.nodes[index].hasRecollected = false }
+        core.schedule([.healthCheck, .slotMap])
+    }
 }

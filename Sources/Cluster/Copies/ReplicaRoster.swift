@@ -58,20 +58,20 @@ public struct ReplicaRoster: Equatable, Sendable {
     }
 }
 
-extension ClusterState {
-    public var run: RunID { reentry.run }
-
+extension ReplicaRoster {
     /// It changes only with the `viewVersion`.
-    public var replicaRoster: ReplicaRoster {
+    static func current(_ restart: Restart, _ core: ClusterCore) -> ReplicaRoster {
         var roster = ReplicaRoster()
-        roster.ownRun = run
-        roster.barred = identity.formerMembers + lateCopies
+        roster.ownRun = core.standing.run
+        roster.barred = core.identity.formerMembers + restart.lateCopies
         roster.acquainted = Set(
-            nodes.indices.filter { reentry.start == nil || nodes[$0].hasRecollected }.map { nodes[$0].id }
+            core.nodes.indices.filter { !core.standing.hasRestarted || core.nodes[$0].hasRecollected }.map {
+                core.nodes[$0].id
+            }
         )
-        roster.witnesses = witnesses(of: .myself).filter { nodes[$0].bytesReceived != nil }.map { index in
-            let node = nodes[index]
-            let hosts = node.hasIdentity ? [] : [node.ip, node.inbound.map { links[$0].peerIP } ?? node.ip]
+        roster.witnesses = core.witnesses(of: .myself).filter { core.nodes[$0].bytesReceived != nil }.map { index in
+            let node = core.nodes[index]
+            let hosts = node.hasIdentity ? [] : [node.ip, node.inbound.map { core.links[$0].peerIP } ?? node.ip]
             let ports = [node.port, node.tlsPort].filter { $0 != 0 }.map(Int.init)
             return ReplicaRoster.Witness(id: node.id, run: node.presence.run, hosts: hosts, ports: ports)
         }

@@ -1,6 +1,6 @@
 // The state of a member that no longer confirms writes: a new node has its address, or it cannot be elected.
 
-struct Succession: Sendable {
+package struct Succession: Sendable {
     /// How this replica learns that it has all changes that the member has confirmed.
     enum Coverage: Equatable, Sendable {
         /// The primary's answer to a PING after this time names an offset that the member has not confirmed.
@@ -12,6 +12,6 @@ struct Succession: Sendable {
     /// A process without files that has answered at the member's address.
     var occupant: NodeID?
     /// That process, when it has joined the cluster. The member's files then count as lost, until it sends a packet.
-    var successor: NodeID?
+    package internal(set) var successor: NodeID?
     var coverage: Coverage?
 }

@@ -5,7 +5,7 @@
 // asks for votes at once, and voters do not check whether the primary is dead. Both nodes give up after
 // `cluster-manual-failover-timeout`, and the writers continue. As a safeguard, the pause expires after twice that time.
 //
-// Among nodes of Apus, the pause is an offer (`ClusterState+Offers`). The writers then continue only when a majority
+// Among nodes of Apus, the pause is an offer (`HandOver`). The writers then continue only when a majority
 // has cancelled it.
 
 /// The forms of CLUSTER FAILOVER.

@@ -12,7 +12,7 @@ enum HandOverMessage: Equatable, Sendable {
     /// The sender offers the slots in the config epoch of its header, or the offer has ended for good.
     case offer(name: NodeID, stands: Bool)
 
-    static let module = ContactQuery.moduleID("apusowner")
+    static let module = ModuleMessage.moduleID("apusowner")
     /// Longer messages are ignored.
     static let greatestByteCount = 1 << 20
 

@@ -9,10 +9,10 @@
 import ApusProtocol
 
 extension SlotSet {
-    var word: String { ranges.map(SlotSet.text(of:)).joined(separator: ",") }
+    package var word: String { ranges.map(SlotSet.text(of:)).joined(separator: ",") }
 
     /// The ranges must ascend, which bounds the work.
-    init?(word: Substring) {
+    package init?(word: Substring) {
         self.init()
         var least = 0
         for range in word.fields(separatedBy: ",") {

@@ -51,4 +51,50 @@ struct SlotImports: Sendable {
     private mutating func change(_ name: NodeID, _ body: (inout Entry) -> Void) {
         for index in entries.indices where entries[index].transfer.name == name { body(&entries[index]) }
     }
+
+    // MARK: Finding the result
+
+    /// Asks the owners of all slots with an undecided transfer whether they still offer them. Called at every tick.
+    mutating func askAboutOffers(_ offers: Offers, _ core: inout ClusterCore) {
+        guard !isEmpty || !core.openVotes.isEmpty else { return }
+        for transfer in (transfers + core.openVotes.transfers).distinct {
+            guard let owner = owner(of: transfer, core) else {
+                // Votes stay open, because the source may have left the slots to a winner that this node has not heard.
+                if transfers.contains(transfer) { endImport(transfer, &core) }
+                continue
+            }
+            if owner != .myself {
+                core.send(.offerQuestion(transfer), to: owner)
+            } else if offers[transfer.name] == nil {
+                endTransfer(transfer.name, &core)
+            }
+        }
+    }
+
+    /// Ends the imports whose slots belong to this shard, and all if this node has become a replica.
+    mutating func endDecided(_ core: inout ClusterCore) {
+        for transfer in transfers where core.myself.isReplica || isInOwnShard(transfer, core) {
+            endImport(transfer, &core)
+        }
+    }
+
+    /// Forgets a transfer that no node can win any more.
+    mutating func endTransfer(_ name: NodeID, _ core: inout ClusterCore) {
+        core.closeTransfers { transfer, _ in transfer.name == name }
+        if let transfer = transfers.first(where: { $0.name == name }) { endImport(transfer, &core) }
+    }
+
+    private mutating func endImport(_ transfer: SlotTransfer, _ core: inout ClusterCore) {
+        remove(transfer.name)
+        core.add(.importDidEnd(transfer, isTaken: isInOwnShard(transfer, core)))
+        core.schedule([.save, .slotMap, .handOver])
+    }
+
+    private func owner(of transfer: SlotTransfer, _ core: ClusterCore) -> NodeIndex? {
+        core.nodes.indices.first { core.nodes[$0].slots.overlaps(transfer.slots) }
+    }
+
+    private func isInOwnShard(_ transfer: SlotTransfer, _ core: ClusterCore) -> Bool {
+        core.nodes[core.myself.replicaOf ?? .myself].slots.overlaps(transfer.slots)
+    }
 }

@@ -29,9 +29,9 @@ public struct SingleShard: Sendable {
     init(_ state: ClusterState) {
         (isWanted, obstacle) = (state.configuration.allowsCrossSlot, state.crossSlotObstacle)
         guard allowsCrossSlot else { return }
-        let (name, undecided) = (state.configuration.sentinelName, state.undecidedSlots)
+        let (name, undecided) = (state.configuration.sentinelName, state.handOver.offers.undecidedSlots(state.core))
         sentinelName = name.isEmpty ? nil : name
-        primary = state.slotOwners.first.map { state.nodes[$0].endpoint }
+        primary = state.core.slotOwners.first.map { state.nodes[$0].endpoint }
         servesAllKeys =
             state.health == .ok && state.myself.slots.count == slotCount && undecided.waiting.isEmpty
             && undecided.refused.isEmpty

@@ -52,13 +52,13 @@ public final class SlotMap: Sendable {
         allowsReadsWhenDown = state.configuration.allowsReadsWhenDown
         allowsShardPubSubWhenDown = state.configuration.allowsShardPubSubWhenDown
         preferredEndpoint = state.configuration.preferredEndpoint
-        topologyHash = state.topologyHash
+        topologyHash = state.core.topologyHash
         singleShard = SingleShard(state)
         isForgotten = state.isForgotten
-        owners = state.slots.owners
-        migrating = state.slots.migrating.mapValues(\.rawValue)
-        importing = state.slots.importing.mapValues(\.rawValue)
-        (undecided, readable) = (state.undecidedSlots, state.imports.readableSlots)
+        owners = state.core.slots.owners
+        migrating = state.core.slots.migrating.mapValues(\.rawValue)
+        importing = state.core.slots.importing.mapValues(\.rawValue)
+        (undecided, readable) = (state.handOver.offers.undecidedSlots(state.core), state.handOver.imports.readableSlots)
 
         var dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
         if state.health == .ok {
@@ -156,9 +156,4 @@ public final class SlotMap: Sendable {
 
     func migrationTarget(of slot: Int) -> NodeIndex? { migrating[slot].map { NodeIndex(rawValue: $0) } }
     func importSource(of slot: Int) -> NodeIndex? { importing[slot].map { NodeIndex(rawValue: $0) } }
-}
-
-extension ClusterState {
-    /// The map for the effect `publishSlotMap`.
-    public var slotMap: SlotMap { SlotMap(self) }
 }

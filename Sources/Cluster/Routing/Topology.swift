@@ -2,7 +2,7 @@
 
 internal import ApusProtocol
 
-extension ClusterState {
+extension ClusterCore {
     /// A number that is equal on all nodes that agree about slots, addresses and replicas.
     ///
     /// CRC64 over the primaries with slots in the order of their ids: id, address, host name, slots and replicas of

@@ -10,7 +10,7 @@ enum SharedMessage: Equatable, Sendable {
     case request([SharedKey: SharedVersion])
     case entries([SharedEntry], hasMore: Bool)
 
-    private static let module = ContactQuery.moduleID("apusshare")
+    private static let module = ModuleMessage.moduleID("apusshare")
     /// Longer messages are ignored. A request of a full table has about 3 MB.
     private static let greatestByteCount = 16 << 20
 

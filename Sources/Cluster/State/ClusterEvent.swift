@@ -39,10 +39,6 @@ public enum ClusterEvent: Sendable {
     case loaded(history: UInt64, offset: UInt64)
     /// The result of `pauseWrites`: nothing is written beyond this offset.
     case writesPaused(at: UInt64)
-    /// Reported at every tick while the autopilot is on.
-    case usage(NodeUsage)
-    /// The result of `measureSlots` or `sizeSlots`.
-    case measured(SlotCosts)
 }
 
 public enum LogLevel: Sendable {
@@ -90,9 +86,9 @@ public enum ClusterEffect: Equatable, Sendable {
     case renewLease(until: Instant?)
     /// Begin an atomic migration, as CLUSTER MIGRATESLOTS does.
     case export(SlotExportRequest)
-    /// Measure the memory and the CPU time of each slot for some seconds, and report `measured`.
+    /// Measure the memory and the CPU time of each slot for some seconds, and call `noteCosts`.
     case measureSlots
-    /// Measure only the memory of each slot, and report `measured`.
+    /// Measure only the memory of each slot, and call `noteCosts`.
     case sizeSlots
     /// Confirm no greater offset than this to the primary; nil ends the limit.
     case limitConfirmations(to: UInt64?)

@@ -1,4 +1,4 @@
-// Receives the bytes of a link, decodes the packets and passes each to the function for its type.
+// Receives the bytes of a link, decodes the packets, and passes each to the protocols that it concerns.
 
 /// The received packets that this node ignores, for tests (DEBUG DROP-CLUSTER-PACKET-FILTER).
 public enum PacketFilter: Equatable, Sendable {
@@ -11,17 +11,17 @@ public enum PacketFilter: Equatable, Sendable {
 
 extension ClusterState {
     mutating func receive(_ bytes: [UInt8], on id: LinkID) {
-        guard links.contains(id) else { return }  // This node has closed the link in the meantime.
-        statistics.bytesReceived += UInt64(bytes.count)
-        links[id].inbox.append(bytes)
+        guard core.links.contains(id) else { return }  // This node has closed the link in the meantime.
+        core.outbox.statistics.bytesReceived += UInt64(bytes.count)
+        core.links[id].inbox.append(bytes)
         // A packet can cause this node to close the link. Then the remaining packets are ignored.
-        while links.contains(id) {
+        while core.links.contains(id) {
             do {
-                guard let packet = try links[id].inbox.next(upTo: longestPacket(on: id)) else { return }
+                guard let packet = try core.links[id].inbox.next(upTo: longestPacket(on: id)) else { return }
                 receive(packet: packet, on: id)
             } catch {
-                warn(about: id, error.text)
-                return closeLink(id)
+                core.warn(about: id, error.text)
+                return core.closeLink(id)
             }
         }
     }
@@ -31,84 +31,91 @@ extension ClusterState {
     /// Anyone can open a link, and a packet is buffered until it is complete. So packets are limited to the length of a
     /// heartbeat until a member of the cluster has identified itself on the link.
     private func longestPacket(on id: LinkID) -> Int {
-        let node = links[id].node ?? links[id].stranger.flatMap { nodes.index(of: $0) }
-        if let node, node != .myself, !nodes[node].isInHandshake { return .max }
+        let node = core.links[id].node ?? core.links[id].stranger.flatMap { core.nodes.index(of: $0) }
+        if let node, node != .myself, !core.nodes[node].isInHandshake { return .max }
         // Classic gossip mentions a tenth of the nodes and all suspected ones. The limit is generous, because the
         // cluster may be larger than this node knows.
-        return BusMessage.longestHeartbeat(max(1000, 2 * nodes.count))
+        return BusMessage.longestHeartbeat(max(1000, 2 * core.nodes.count))
     }
 
     private mutating func receive(packet: ArraySlice<UInt8>, on id: LinkID) {
         do throws(BusDecodingError) {
             let message = try BusMessage(decoding: packet)
-            statistics.noteReceived(message.body.type, byteCount: packet.count)
+            core.outbox.statistics.noteReceived(message.body.type, byteCount: packet.count)
             guard droppedPackets?.matches(message.body.type) != true else {
-                if closesLinkOnDrop { closeLink(id) }
+                if closesLinkOnDrop { core.closeLink(id) }
                 return
             }
-            defer { if links.contains(id) { links[id].hasBroughtPacket = true } }
+            defer { if core.links.contains(id) { core.links[id].hasBroughtPacket = true } }
             switch message {
             case .full(let header, let body): receive(body, from: header, on: id)
             case .light(let body): receiveLight(body, on: id)
             }
         } catch {
-            log(.verbose, "Ignoring a packet on the link \(describe(id)): \(error.text)")
+            core.log(.verbose, "Ignoring a packet on the link \(core.describe(id)): \(error.text)")
         }
     }
 
     /// Applies a message with the light header. This header does not name the sender, so the link is closed unless it
     /// is known to belong to a member.
     private mutating func receiveLight(_ body: BusBody, on id: LinkID) {
-        guard let index = links[id].node, !nodes[index].isInHandshake else {
-            warn(about: id, "a light \(body.type.name) came before a full message")
-            return closeLink(id)
+        guard let index = core.links[id].node, !core.nodes[index].isInHandshake else {
+            core.warn(about: id, "a light \(body.type.name) came before a full message")
+            return core.closeLink(id)
         }
-        guard checkSecret(of: id, for: index) else { return }
-        nodes[index].bytesReceived = now
+        guard SecretChange.checkSecret(of: id, for: index, &core) else { return }
+        core.nodes[index].bytesReceived = core.now
         switch body {
-        case .publish(let publication): receive(publication, sharded: false)
-        case .publishShard(let publication): receive(publication, sharded: true)
+        case .publish(let publication): PubSub.receive(publication, sharded: false, &core)
+        case .publishShard(let publication): PubSub.receive(publication, sharded: true, &core)
         case .module(let message): receive(message, from: index, on: id)
         default: break
         }
     }
 
     private mutating func receive(_ body: BusBody, from header: BusHeader, on id: LinkID) {
-        let sender = recognize(header, on: id)
-        guard checkSecret(of: id, for: sender) else { return }
-        if let sender, !checkRun(header, of: sender, on: id) { return }
-        if header.traits.contains(.extensions) { links[id].carriesExtensions = true }
+        let sender = Recognition.recognize(header, on: id, &core)
+        guard SecretChange.checkSecret(of: id, for: sender, &core) else { return }
+        if let sender, !Clones.checkRun(header, of: sender, on: id, &core) { return }
+        if header.traits.contains(.extensions) { core.links[id].carriesExtensions = true }
         if let sender {
-            if !links[id].hasFormerSecret { noteSecret(of: sender) }
-            if links[id].direction == .inbound { bind(id, to: sender) }
+            if !core.links[id].hasFormerSecret { SecretChange.noteSecret(of: sender, &core) }
+            if core.links[id].direction == .inbound { core.bind(id, to: sender) }
             if case .pong(let heartbeat) = body, let recollection = Recollection(in: heartbeat) {
                 receive(recollection, with: heartbeat.gossip, from: sender)
             }
-            guard !isDoubtful(header, from: sender) else { return receiveDoubtful(body, header, from: sender, on: id) }
+            guard !Recollections.isDoubtful(header, from: sender, core) else {
+                return receiveDoubtful(body, header, from: sender, on: id)
+            }
             adopt(header, from: sender)
             // Voters rely on having an epoch together with its slots. A heartbeat applies the claim after its checks.
-            if body.heartbeat == nil, nodes[sender].hasMajorityRules, adoptRole(of: sender, from: header) {
+            if body.heartbeat == nil, core.nodes[sender].hasMajorityRules, adoptRole(of: sender, from: header) {
                 adoptSlots(of: sender, from: header)
             }
-        } else if nodes.index(of: header.sender).map({ nodes[$0].isInHandshake }) ?? true {
-            links[id].stranger = header.sender
+        } else if core.nodes.index(of: header.sender).map({ core.nodes[$0].isInHandshake }) ?? true {
+            core.links[id].stranger = header.sender
         }
         switch body {
         case .ping(let heartbeat): receive(heartbeat, as: .ping, from: header, member: sender, on: id)
         case .pong(let heartbeat): receive(heartbeat, as: .pong, from: header, member: sender, on: id)
         case .meet(let heartbeat): receive(heartbeat, as: .meet, from: header, member: sender, on: id)
-        case .fail(let failed): if sender != nil { receiveFailure(of: failed, from: header.sender) }
+        case .fail(let failed):
+            if sender != nil { failureDetector.receiveFailure(of: failed, from: header.sender, &core) }
         case .update(let claim): if sender != nil { receive(claim) }
-        case .publish(let publication): if sender != nil { receive(publication, sharded: false) }
-        case .publishShard(let publication): if sender != nil { receive(publication, sharded: true) }
-        case .authRequest: if let sender { receiveVoteRequest(from: sender, header) }
-        case .authAck: if let sender { receiveVote(from: sender, header) }
-        case .manualFailoverStart: if let sender { receiveManualFailoverStart(from: sender) }
+        case .publish(let publication): if sender != nil { PubSub.receive(publication, sharded: false, &core) }
+        case .publishShard(let publication): if sender != nil { PubSub.receive(publication, sharded: true, &core) }
+        case .authRequest: if let sender { voter.receiveVoteRequest(from: sender, header, &failover, &handOver, &core) }
+        case .authAck:
+            guard let sender else { return }
+            core.nodes[sender].epochAtVote = header.configEpoch
+            handOver.receiveVote(from: sender, header, &core)
+            failover.receiveVote(from: sender, header, &core)
+        case .manualFailoverStart: if let sender { failover.receiveManualFailoverStart(from: sender, &core) }
         case .module(let message):
             guard let sender else { return }
             if let message = HandOverMessage(message) { return receive(message, from: sender, header, on: id) }
             // Other messages are ignored, because this server has no modules.
-            if let readmission = Readmission(message) { _ = removedNodes.readmit(readmission.node, at: now) }
+            if let readmission = Readmission(message) { _ = core.removedNodes.readmit(readmission.node, at: core.now) }
         }
     }
 
@@ -116,50 +123,41 @@ extension ClusterState {
     /// node that never accepts the recollection.
     private mutating func receiveDoubtful(_ body: BusBody, _ header: BusHeader, from index: NodeIndex, on id: LinkID) {
         switch body {
-        case .ping, .meet: sendRecollection(of: index, on: id, .withholdsLease)
-        case .pong where nodes[index].outbound == id:
+        case .ping, .meet: Recollections.sendRecollection(of: index, on: id, .withholdsLease, &core)
+        case .pong where core.nodes[index].outbound == id:
             receiveAnswer(header, from: index, isMember: false, wasKnown: true, on: id)
         default: break
         }
     }
 
     /// Applies what a member's header says, for every message with a full header.
-    mutating func adopt(_ header: BusHeader, from index: NodeIndex) {
+    private mutating func adopt(_ header: BusHeader, from index: NodeIndex) {
         // The `ReplicaRoster` depends on these.
-        if nodes[index].bytesReceived == nil || nodes[index].presence.run != header.membership?.run {
-            deferred.view = true
+        if core.nodes[index].bytesReceived == nil || core.nodes[index].presence.run != header.membership?.run {
+            core.schedule(.view)
         }
-        nodes[index].bytesReceived = now
-        nodes[index].presence.adopt(header.membership, at: now)
-        if nodes[index].isReplaced { deferred.save = true }
-        (nodes[index].succession.occupant, nodes[index].succession.successor) = (nil, nil)
-        nodes[index].holdsKeys = header.membership?.flags.contains(.holdsKeys)
-        nodes[index].sharesState = header.membership?.flags.contains(.sharesState) ?? false
-        noteOffset(header.replicationOffset, of: index)
-        nodes[index].leastOffsetAsPrimary =
-            header.replicaOf == nil ? min(header.replicationOffset, nodes[index].leastOffsetAsPrimary ?? .max) : nil
-        if header.flags.contains(.primaryFailed) { nodes[index].primaryFailureReportedAt = now }
+        core.nodes[index].bytesReceived = core.now
+        core.nodes[index].presence.adopt(header.membership, at: core.now)
+        if core.nodes[index].isReplaced { core.schedule(.save) }
+        (core.nodes[index].succession.occupant, core.nodes[index].succession.successor) = (nil, nil)
+        core.nodes[index].holdsKeys = header.membership?.flags.contains(.holdsKeys)
+        core.nodes[index].sharesState = header.membership?.flags.contains(.sharesState) ?? false
+        core.noteOffset(header.replicationOffset, of: index)
+        core.nodes[index].leastOffsetAsPrimary =
+            header.replicaOf == nil
+            ? min(header.replicationOffset, core.nodes[index].leastOffsetAsPrimary ?? .max) : nil
+        if header.flags.contains(.primaryFailed) { core.nodes[index].primaryFailureReportedAt = core.now }
         let reported = header.flags.intersection(.selfReported)
-        if nodes[index].flags.intersection(.selfReported) != reported {
-            nodes[index].flags = nodes[index].flags.subtracting(.selfReported).union(reported)
-            deferred.view = true
+        if core.nodes[index].flags.intersection(.selfReported) != reported {
+            core.nodes[index].flags = core.nodes[index].flags.subtracting(.selfReported).union(reported)
+            core.schedule(.view)
         }
         if header.flags.contains(.understandsExtensions) || header.traits.contains(.extensions) {
-            nodes[index].flags.insert(.understandsExtensions)
+            core.nodes[index].flags.insert(.understandsExtensions)
         }
         adoptEpochs(header, from: index)
-        if !configuration.usesClassicHandOvers { adoptHandOverFlags(header, from: index) }
-        if header.traits.contains(.paused), index == myself.replicaOf { primaryPaused(header) }
-    }
-
-    /// Stores the replication offset of a node. CLUSTER SLOTS does not show replicas with offset 0, so a change from or
-    /// to 0 also changes that view.
-    mutating func noteOffset(_ offset: UInt64, of index: NodeIndex) {
-        let former = nodes[index].replicationOffset
-        guard offset != former else { return }
-        nodes[index].replicationOffset = offset
-        offsetCount += 1
-        if offset == 0 || former == 0 { deferred.view = true }
+        if !core.configuration.usesClassicHandOvers { voter.adoptHandOverFlags(header, from: index, &core) }
+        if header.traits.contains(.paused), index == core.myself.replicaOf { failover.primaryPaused(header, &core) }
     }
 
     /// Applies a PING, PONG or MEET, and answers a PING or MEET.
@@ -171,40 +169,46 @@ extension ClusterState {
         on id: LinkID
     ) {
         if type != .pong { answer(heartbeat, as: type, from: header, member: member, on: id) }
-        guard links.contains(id) else { return }
+        guard core.links.contains(id) else { return }
         var sender = member
-        if links[id].direction == .outbound, let index = links[id].node {
+        if core.links[id].direction == .outbound, let index = core.links[id].node {
             // During a handshake, the peer does not know yet which node has opened the link.
-            let isKnown = !nodes[index].isInHandshake
-            if nodes[index].isInHandshake {
-                guard advanceHandshake(of: index, with: heartbeat, from: header, on: id) else { return }
+            let isKnown = !core.nodes[index].isInHandshake
+            if case .seedProbe(let rank) = core.nodes[index].handshake?.purpose {
+                seeds.noteAnswer(ofSeed: index, rank: rank, with: heartbeat, from: header, on: id, &membership, &core)
+                return core.removeNode(index)
+            } else if core.nodes[index].isInHandshake {
+                guard membership.advanceHandshake(of: index, with: heartbeat, from: header, on: id, &core) else {
+                    return
+                }
+                adopt(header, from: index)
                 sender = index
-            } else if nodes[index].id != header.sender {
-                noteOccupant(header, at: index)
-                return loseAddress(of: index, answeredBy: header.sender)
+            } else if core.nodes[index].id != header.sender {
+                Successors.noteOccupant(header, at: index, &core)
+                return Addresses.loseAddress(of: index, answeredBy: header.sender, &core)
             }
             if type == .pong { receiveAnswer(header, from: index, isMember: sender != nil, wasKnown: isKnown, on: id) }
         }
         guard let sender else { return }
-        nodes[sender].flags.remove(.meet)
-        if type == .ping { learnAddress(of: sender, from: header, on: id) }
+        core.nodes[sender].flags.remove(.meet)
+        if type == .ping { Addresses.learnAddress(of: sender, from: header, on: id, &core) }
         guard adoptRole(of: sender, from: header) else { return }
         // A link that only this node takes for open would stay, because the member's own PINGs show that it is alive.
-        if header.membership?.flags.contains(.lacksLink) == true, let link = nodes[sender].outbound, link != id,
-            now - links[link].createdAt > configuration.handshakeTimeout
+        if header.membership?.flags.contains(.lacksLink) == true, let link = core.nodes[sender].outbound, link != id,
+            core.now - core.links[link].createdAt > core.configuration.handshakeTimeout
         {
-            closeLink(link)
+            core.closeLink(link)
         }
-        if nodes[sender].hasIdentity { repeatFailure(for: sender, on: id) }
+        if core.nodes[sender].hasIdentity { failureDetector.repeatFailure(for: sender, on: id, &core) }
         adoptSlots(of: sender, from: header)
-        resolveEpochCollision(with: sender, claiming: header.slots)
+        handOver.resolveEpochCollision(with: sender, claiming: header.slots, &core)
         // Without a cluster id, only a link from the sender shows that it has not left for another cluster.
         let isInCluster =
-            header.membership != nil || nodes[sender].inbound != nil || nodes[sender].handshakeRetry != nil
-            || configuration.usesClassicMembership
-        receive(heartbeat.gossip, from: sender, addsNodes: isInCluster)
-        receive(heartbeat.extensions, from: sender)
-        if nodes.contains(sender) { followIfReplacedWithoutSlots(by: sender, from: header) }
+            header.membership != nil || core.nodes[sender].inbound != nil || core.nodes[sender].handshakeRetry != nil
+            || core.configuration.usesClassicMembership
+        Gossip.receive(heartbeat.gossip, from: sender, addsNodes: isInCluster, &failureDetector, &core)
+        for (id, time) in Gossip.receive(heartbeat.extensions, from: sender, &core) { forget(id, for: time) }
+        if core.nodes.contains(sender) { followIfReplacedWithoutSlots(by: sender, from: header) }
     }
 
     /// Answers a PING or MEET. Unknown nodes get an answer too, because they need this node's id.
@@ -215,18 +219,21 @@ extension ClusterState {
         member: NodeIndex?,
         on id: LinkID
     ) {
-        let verdict = type == .meet ? receiveMeet(heartbeat, from: header, member: member, on: id) : []
-        guard links.contains(id) else { return }
+        let verdict =
+            type == .meet ? membership.receiveMeet(heartbeat, from: header, member: member, on: id, &core) : []
+        guard core.links.contains(id) else { return }
         if member == nil {
-            guard !admissions.isSilenced(header.sender, at: now) else { return closeLink(id) }
-            guard !isFormerMember(header) || type == .meet && header.membership != nil else {
-                return sendAnonymous(.pong, on: id)
+            guard !membership.admissions.isSilenced(header.sender, at: core.now) else { return core.closeLink(id) }
+            guard !Recognition.isFormerMember(header, core) || type == .meet && header.membership != nil else {
+                return Recognition.sendAnonymous(.pong, on: id, &core)
             }
         }
-        if verdict != .refusesMeet { learnOwnAddress(from: id, type: type) }
-        let flags = leaseFlags(for: header, from: member)
-        guard let member, header.asksForRecollection else { return sendHeartbeat(.pong, on: id, flags, mark: verdict) }
-        sendRecollection(of: member, on: id, flags, mark: verdict)
+        if verdict != .refusesMeet { membership.learnOwnAddress(from: id, type: type, &core) }
+        let flags = Contacts.flags(for: header, from: member, &core)
+        guard let member, header.asksForRecollection else {
+            return core.sendHeartbeat(.pong, on: id, flags, mark: verdict)
+        }
+        Recollections.sendRecollection(of: member, on: id, flags, mark: verdict, &core)
     }
 
     /// Applies a PONG of the node `index` on the link to it.
@@ -239,20 +246,89 @@ extension ClusterState {
         wasKnown: Bool,
         on id: LinkID
     ) {
-        if let sent = links[id].unansweredSince.first,
-            header.port == nodes[index].ports(onTLSBus: configuration.usesTLS).first
+        if let sent = core.links[id].unansweredSince.first,
+            header.port == core.nodes[index].ports(onTLSBus: core.configuration.usesTLS).first
         {
-            links[id].answeredPing = sent
+            core.links[id].answeredPing = sent
         }
-        if header.membership?.flags.contains(.refusesMeet) == true { nodes[index].handshakeRetry = nil }
+        if header.membership?.flags.contains(.refusesMeet) == true { core.nodes[index].handshakeRetry = nil }
         guard isMember else {
-            links[id].unansweredSince = Array(links[id].unansweredSince.dropFirst())
-            return links[id].awaitsRecognition = true
+            core.links[id].unansweredSince = Array(core.links[id].unansweredSince.dropFirst())
+            return core.links[id].awaitsRecognition = true
         }
-        if wasKnown, header.membership?.addressee != 0 { links[id].hasAnswered = true }
-        if header.membership?.addressee == myself.id.prefix { nodes[index].hasKnownThisNode = true }
-        if wasKnown { noteRegard(of: index, in: header, on: id) }
-        if let ping = nodes[index].pingSent { removedNodes.confirm(by: index, pingSent: ping) }
-        receivePong(from: index, header, on: id)
+        if wasKnown, header.membership?.addressee != 0 { core.links[id].hasAnswered = true }
+        if header.membership?.addressee == core.myself.id.prefix { core.nodes[index].hasKnownThisNode = true }
+        if wasKnown { reentry.noteRegard(of: index, in: header, on: id, &core) }
+        if let ping = core.nodes[index].pingSent { core.removedNodes.confirm(by: index, pingSent: ping) }
+        failureDetector.receivePong(from: index, header, on: id, &core)
+    }
+
+    /// Takes over greater epochs from a member's header.
+    private mutating func adoptEpochs(_ header: BusHeader, from index: NodeIndex) {
+        if header.currentEpoch > core.epochs.current {
+            core.epochs.current = header.currentEpoch
+            core.schedule(.save)
+        }
+        // The header of a replica contains the epoch of its primary.
+        if header.replicaOf == nil, header.configEpoch > core.nodes[index].configEpoch {
+            core.nodes[index].configEpoch = header.configEpoch
+            // An open vote for a renewal stays in nodes.conf until this epoch replaces it there.
+            if core.nodes[index].hasMajorityRules, core.nodes[index].isPrimary {
+                core.schedule(.save)
+            } else {
+                core.schedule(.durableSave)
+            }
+            handOver.abandonRenewal(overtakenBy: header.configEpoch, &core)
+            failover.abandonElection(overtakenBy: header.configEpoch, &core)
+        }
+    }
+
+    /// Removes a node that an administrator has removed on another member.
+    private mutating func forget(_ id: NodeID, for time: Duration) {
+        guard let index = core.nodes.index(of: id), index != .myself, index != core.myself.replicaOf,
+            !core.removedNodes.wasReadmitted(
+                id,
+                since: core.now + time - core.configuration.blacklistTime,
+                at: core.now
+            )
+        else { return }
+        core.log(.notice, "Removing node \(id), because an administrator has removed it on another node")
+        removeMember(index, blockingFor: time)
+    }
+
+    // MARK: MODULE messages
+
+    /// Passes a light MODULE message to the protocol or service that knows its format.
+    private mutating func receive(_ message: ModuleMessage, from sender: NodeIndex, on link: LinkID) {
+        if let message = HandOverMessage(message) { return receive(message, from: sender, nil, on: link) }
+        if let message = RollMessage(message) {
+            return RollExchange.receive(message, from: sender, on: link, &lease, &core)
+        }
+        if let status = ReplicaStatus(message) { return ReplicaStatus.receive(status, from: sender, on: link, &core) }
+        if let query = ContactQuery(message) { return Contacts.receive(query, from: sender, on: link, &core) }
+        forEachService { $0.receive(message, from: sender, on: link, &$1) }
+    }
+
+    /// - Parameter header: nil for a light message.
+    private mutating func receive(
+        _ message: HandOverMessage,
+        from sender: NodeIndex,
+        _ header: BusHeader?,
+        on link: LinkID
+    ) {
+        guard !core.configuration.usesClassicHandOvers else { return }
+        switch (message, header) {
+        case (.terms(let terms), _): core.nodes[sender].electionTerms = terms
+        case (.openVotes(let votes), _): voter.adopt(votes, &core)
+        case (.positionQuestion(let round), _): core.send(.position(core.position, round: round), on: link)
+        case (.position(let position, let round), let header?):
+            core.survey.add(.init(position: position, primary: header.replicaOf), of: header.sender, in: round)
+            if core.myself.isReplica { core.schedule(.election) }
+            core.schedule(.handOver)
+        case (.offerQuestion(let transfer), _): handOver.answerQuestion(about: transfer, on: link, &core)
+        case (.offer(let name, let stands), let header?):
+            handOver.noteOffer(name, stands: stands, in: header.configEpoch, &core)
+        case (.position, nil), (.offer, nil): break
+        }
     }
 }

@@ -4,59 +4,23 @@ extension ClusterState {
     /// The contents of nodes.conf for the current state.
     public var nodesConfiguration: String {
         NodesConfiguration(
-            entries: nodes.indices.filter { !nodes[$0].isInHandshake }.map(entry(for:)),
-            currentEpoch: currentEpoch,
-            lastVoteEpoch: lastVoteEpoch,
-            identity: identity,
+            entries: core.nodes.indices.filter { !core.nodes[$0].isInHandshake }.map(core.entry(for:)),
+            currentEpoch: core.epochs.current,
+            lastVoteEpoch: core.epochs.lastVote,
+            identity: core.identity,
             handOvers: handOverRecord,
-            autopilot: autopilot.record,
-            roll: nodes.roll,
-            copies: copyRecord,
-            serverVersion: configuration.serverVersion
-        ).text(busUsesTLS: configuration.usesTLS)
-    }
-
-    func entry(for index: NodeIndex) -> NodesConfiguration.Entry {
-        let node = nodes[index]
-        func openSlots(_ slots: [Int: NodeIndex]) -> [NodesConfiguration.OpenSlot] {
-            guard index == .myself else { return [] }
-            return slots.sorted { $0.key < $1.key }.map { .init(slot: $0.key, peer: nodes[$0.value].id) }
-        }
-        let times = times(of: index)
-        return NodesConfiguration.Entry(
-            id: node.id,
-            ip: node.ip,
-            port: node.port,
-            tlsPort: node.tlsPort,
-            busPort: node.busPort,
-            announcement: node.announcement,
-            shard: node.shard,
-            flags: node.flags,
-            primary: node.replicaOf.map { nodes[$0].id },
-            pingSent: times.pingSent,
-            pongReceived: times.pongReceived,
-            configEpoch: times.configEpoch,
-            isConnected: times.isConnected,
-            slots: node.slots,
-            migrating: openSlots(slots.migrating),
-            importing: openSlots(slots.importing)
-        )
-    }
-
-    func times(of index: NodeIndex) -> NodeTimes {
-        let node = nodes[index]
-        return NodeTimes(
-            pingSent: node.pingSent?.milliseconds ?? 0,
-            pongReceived: node.pongReceived?.milliseconds ?? 0,
-            configEpoch: node.replicaOf.map { nodes[$0].configEpoch } ?? node.configEpoch,
-            isConnected: index == .myself || (node.outbound.map { links[$0].isConnected } ?? false)
-        )
+            autopilot: core.autopilotRecord,
+            roll: core.nodes.roll,
+            copies: restart.record(core),
+            serverVersion: core.configuration.serverVersion
+        ).text(busUsesTLS: core.configuration.usesTLS)
     }
 
     /// A node that starts again from its nodes.conf.
-    public init(
+    package init(
         restoring saved: NodesConfiguration,
         configuration: ClusterConfiguration,
+        services: [any ClusterService],
         random: SeededGenerator,
         at now: Instant
     ) {
@@ -65,38 +29,50 @@ extension ClusterState {
         }
         var random = random
         let myself = ClusterNode(restoring: own, using: &random, at: now)
-        self.init(myself: myself, configuration: configuration, random: random, at: now)
+        self.init(myself: myself, configuration: configuration, services: services, random: random, at: now)
         for entry in saved.entries where entry.id != own.id && !entry.flags.contains(.handshake) {
-            let node = ClusterNode(restoring: entry, using: &self.random, at: now)
-            if nodes.insert(node) == nil { log(.warning, "nodes.conf has more nodes than a cluster may") }
+            let node = ClusterNode(restoring: entry, using: &core.random, at: now)
+            if core.nodes.insert(node) == nil { core.log(.warning, "nodes.conf has more nodes than a cluster may") }
         }
         for entry in saved.entries {
-            guard let index = nodes.index(of: entry.id) else { continue }
+            guard let index = core.nodes.index(of: entry.id) else { continue }
             if entry.flags.contains(.replica), entry.primary != entry.id {
-                nodes[index].replicaOf = entry.primary.flatMap { nodes.index(of: $0) }
+                core.nodes[index].replicaOf = entry.primary.flatMap { core.nodes.index(of: $0) }
             }
-            for slot in entry.slots { setOwner(of: slot, to: index) }
+            for slot in entry.slots { core.setOwner(of: slot, to: index) }
         }
-        for open in own.migrating { slots.migrating[open.slot] = nodes.index(of: open.peer) }
-        for open in own.importing { slots.importing[open.slot] = nodes.index(of: open.peer) }
-        for index in nodes.indices {
-            guard let primary = nodes[index].replicaOf else { continue }
-            nodes[index].shard = nodes[primary].shard
-            nodes[primary].flags.insert(.attractsReplicas)
+        for open in own.migrating { core.slots.migrating[open.slot] = core.nodes.index(of: open.peer) }
+        for open in own.importing { core.slots.importing[open.slot] = core.nodes.index(of: open.peer) }
+        for index in core.nodes.indices {
+            guard let primary = core.nodes[index].replicaOf else { continue }
+            core.nodes[index].shard = core.nodes[primary].shard
+            core.nodes[primary].flags.insert(.attractsReplicas)
         }
-        isOwnAddressOld = true
-        identity = saved.identity
-        autopilot.record = saved.autopilot
-        nodes.roll = saved.roll
-        lastVoteEpoch = saved.lastVoteEpoch
-        currentEpoch = nodes.indices.reduce(saved.currentEpoch) { max($0, nodes[$1].configEpoch) }
-        replication.noteStart()
-        reentry.start = Reentry.Start(epoch: currentEpoch)
-        reentry.isNew = !hasOtherMembers && isUnformed
-        reentry.lacksSharedState = configuration.isBusAuthenticated && hasOtherMembers
-        for index in shardMembers { nodes[index].wasInShardAtStart = true }
-        restore(saved.copies)
-        restore(saved.handOvers)
+        membership.distrustOwnAddress()
+        core.identity = saved.identity
+        core.autopilotRecord = saved.autopilot
+        core.nodes.roll = saved.roll
+        core.epochs.lastVote = saved.lastVoteEpoch
+        core.epochs.current = core.nodes.indices.reduce(saved.currentEpoch) { max($0, core.nodes[$1].configEpoch) }
+        core.replication.noteStart()
+        restart.noteStart(&core)
+        core.standing.isNew = !core.hasOtherMembers && core.isUnformed
+        reentry.noteStart(&core)
+        restart.restore(saved.copies, &core)
+        if saved.handOvers.lacksChanges { restart.yieldAfterRestart(&core) }
+        handOver.restore(saved.handOvers, &core)
+    }
+
+    var handOverRecord: HandOverRecord {
+        HandOverRecord(
+            openVotes: core.openVotes.all,
+            offersRole: handOver.offers.roleEpoch != nil,
+            lacksChanges: restart.prefersReplica,
+            offers: handOver.offers.prepared
+                + handOver.offers.slots.map { SlotTransfer(name: $0.name, slots: $0.slots, sourceEpoch: $0.epoch) },
+            imports: handOver.imports.transfers,
+            unclaimed: core.slots.unclaimed
+        )
     }
 }
 

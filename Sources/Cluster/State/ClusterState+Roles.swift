@@ -1,4 +1,4 @@
-// Changes the roles (primary or replica) of this node and of the nodes that it knows.
+// Changes the roles of this node and of the members. A new role ends the work of several protocols.
 
 extension ClusterState {
     /// Applies the role in a member's header.
@@ -6,26 +6,26 @@ extension ClusterState {
     /// - Returns: false if the packet is older than a failover that this node knows of.
     mutating func adoptRole(of sender: NodeIndex, from header: BusHeader) -> Bool {
         guard let primaryID = header.replicaOf else {
-            becomePrimary(sender)
+            core.becomePrimary(sender)
             return true
         }
-        let claimed = nodes.index(of: primaryID).flatMap { nodes[$0].isInHandshake || $0 == sender ? nil : $0 }
-        if nodes[sender].isPrimary {
+        let claimed = core.nodes.index(of: primaryID).flatMap {
+            core.nodes[$0].isInHandshake || $0 == sender ? nil : $0
+        }
+        if core.nodes[sender].isPrimary {
             guard demote(sender, under: claimed, from: header) else { return false }
         }
-        guard nodes[sender].replicaOf != claimed || !nodes[sender].isReplica else { return true }
-        let former = nodes[sender].replicaOf
-        nodes[sender].flags.remove([.primary, .attractsReplicas])
-        nodes[sender].flags.insert(.replica)
-        nodes[sender].replicaOf = claimed
-        if let former, former != claimed { replicaLeft(former, except: sender) }
+        guard core.nodes[sender].replicaOf != claimed || !core.nodes[sender].isReplica else { return true }
+        let former = core.nodes[sender].replicaOf
+        core.nodes[sender].flags.remove([.primary, .attractsReplicas])
+        core.nodes[sender].flags.insert(.replica)
+        core.nodes[sender].replicaOf = claimed
+        if let former, former != claimed { core.replicaLeft(former, except: sender) }
         if let claimed {
-            nodes[claimed].flags.insert(.attractsReplicas)
-            setShard(nodes[claimed].shard, of: sender)
+            core.nodes[claimed].flags.insert(.attractsReplicas)
+            core.setShard(core.nodes[claimed].shard, of: sender)
         }
-        deferred.save = true
-        deferred.healthCheck = true
-        deferred.slotMap = true
+        core.schedule([.save, .healthCheck, .slotMap])
         leaveReplicaChain()
         return true
     }
@@ -35,97 +35,88 @@ extension ClusterState {
     ///
     /// - Returns: false if the packet is older than a failover that this node knows of.
     private mutating func demote(_ sender: NodeIndex, under claimed: NodeIndex?, from header: BusHeader) -> Bool {
-        guard let claimed, nodes[claimed].shard == nodes[sender].shard else {
-            for slot in nodes[sender].slots { setOwner(of: slot, to: nil) }
+        guard let claimed, core.nodes[claimed].shard == core.nodes[sender].shard else {
+            for slot in core.nodes[sender].slots { core.setOwner(of: slot, to: nil) }
             return true
         }
         // The packet was sent before a failover that this node knows of already.
-        let isCapable = nodes[sender].hasMajorityRules
-        guard !isCapable || nodes[sender].slots.isEmpty || nodes[sender].configEpoch <= header.configEpoch else {
-            return false
-        }
-        guard nodes[claimed].configEpoch <= header.configEpoch else { return false }
+        let isCapable = core.nodes[sender].hasMajorityRules
+        guard !isCapable || core.nodes[sender].slots.isEmpty || core.nodes[sender].configEpoch <= header.configEpoch
+        else { return false }
+        guard core.nodes[claimed].configEpoch <= header.configEpoch else { return false }
         // The sender has replaced its dead primary since. Its two links can deliver packets in the wrong order.
-        let hasReplaced = nodes[claimed].isFailed && nodes[claimed].slots.isEmpty && !nodes[sender].slots.isEmpty
-        guard !hasReplaced || nodes[sender].configEpoch <= header.configEpoch else { return false }
+        let hasReplaced =
+            core.nodes[claimed].isFailed && core.nodes[claimed].slots.isEmpty && !core.nodes[sender].slots.isEmpty
+        guard !hasReplaced || core.nodes[sender].configEpoch <= header.configEpoch else { return false }
         // If the packet names this node as primary although this node is a replica, the packet is outdated.
-        guard claimed != .myself || myself.isPrimary else { return false }
-        guard nodes[claimed].isReplica else {
-            for slot in nodes[sender].slots { setOwner(of: slot, to: nil) }
+        guard claimed != .myself || core.myself.isPrimary else { return false }
+        guard core.nodes[claimed].isReplica else {
+            for slot in core.nodes[sender].slots { core.setOwner(of: slot, to: nil) }
             return true
         }
         // After a failover, the old primary's packet has arrived before that of the new one.
-        log(.notice, "Node \(nodes[claimed].id) has taken over from node \(nodes[sender].id)")
-        becomePrimary(claimed)
-        nodes[claimed].configEpoch = header.configEpoch
+        core.log(.notice, "Node \(core.nodes[claimed].id) has taken over from node \(core.nodes[sender].id)")
+        core.becomePrimary(claimed)
+        core.nodes[claimed].configEpoch = header.configEpoch
         // The sender may have handed slots over before the failover.
-        for slot in nodes[sender].slots {
-            setOwner(of: slot, to: !isCapable || header.slots.contains(slot) ? claimed : nil)
+        for slot in core.nodes[sender].slots {
+            core.setOwner(of: slot, to: !isCapable || header.slots.contains(slot) ? claimed : nil)
         }
-        deferred.durableSave = true
+        core.schedule(.durableSave)
         return true
     }
 
-    mutating func becomePrimary(_ index: NodeIndex) {
-        guard !nodes[index].isPrimary else { return }
-        let former = nodes[index].replicaOf
-        nodes[index].replicaOf = nil
-        nodes[index].flags.remove(.replica)
-        nodes[index].flags.insert(.primary)
-        // Its former primary may have voted for a successor of this node, which needs three voters or more.
-        if nodes[index].hasMajorityRules, !nodes.roll.namesVoters, nodes.voterCount > 2 {
-            nodes[index].contactedAt = nil
-        }
-        if let former {
-            replicaLeft(former, except: index)
-            nodes[index].flags.insert(.attractsReplicas)
-        }
-        deferred.save = true
-        deferred.healthCheck = true
-        deferred.slotMap = true
+    /// Removes a member from the tables and the protocols.
+    ///
+    /// - Parameter time: how long gossip cannot add it again.
+    package mutating func removeMember(_ index: NodeIndex, blockingFor time: Duration? = nil) {
+        if let time { core.removedNodes.block(core.nodes[index].id, until: core.now + time) }
+        core.removeNode(index)
+        failureDetector.remove(index)
+        replicaMigration.remove(index)
     }
 
     // MARK: This node
 
     /// Makes this node a replica of `primary`. This node must not own slots.
     mutating func follow(_ primary: NodeIndex) {
-        precondition(primary != .myself && myself.slots.isEmpty, "a replica cannot own slots")
-        guard myself.replicaOf != primary else { return }
-        endManualFailover()
-        election = Election()
-        let former = myself.replicaOf
+        precondition(primary != .myself && core.myself.slots.isEmpty, "a replica cannot own slots")
+        guard core.myself.replicaOf != primary else { return }
+        failover.cancel(&core)
+        let former = core.myself.replicaOf
         // Redis does not know the open slots of the primary that it has replaced.
         let keepsOpenSlots =
-            nodes[primary].shard == myself.shard && nodes[primary].flags.contains(.understandsLightPublish)
-        if !keepsOpenSlots { slots.closeAll() }
-        if nodes[primary].shard == myself.shard {
-            let hasAllData = hasCurrentData && configuration.replicaWriteQuorum > 0
-            replication.noteNewPrimary(at: position, upToDateAt: hasAllData ? now : replication.upToDateAt)
+            core.nodes[primary].shard == core.myself.shard
+            && core.nodes[primary].flags.contains(.understandsLightPublish)
+        if !keepsOpenSlots { core.slots.closeAll() }
+        if core.nodes[primary].shard == core.myself.shard {
+            let hasAllData = core.hasCurrentData && core.configuration.replicaWriteQuorum > 0
+            core.replication.noteNewPrimary(
+                at: core.position,
+                upToDateAt: hasAllData ? core.now : core.replication.upToDateAt
+            )
         } else {
             // This node's data belongs to its old shard, so it cannot be elected until it has copied the new primary.
-            replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil)
-            setShard(nodes[primary].shard, of: .myself)
+            core.replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil)
+            core.setShard(core.nodes[primary].shard, of: .myself)
         }
-        survey.end()
-        stopYielding()
-        nodes[.myself].flags.subtract([.primary, .attractsReplicas])
-        nodes[.myself].flags.insert(.replica)
-        nodes[.myself].replicaOf = primary
-        nodes[primary].flags.insert(.attractsReplicas)
-        if let former { replicaLeft(former, except: .myself) }
-        log(.notice, "This node is a replica of node \(nodes[primary].id) now")
-        record(.following, .myself, primary)
-        deferred.durableSave = true
-        deferred.healthCheck = true
-        deferred.pongBroadcast = true
-        deferred.slotMap = true
+        core.survey.end()
+        restart.stopYielding(&handOver, &core)
+        core.nodes[.myself].flags.subtract([.primary, .attractsReplicas])
+        core.nodes[.myself].flags.insert(.replica)
+        core.nodes[.myself].replicaOf = primary
+        core.nodes[primary].flags.insert(.attractsReplicas)
+        if let former { core.replicaLeft(former, except: .myself) }
+        core.log(.notice, "This node is a replica of node \(core.nodes[primary].id) now")
+        core.record(.following, .myself, primary)
+        core.schedule([.durableSave, .healthCheck, .pongBroadcast, .slotMap])
     }
 
     /// If this node's primary has become a replica, follows the new primary of the shard. Replicas only replicate
     /// primaries.
     mutating func leaveReplicaChain() {
-        guard let primary = myself.replicaOf, let successor = nodes[primary].replicaOf, successor != .myself,
-            nodes[successor].isPrimary
+        guard let primary = core.myself.replicaOf, let successor = core.nodes[primary].replicaOf, successor != .myself,
+            core.nodes[successor].isPrimary
         else { return }
         follow(successor)
     }
@@ -133,64 +124,60 @@ extension ClusterState {
     /// Follows a node that has replaced this node, or its primary, while that had no slots. The winner has taken the
     /// slots of a transfer, so no loss of slots reveals the failover. Called at every tick.
     mutating func followSuccessor() {
-        guard let successor = successor(of: myself.replicaOf ?? .myself), nodes[successor].hasMajorityRules else {
-            return
-        }
+        guard let successor = core.successor(of: core.myself.replicaOf ?? .myself),
+            core.nodes[successor].hasMajorityRules
+        else { return }
         follow(successor)
     }
 
     /// Moves to a primary that has lost all its replicas, if this node is a spare replica. Called at every tick of a
     /// replica.
     mutating func migrateToOrphanedPrimary() {
-        guard configuration.allowsReplicaMigration, let primary = myself.replicaOf else { return }
+        guard core.configuration.allowsReplicaMigration, let primary = core.myself.replicaOf else { return }
         let target = replicaMigration.target(
             from: primary,
-            in: nodes,
-            isHealthy: health == .ok,
-            at: now,
-            configuration
+            in: core.nodes,
+            isHealthy: core.health == .ok,
+            at: core.now,
+            core.configuration
         )
         guard let target else { return }
-        log(.notice, "Node \(nodes[target].id) has lost all its replicas, so this node becomes its replica")
+        core.log(.notice, "Node \(core.nodes[target].id) has lost all its replicas, so this node becomes its replica")
         follow(target)
     }
 
-    /// Replaces this node's primary and takes all its slots, and those of `transfers`.
-    mutating func takeOver(from primary: NodeIndex, with transfers: [SlotTransfer] = []) {
-        endManualFailover()
-        election = Election()
-        let inherited = inheritance(of: primary)
-        replication.noteLoss(of: nodes[primary].slots.subtracting(inherited))
-        becomePrimary(.myself)
-        record(.promoted, .myself, primary)
-        for slot in nodes[primary].slots { setOwner(of: slot, to: inherited.contains(slot) ? .myself : nil) }
-        take(transfers)
-        inheritOpenSlots()
-        votesSince = now
-        survey.end()
-        for index in nodes.indices { nodes[index].knowsRivalSince = nil }
-        // The former primary may have failed before it could delete the keys of the slots that it has lost.
-        let orphaned = replication.takeLostSlots().subtracting(myself.slots)
-        if !orphaned.isEmpty { add(.dropKeys(of: orphaned)) }
-        renewLease()
-        deferred.durableSave = true
-        deferred.pongBroadcast = true
-    }
-
     /// Makes this node a primary without slots and data, in a new shard.
-    mutating func becomeEmptyPrimary() {
-        endManualFailover()
-        election = Election()
-        becomePrimary(.myself)
-        nodes[.myself].shard = .random(using: &random)
-        slots.closeAll()
-        add(.dropAllKeys)
+    package mutating func becomeEmptyPrimary() {
+        failover.cancel(&core)
+        core.becomePrimary(.myself)
+        core.nodes[.myself].shard = .random(using: &core.random)
+        core.slots.closeAll()
+        core.add(.dropAllKeys)
     }
 
-    /// Must be called when `gone` stops being a replica of `primary`. If `gone` was the last replica, `primary` no
-    /// longer attracts spare replicas of other primaries.
-    mutating func replicaLeft(_ primary: NodeIndex, except gone: NodeIndex) {
-        guard !nodes.replicas(of: primary).contains(where: { $0 != gone }) else { return }
-        nodes[primary].flags.remove(.attractsReplicas)
+    /// Makes this node a replica of `sender` if both are primaries of the same shard without slots, and `sender` has
+    /// the greater epoch. Without slots, only the epoch reveals a failover.
+    ///
+    /// The shard must be the one in the same heartbeat. That may be older than a packet in which the sender has joined
+    /// this shard as a replica.
+    mutating func followIfReplacedWithoutSlots(by sender: NodeIndex, from header: BusHeader) {
+        // While a cluster forms, a replica can join this shard before this node has taken the slots that it has promised.
+        guard core.autopilotRecord.promise == nil else { return }
+        guard core.nodes[sender].isPrimary, header.slots.isEmpty, core.myself.isPrimary, core.myself.slots.isEmpty,
+            core.nodes[sender].shard == core.myself.shard,
+            core.myself.configEpoch < header.configEpoch
+        else { return }
+        follow(sender)
+    }
+
+    /// Ends all offers without a majority, for an administrator's command.
+    ///
+    /// - Returns: whether any was open.
+    @discardableResult mutating func withdrawOffers() -> Bool {
+        guard !handOver.offers.isEmpty || core.isYielding else { return false }
+        restart.stopYielding(&handOver, &core)
+        failover.endManualFailover(&core)
+        handOver.withdrawAll(&core)
+        return true
     }
 }

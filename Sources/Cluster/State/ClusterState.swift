@@ -1,110 +1,41 @@
 // The state of the cluster as this node knows it. Events and the time come in, effects go out.
 //
 // The caller passes all events of one wakeup to `handle`, then calls `settle`, then carries the effects out in their
-// order. Only `settle` returns effects, and a save is always the first of them. So nodes.conf is saved before a packet
-// is sent that relies on it, and several changes in one wakeup cost one save and one broadcast.
+// order. So several changes in one wakeup cost one save and one broadcast.
 //
-// The state consists of the tables of nodes, links and slots, and of components such as `Election`, `Lease` or
-// `GossipSelection`. Each component can be tested alone. The extensions of `ClusterState` connect them: the extensions
-// apply packets and ticks to the tables, call the components, and add effects.
+// `ClusterCore` has the tables and the outbox. Each protocol owns its state and its rules, and its functions name in
+// their parameters what else they read or change. `ClusterState` passes events to the protocols, and makes the changes
+// that concern several of them, such as a new role.
 
 public struct ClusterState: Sendable {
-    public internal(set) var configuration: ClusterConfiguration
-    public internal(set) var nodes: NodeTable
-    public internal(set) var currentEpoch: UInt64 = 0
-    public internal(set) var lastVoteEpoch: UInt64 = 0
-    public internal(set) var statistics = ClusterStatistics()
+    package var core: ClusterCore
 
-    var random: SeededGenerator
-    var links = LinkTable()
-    var slots = SlotTable()
-    /// The slots that this node has allowed others to take (`ClusterState+AtomicMigration`).
-    var grants: [NodeID: SlotSet] = [:]
-
-    var gossip = GossipSelection()
-    var auditorReports = AuditorReports()
-    var heartbeatLimiter = HeartbeatRateLimiter()
-    var removedNodes = RemovedNodes()
-    var seedRetries = SeedRetries()
-    var seedAnswers = SeedAnswers()
-    var identity = Identity()
-    var admissions = Admissions()
-    var keyReport = KeyReport()
-    var linkWarnings = LogLimiter()
-    var healthCheck = HealthCheck()
-    /// Whether this node's address is from nodes.conf and may be outdated. The first PING or MEET from another node
-    /// shows the current one.
-    var isOwnAddressOld = false
-
-    var replicationOffset: UInt64 = 0 { didSet { if replicationOffset != oldValue { offsetCount += 1 } } }
-    var replication: Replication
-    var election = Election()
-    var manualFailover: ManualFailover?
-    var replicaMigration = ReplicaMigration()
-
-    var openVotes = OpenVotes()
-    /// A request for votes that only has to wait, for example for the end of a lease.
-    var postponedRequest: VoteRequest?
-    /// When this node has started, or has last become a primary.
-    var votesSince: Instant
-    var renewal = Renewal()
-    /// The epoch of the last `Renewal` that this process has won.
-    var wonEpoch: UInt64?
-    /// A config epoch that this node shares with another primary, and gives up by a `Renewal`.
-    var collidingEpoch: UInt64?
-    var offers = Offers()
-    var imports = SlotImports()
-    var survey = ShardSurvey()
-    /// The last logged reason why this primary does not serve its slots.
-    var obstacle: String?
-
-    var autopilot = Autopilot()
-    var sharing = Sharing()
-
+    var membership = Membership()
+    var seeds = Seeds()
+    var failureDetector = FailureDetector()
     var lease = Lease()
-    var workersRespond = true
-    /// Nil unless this primary has restarted, and may have less data than a replica.
-    var restartWait: RestartWait?
-    /// The replicas that may have the only data of this shard, and have not answered since this primary restarted.
-    var lateCopies: [NodeID] = []
-    var reentry: Reentry
-    var copyStatus = CopyStatus()
+    var voter = Voter()
+    var failover = Failover()
+    var handOver = HandOver()
+    var replicaMigration = ReplicaMigration()
+    var restart = Restart()
+    var reentry = Reentry()
+    var readiness = Readiness()
+    /// The protocols of the floor above. A service is missing here while it runs.
+    private var services: [any ClusterService]
+
     /// The received packets that this node ignores, for tests; nil for none.
     public var droppedPackets: PacketFilter?
     /// Whether such a packet closes its link.
     public var closesLinkOnDrop = false
-    var tickCount: UInt64 = 0
-
-    var now: Instant
-    /// The change counters for `ViewVersion`.
-    var structureCount: UInt64 = 0
-    var offsetCount: UInt64 = 0
-    var deferred = Deferred()
-    /// Whether the last write of nodes.conf still needs an fsync.
-    var isSyncDue = false
-    private var effects: [ClusterEffect] = []
-
-    /// Work that several events can request, and that `settle` does once.
-    struct Deferred: Sendable {
-        /// nodes.conf must be saved, and the fsync can wait for the next tick.
-        var save = false
-        /// nodes.conf must be saved with fsync, because other nodes rely on the change: a vote, an epoch, or this
-        /// node's id or role.
-        var durableSave = false
-        var healthCheck = false
-        var election = false
-        var handOver = false
-        var pongBroadcast = false
-        var slotMap = false
-        /// The reply to CLUSTER NODES, SLOTS or SHARDS has changed, although no save or new slot map is needed.
-        var view = false
-
-        /// Whether the replies to CLUSTER NODES, SLOTS and SHARDS may have changed since the last `settle`.
-        var changesViews: Bool { save || durableSave || slotMap || view }
-    }
 
     /// A node that starts for the first time, with a random id.
-    public init(configuration: ClusterConfiguration, random: SeededGenerator, at now: Instant) {
+    package init(
+        configuration: ClusterConfiguration,
+        services: [any ClusterService],
+        random: SeededGenerator,
+        at now: Instant
+    ) {
         var random = random
         let myself = ClusterNode(
             id: .random(using: &random),
@@ -114,165 +45,179 @@ public struct ClusterState: Sendable {
             busPort: configuration.publicBusPort,
             createdAt: now
         )
-        self.init(myself: myself, configuration: configuration, random: random, at: now)
-        deferred.durableSave = true
+        self.init(myself: myself, configuration: configuration, services: services, random: random, at: now)
+        core.schedule(.durableSave)
     }
 
-    init(myself: ClusterNode, configuration: ClusterConfiguration, random: SeededGenerator, at now: Instant) {
-        (self.configuration, self.random, self.now) = (configuration.bounded(), random, now)
-        nodes = NodeTable(myself: myself)
-        (votesSince, reentry) = (now, Reentry(run: RunID(using: random)))
-        replication = Replication(role: myself.isPrimary ? .primary : .replica(of: nil))
-        deferred.healthCheck = true
-        deferred.slotMap = true
-        applyConfiguration()
+    init(
+        myself: ClusterNode,
+        configuration: ClusterConfiguration,
+        services: [any ClusterService],
+        random: SeededGenerator,
+        at now: Instant
+    ) {
+        core = ClusterCore(myself: myself, configuration: configuration, random: random, at: now)
+        self.services = services
+        core.schedule([.healthCheck, .slotMap])
+        Addresses.applyConfiguration(&core)
     }
-
-    public var myself: ClusterNode { _read { yield nodes[.myself] } }
-
-    /// Whether this node sends packets. If it sends none, the other nodes declare it dead.
-    var takesPart: Bool { workersRespond && !playsDead }
 
     /// Applies an event. `settle` returns its effects.
     public mutating func handle(_ event: ClusterEvent, at now: Instant) {
-        self.now = now
+        core.now = now
         switch event {
         case .tick: tick()
-        case .linkConnected(let link, let localIP): linkConnected(link, localIP: localIP)
-        case .linkClosed(let link): linkClosed(link)
-        case .linkOverflowed(let link): linkOverflowed(link)
-        case .linkRefused(let link): refuseLink(link)
-        case .linkHasFormerSecret(let link): if links.contains(link) { links[link].hasFormerSecret = true }
-        case .secretChanged(let outdated): changeSecret(outdating: outdated)
-        case .holdsKeys(let holdsKeys): keyReport.holdsKeys = holdsKeys
+        case .linkConnected(let link, let localIP): membership.linkConnected(link, localIP: localIP, &core)
+        case .linkClosed(let link): core.linkClosed(link)
+        case .linkOverflowed(let link): core.linkOverflowed(link)
+        case .linkRefused(let link): SecretChange.refuseLink(link, &core)
+        case .linkHasFormerSecret(let link): if core.links.contains(link) { core.links[link].hasFormerSecret = true }
+        case .secretChanged(let outdated): SecretChange.begin(outdating: outdated, &core)
+        case .holdsKeys(let holdsKeys): core.keyReport.holdsKeys = holdsKeys
         case .received(let bytes, let link): receive(bytes, on: link)
-        case .configured(let configuration):
-            let wasAnnounced = self.configuration.announcedIP
-            if configuration.allNodesVote != self.configuration.allNodesVote { deferred.pongBroadcast = true }
-            if self.configuration.replicaWriteQuorum == 0 { copyStatus.lackedQuorumAt = now }
-            self.configuration = configuration.bounded()
-            applyConfiguration(replacing: wasAnnounced)
+        case .configured(let configuration): configure(configuration)
         case .workersRespond(let workersRespond): setWorkersRespond(workersRespond)
-        case .resolved(let seed, let addresses): resolved(seed, addresses)
+        case .resolved(let seed, let addresses): seeds.resolved(seed, addresses, &core)
         case .replicationOffset(let offset):
             // CLUSTER SLOTS omits replicas whose offset is 0.
-            if (offset == 0) != (replicationOffset == 0) { deferred.view = true }
-            replicationOffset = offset
-            requestVotesIfCaughtUp()
-        case .changeOffset(let offset): nodes[.myself].presence.changeOffset = offset
-        case .upToDate(let time): noteUpToDate(at: time)
-        case .history(let history): replication.history = history
-        case .loaded(let history, let offset): noteLoaded(history: history, offset: offset)
-        case .writesPaused(let offset): writesPaused(at: offset)
-        case .usage(let usage): autopilot.usage = usage
-        case .measured(let costs): continueMove(with: costs)
+            if (offset == 0) != (core.replicationOffset == 0) { core.schedule(.view) }
+            core.replicationOffset = offset
+            failover.requestVotesIfCaughtUp(&core)
+        case .changeOffset(let offset): core.nodes[.myself].presence.changeOffset = offset
+        case .upToDate(let time): if core.noteUpToDate(at: time) { failover.requestVotesIfCaughtUp(&core) }
+        case .history(let history): core.replication.history = history
+        case .loaded(let history, let offset): restart.noteLoaded(history: history, offset: offset, &core)
+        case .writesPaused(let offset): failover.writesPaused(at: offset, &handOver, &core)
         }
     }
 
     /// Appends the effects of all events since the last call, in the order in which they must be carried out.
     public mutating func settle(at now: Instant, into effects: inout [ClusterEffect]) {
-        self.now = now
+        core.now = now
         // If another shard has just elected its primary, this one may be next.
-        if deferred.election || deferred.slotMap && election.rank.amongShards > 0 { advanceElection() }
-        if deferred.slotMap { deferred.handOver = true }
-        while deferred.handOver { advanceHandOvers() }
-        if deferred.changesViews {
-            foundClusterIfNeeded()
-            resolveOpenSlots()
+        if core.outbox.isDue(.election) || core.outbox.isDue(.slotMap) && failover.awaitsOtherShards {
+            failover.advanceElection(&lease, handOver.offers, &core)
         }
-        if deferred.healthCheck { updateHealth() }
-        if deferred.pongBroadcast { broadcastPong() }
-        if deferred.save || deferred.durableSave {
-            effects.append(.saveNodesConfiguration(durably: deferred.durableSave))
-            isSyncDue = !deferred.durableSave
+        if core.outbox.isDue(.slotMap) { core.schedule(.handOver) }
+        while core.outbox.isDue(.handOver) { handOver.advance(&lease, &core) }
+        if core.outbox.isDue(.viewChanges) {
+            Recognition.foundClusterIfNeeded(&core)
+            OpenSlotTracking.resolve(&core)
         }
-        if exchange(&sharing.hasChanged, with: false) { effects.append(.adoptSharedTable) }
-        let change = changeOfReplication()
-        // Replication must stop before clients may write here, or the former primary could overwrite their data. The
-        // slot map must be published before other nodes send clients here, and before the keys of lost slots are
-        // deleted.
-        if change == .startPromotion { effects.append(.startPromotion) }
-        if deferred.slotMap { effects.append(.publishSlotMap) }
-        if let change, change != .startPromotion { effects.append(change) }
-        if deferred.changesViews { structureCount += 1 }
-        deferred = Deferred()
-        effects += self.effects
-        self.effects.removeAll(keepingCapacity: true)
+        if core.outbox.isDue(.healthCheck) {
+            lease.updateHealth(&core)
+            if core.health == .ok, core.myself.isVotingPrimary { restart.noteService(&core) }
+        }
+        if core.outbox.isDue(.pongBroadcast) { core.broadcastPong() }
+        assert(isStandingCurrent, "a protocol has changed without publishing it")
+        let change = core.changeOfReplication()
+        core.outbox.drain(changingReplication: change, into: &effects)
     }
 
-    mutating func add(_ effect: ClusterEffect) { effects.append(effect) }
+    /// Ends the process if the tables contradict each other. For tests, fuzzers and the simulator.
+    public func checkInvariants() {
+        core.checkInvariants()
+        failover.checkInvariants(core)
+        precondition(isStandingCurrent, "a protocol has changed without publishing it")
+    }
 
-    mutating func log(_ level: LogLevel, _ text: String) { effects.append(.log(level, text)) }
+    /// The periodic work, every 100 ms.
+    private mutating func tick() {
+        core.tickCount += 1
+        core.outbox.syncIfDue()
+        restart.tick(&handOver, &core)
+        core.outbox.heartbeatLimiter.fill(rate: core.configuration.heartbeatBytesPerSecond, at: core.now)
+        membership.maintainLinks(&core)
+        // Gossip comes with PONGs, so a new node that the autopilot waits for sends more PINGs.
+        if core.tickCount % 10 == 0
+            || core.configuration.autopilot.isOn && (core.awaitsFormation || core.tickCount < 30)
+        {
+            failureDetector.pingLongestSilent(&core)
+        }
+        failureDetector.watchForSilence(&core)
+        failureDetector.reportToAuditors(&core)
+        RollExchange.tick(&lease, &core)
+        lease.renew(&core)
+        Removals.tick(&core)
+        seeds.tick(&core)
+        Recognition.announceKeys(&core)
+        Recollections.tick(&core)
+        reentry.tick(&core)
+        Successors.tick(&core)
+        readiness.tick(restart, &core)
+        failover.advanceManualFailover(&core)
+        followSuccessor()
+        handOver.tick(&core)
+        voter.tick(&failover, &handOver, &core)
+        handOver.repeatQuestions(&core)
+        forEachService { $0.tick(&$1) }
+        if core.myself.isReplica {
+            leaveReplicaChain()
+            Successors.coverFormerWitnesses(&core)
+            failover.advanceElection(&lease, handOver.offers, &core)
+            migrateToOrphanedPrimary()
+        }
+        if core.health == .fail { core.schedule(.healthCheck) }
+    }
+
+    private mutating func configure(_ new: ClusterConfiguration) {
+        let formerIP = core.configuration.announcedIP
+        if new.allNodesVote != core.configuration.allNodesVote { core.schedule(.pongBroadcast) }
+        if core.configuration.replicaWriteQuorum == 0 { failover.noteLackOfQuorum(at: core.now) }
+        if new.announcedIP.isEmpty, !formerIP.isEmpty { membership.distrustOwnAddress() }
+        core.configuration = new.bounded()
+        Addresses.applyConfiguration(replacing: formerIP, &core)
+    }
 
     private mutating func setWorkersRespond(_ workersRespond: Bool) {
-        guard self.workersRespond != workersRespond else { return }
-        self.workersRespond = workersRespond
-        log(
+        guard core.standing.workersRespond != workersRespond else { return }
+        core.standing.workersRespond = workersRespond
+        core.log(
             .warning,
             workersRespond
                 ? "The worker threads respond again: this node sends packets on the cluster bus again"
                 : "The worker threads do not respond: this node sends no packets, so that a replica can replace it"
         )
-        if takesPart { closeInboundLinks() }
+        if core.takesPart { core.closeInboundLinks() }
     }
 
-    /// Updates this node's own entry from the configuration.
-    private mutating func applyConfiguration(replacing formerAnnouncedIP: String = "") {
-        let former = nodes[.myself]
-        var myself = former
-        if !configuration.announcedIP.isEmpty { myself.ip = configuration.announcedIP }
-        myself.port = configuration.publicPort
-        myself.tlsPort = configuration.publicTLSPort
-        myself.busPort = configuration.publicBusPort
-        myself.announcement = configuration.announcement
-        myself.flags.formUnion(.capabilities)
-        if configuration.hasNoFailover {
-            myself.flags.insert(.noFailover)
-        } else {
-            myself.flags.remove(.noFailover)
-        }
-        nodes[.myself] = myself
-        let hasMoved =
-            (former.ip, former.port, former.tlsPort, former.busPort)
-            != (myself.ip, myself.port, myself.tlsPort, myself.busPort)
-        if configuration.announcedIP.isEmpty, !formerAnnouncedIP.isEmpty { isOwnAddressOld = true }
-        if hasMoved || configuration.announcedIP != formerAnnouncedIP { announceAddress() }
-        if hasMoved || former.announcement != myself.announcement || former.flags != myself.flags {
-            deferred.pongBroadcast = true
-        }
-        deferred.save = true
-        deferred.slotMap = true
-        deferred.healthCheck = true
+    private var isStandingCurrent: Bool {
+        var current = core.standing
+        lease.publish(to: &current)
+        failover.publish(to: &current)
+        handOver.publish(to: &current)
+        restart.publish(to: &current)
+        reentry.publish(to: &current)
+        return current == core.standing
     }
 
-    /// Ends the process if the tables contradict each other. For tests, fuzzers and the simulator.
-    public func checkInvariants() {
-        nodes.checkInvariants()
-        slots.checkInvariants(nodes)
-        for index in nodes.indices {
-            let node = nodes[index]
-            precondition(index == .myself || !node.flags.contains(.myself), "another node has the flag `myself`")
-            precondition(!node.isReplica || node.slots.isEmpty, "a replica owns slots")
-            if let primary = node.replicaOf {
-                precondition(node.isReplica && nodes.contains(primary), "a replica has an unknown primary")
-            }
-            if let link = node.outbound { precondition(links[link].node == index, "the link belongs to another node") }
-            if let link = node.inbound { precondition(links[link].node == index, "the link belongs to another node") }
-            let areReportersKnown = node.failureReports.reporters.allSatisfy { nodes.contains($0) }
-            precondition(areReportersKnown, "a failure report comes from an unknown node")
+    // MARK: Services
+
+    package func service<Service: ClusterService>(_ type: Service.Type) -> Service { find(type).service }
+
+    /// Lets a service change itself and this state.
+    package mutating func withService<Service: ClusterService, Result, Failure>(
+        _ type: Service.Type,
+        _ body: (inout Service, inout ClusterState) throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        var (position, service) = find(type)
+        services.remove(at: position)
+        defer { services.insert(service, at: position) }
+        return try body(&service, &self)
+    }
+
+    mutating func forEachService(_ body: (inout any ClusterService, inout ClusterState) -> Void) {
+        for position in services.indices {
+            var service = services.remove(at: position)
+            body(&service, &self)
+            services.insert(service, at: position)
         }
-        for member in removedNodes.removals.flatMap({ $0.unconfirmed + $0.incapable }) {
-            precondition(nodes.contains(member), "a removal lists a node that is not known")
+    }
+
+    private func find<Service: ClusterService>(_ type: Service.Type) -> (position: Int, service: Service) {
+        for position in services.indices {
+            if let service = services[position] as? Service { return (position, service) }
         }
-        precondition(myself.isReplica || election.due == nil, "a primary is a candidate in an election")
-        precondition(
-            manualFailover.map { ($0.replica != nil) == myself.isPrimary } ?? true,
-            "the step of a manual failover does not match the role of this node"
-        )
-        for link in links.links {
-            guard let node = link.node else { continue }
-            precondition(nodes.contains(node), "a link belongs to an unknown node")
-            precondition(nodes[node].outbound == link.id || nodes[node].inbound == link.id, "a node lacks its link")
-        }
+        preconditionFailure("the service is missing, or is running")
     }
 }

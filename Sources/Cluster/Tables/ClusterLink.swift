@@ -28,27 +28,27 @@ public struct ClusterLink: Sendable {
     /// Whether the peer has announced on this link that it understands heartbeat extensions.
     var carriesExtensions = false
     /// Whether the peer has sent a PONG on this link after the handshake, and so knows which node opened the link.
-    var hasAnswered = false
+    package internal(set) var hasAnswered = false
     /// When the last PING or MEET was sent that the expected node has answered, with the expected port for clients.
     var answeredPing: Instant?
     /// Whether the expected node has answered as a node of another cluster, because it does not know this node yet.
     var awaitsRecognition = false
     /// Whether a packet on this link has shown that its sender is a member. A node closes its links when it leaves.
-    var isFromMember = false
+    package internal(set) var isFromMember = false
     var hasBroughtPacket = false
     /// Whether the other end has shown only a former `cluster-secret`, or none.
-    var hasFormerSecret = false
+    package internal(set) var hasFormerSecret = false
     /// Whether a `ContactQuery` was sent on this link to find out if the peer answers them.
     var hasTriedContactQuery = false
     /// Whether the digest of the shared entries was sent on this link.
-    var hasToldDigest = false
+    package var hasToldDigest = false
     var inbox = BusInbox()
     /// When the unanswered PINGs and MEETs were sent, oldest first. PONGs come in the same order.
     var unansweredSince: [Instant] = []
 }
 
 /// The open links, oldest first.
-struct LinkTable: Sendable {
+package struct LinkTable: Sendable {
     /// In ascending order of their ids, because each new id is greater than the last.
     private(set) var links: [ClusterLink] = []
     /// The ids of `links`, at the same positions. Every packet causes a search, which is faster in this smaller array.
@@ -79,9 +79,9 @@ struct LinkTable: Sendable {
         return id
     }
 
-    func contains(_ id: LinkID) -> Bool { position(of: id) != nil }
+    package func contains(_ id: LinkID) -> Bool { position(of: id) != nil }
 
-    subscript(id: LinkID) -> ClusterLink {
+    package subscript(id: LinkID) -> ClusterLink {
         _read { yield links[requiredPosition(of: id)] }
         _modify { yield &links[requiredPosition(of: id)] }
     }

@@ -27,7 +27,7 @@ public struct ClusterNode: Sendable {
     public internal(set) var busPort: UInt16
     public internal(set) var announcement = NodeAnnouncement()
 
-    public internal(set) var configEpoch: UInt64 = 0
+    public package(set) var configEpoch: UInt64 = 0
     /// The slots that the node owns. Always empty for a replica.
     public internal(set) var slots = SlotSet()
     /// The primary of a replica, nil if it is not known here.
@@ -36,13 +36,13 @@ public struct ClusterNode: Sendable {
     /// The least offset that the node has announced since it is a primary; nil for a replica.
     var leastOffsetAsPrimary: UInt64?
 
-    let createdAt: Instant
+    package let createdAt: Instant
     /// Since when this node has waited for a PONG; nil if it does not wait. A broken outbound link starts the wait too.
-    var pingSent: Instant?
+    package internal(set) var pingSent: Instant?
     var pongReceived: Instant?
     /// When the last packet came from the node. Any packet counts as a sign of life, because a long message can delay a
     /// PONG for longer than the node timeout.
-    var bytesReceived: Instant?
+    package internal(set) var bytesReceived: Instant?
     /// When this node sent the last message that the node has answered. `Lease` is computed from these times.
     var contactedAt: Instant?
     /// Whether the node answers a `ContactQuery`, and when an unanswered query was sent.
@@ -50,7 +50,7 @@ public struct ClusterNode: Sendable {
     var contactAsked: Instant?
     /// The node whose gossip has reported the last PONG, nil if this node received the PONG itself.
     var heardThrough: NodeIndex?
-    var failedAt: Instant?
+    package internal(set) var failedAt: Instant?
     /// When the node, a replica, last reported that its primary is dead.
     var primaryFailureReportedAt: Instant?
     /// The last vote that this node gave to a replica of the node.
@@ -77,9 +77,9 @@ public struct ClusterNode: Sendable {
     var internalSecret: InternalSecret?
 
     /// The link that this node opened to the other one, even while the link is being opened.
-    var outbound: LinkID?
+    package internal(set) var outbound: LinkID?
     /// The link that the other node opened to this one.
-    var inbound: LinkID?
+    package internal(set) var inbound: LinkID?
     var connectedAt: Instant?
     /// Nil unless the node is in handshake.
     var handshake: Handshake?
@@ -89,9 +89,9 @@ public struct ClusterNode: Sendable {
     /// Whether the node has shown this node's present `cluster-secret`.
     var knowsSecret = false
     /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.
-    var sharesState: Bool?
+    package internal(set) var sharesState: Bool?
     var presence = Presence()
-    var succession = Succession()
+    package internal(set) var succession = Succession()
     /// Whether the node has taken this one for a member, in this run or by nodes.conf.
     var hasKnownThisNode = false
     /// Whether the node has sent its `Recollection`.
@@ -127,21 +127,23 @@ public struct ClusterNode: Sendable {
     public var isSuspected: Bool { flags.contains(.suspected) }
     public var isInHandshake: Bool { flags.contains(.handshake) }
     /// Whether a new, empty member has taken the node's place.
-    var isReplaced: Bool { succession.successor != nil }
+    package var isReplaced: Bool { succession.successor != nil }
 
     /// Whether the node is known to follow the rules of docs/internals/membership.md.
     var hasIdentity: Bool { holdsKeys != nil }
     /// Whether the node is known to follow the rules of docs/internals/hand-over.md.
-    var hasMajorityRules: Bool { handOverFlags?.contains(.isCapable) == true }
+    package var hasMajorityRules: Bool { handOverFlags?.contains(.isCapable) == true }
+    /// Whether the node is known to lack these rules, as Redis and Valkey do.
+    package var lacksMajorityRules: Bool { handOverFlags == [] }
     /// Whether the node has offered its role in its present epoch, because it may have lost changes.
-    var yields: Bool { handOverFlags?.contains(.yields) == true && yieldEpoch == configEpoch }
+    package var yields: Bool { handOverFlags?.contains(.yields) == true && yieldEpoch == configEpoch }
     /// Whether the node offers to be on the `VoterRoll`; nil before its first packet.
     var wantsToVote: Bool? { handOverFlags?.contains(.wantsToVote) }
     /// Whether the node is a primary with slots. These are the voters, unless a `VoterRoll` names others.
     public var isVotingPrimary: Bool { isPrimary && !slots.isEmpty }
 
     /// When a message of the recorded node last reached this node, or another node that reported it in gossip.
-    var lastHeard: Instant? {
+    package var lastHeard: Instant? {
         guard let pongReceived, let bytesReceived else { return pongReceived ?? bytesReceived }
         return max(pongReceived, bytesReceived)
     }

@@ -2,7 +2,7 @@
 
 extension NodeTable {
     /// Whether a node votes in elections, and its contacts and failure reports count.
-    func isVoter(_ index: NodeIndex) -> Bool {
+    package func isVoter(_ index: NodeIndex) -> Bool {
         roll.namesVoters ? roll.voters.contains(self[index].id) : self[index].isVotingPrimary
     }
 
@@ -13,10 +13,10 @@ extension NodeTable {
     var shardCount: Int { indices.count { self[$0].isVotingPrimary } }
 
     /// The number of votes that make a majority.
-    var quorum: Int { voterCount / 2 + 1 }
+    package var quorum: Int { voterCount / 2 + 1 }
 
     /// The replicas of a primary, in the order in which they became known.
-    func replicas(of primary: NodeIndex) -> [NodeIndex] { indices.filter { self[$0].replicaOf == primary } }
+    package func replicas(of primary: NodeIndex) -> [NodeIndex] { indices.filter { self[$0].replicaOf == primary } }
 
     /// Sorts nodes for a reply, so that all nodes give the same one: primaries first, then by id.
     func sorted(_ indices: [NodeIndex]) -> [NodeIndex] {

@@ -16,7 +16,7 @@ public struct NodeTable: Sendable {
     /// Counts the nodes that were added, removed or renamed.
     public private(set) var membershipCount: UInt64 = 0
     /// The voters. It also names those that were forgotten, until a majority has taken them off.
-    var roll = VoterRoll()
+    package internal(set) var roll = VoterRoll()
 
     init(myself: ClusterNode) {
         storage = [myself]

@@ -2,27 +2,29 @@
 
 import ApusProtocol
 
-/// The owners by slot. Each node also has a bitmap of its slots, and `ClusterState.setOwner` changes both.
+/// The owners by slot. Each node also has a bitmap of its slots, and `ClusterCore.setOwner` changes both.
 ///
 /// Invariant: a slot is in the bitmap of its owner and in no other.
-struct SlotTable: Sendable {
+package struct SlotTable: Sendable {
     private static let noOwner = UInt16.max
 
     /// The raw `NodeIndex` of each slot's owner, or `UInt16.max`.
     private(set) var owners = [UInt16](repeating: noOwner, count: slotCount)
-    private(set) var assignedCount = 0
+    package private(set) var assignedCount = 0
     /// The slots that are being moved away from this node with CLUSTER SETSLOT, each with its target.
-    var migrating: [Int: NodeIndex] = [:]
+    package internal(set) var migrating: [Int: NodeIndex] = [:]
     /// The slots that are being moved to this node with CLUSTER SETSLOT, each with its source.
-    var importing: [Int: NodeIndex] = [:]
+    package internal(set) var importing: [Int: NodeIndex] = [:]
     /// Open slots that the primary has named, until the nodes at their other ends are known here.
     var unresolved = OpenSlots()
     /// Imports that the primary has finished, until its claim arrives on the bus.
     var finishedImports = SlotSet()
     /// Slots that their owner does not claim any more. The next node that claims one gets it, whatever its epoch.
     var unclaimed = SlotSet()
+    /// The slots that this node has allowed others to take (`Grants`).
+    var grants: [NodeID: SlotSet] = [:]
 
-    func owner(of slot: Int) -> NodeIndex? {
+    package func owner(of slot: Int) -> NodeIndex? {
         owners[slot] == SlotTable.noOwner ? nil : NodeIndex(rawValue: owners[slot])
     }
 

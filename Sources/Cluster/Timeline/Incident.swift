@@ -47,21 +47,3 @@ public struct Incident: Equatable, Sendable {
         )
     }
 }
-
-extension ClusterState {
-    mutating func record(
-        _ kind: Incident.Kind,
-        _ node: NodeIndex,
-        _ other: NodeIndex? = nil,
-        slots: SlotSet = SlotSet()
-    ) {
-        add(.record(Incident(kind, node: nodes[node].id, other: other.map { nodes[$0].id }, slots: slots)))
-    }
-
-    /// Records an incident with the address of `peer`, whose id is not known yet or not any more.
-    mutating func record(_ kind: Incident.Kind, _ node: NodeIndex, _ other: NodeIndex? = nil, at peer: NodeIndex) {
-        add(
-            .record(Incident(kind, node: nodes[node].id, other: other.map { nodes[$0].id }, address: address(of: peer)))
-        )
-    }
-}

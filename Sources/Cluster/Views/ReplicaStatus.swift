@@ -15,7 +15,7 @@ struct ReplicaStatus: Equatable, Sendable {
     /// Its `replica-announced`.
     let isAnnounced: Bool
 
-    private static let module = ContactQuery.moduleID("apuswatch")
+    private static let module = ModuleMessage.moduleID("apuswatch")
 
     var isLinkUp: Bool { linkDownMilliseconds == nil }
 
@@ -52,52 +52,54 @@ struct ReceivedStatus: Sendable {
     let link: LinkID?
 }
 
-extension ClusterState {
+extension ReplicaStatus {
     /// Sends the status of this replica if it has changed, and once per second. Called at every tick.
     ///
     /// - Parameter linkDownTime: for how long this node has not got the changes of its primary; nil while it gets them.
-    public mutating func shareStatus(linkDownTime: Duration?, isAnnounced: Bool) {
-        guard let primary = myself.replicaOf, takesPart else { return }
-        let obstacle = obstacleOfData(toReplacing: primary)
+    static func share(linkDownTime: Duration?, isAnnounced: Bool, _ failover: Failover, _ core: inout ClusterCore) {
+        guard let primary = core.myself.replicaOf, core.takesPart else { return }
+        let obstacle = failover.obstacleOfData(toReplacing: primary, core)
         // The server learns of a new primary a moment after this state machine.
-        let linkDownTime = linkDownTime ?? (replication.isSynchronized ? nil : .zero)
+        let linkDownTime = linkDownTime ?? (core.replication.isSynchronized ? nil : .zero)
         let status = ReplicaStatus(
-            primary: nodes[primary].id,
-            position: position,
+            primary: core.nodes[primary].id,
+            position: core.position,
             linkDownMilliseconds: linkDownTime.map { UInt32(clamping: $0.wholeMilliseconds) },
             mayStand: obstacle == nil,
-            writeQuorum: configuration.replicaWriteQuorum,
+            writeQuorum: core.configuration.replicaWriteQuorum,
             isAnnounced: isAnnounced
         )
-        guard status != myself.lastStatus?.status || tickCount % 10 == 0 else { return }
-        nodes[.myself].lastStatus = ReceivedStatus(status: status, link: nil)
+        guard status != core.myself.lastStatus?.status || core.tickCount % 10 == 0 else { return }
+        core.nodes[.myself].lastStatus = ReceivedStatus(status: status, link: nil)
         let packet = BusMessage.light(.module(status.message)).encoded()
-        for index in nodes.indices where index != .myself && nodes[index].hasMajorityRules {
-            if let link = answeredLink(to: index) { send(packet, of: .module, on: link) }
+        for index in core.nodes.indices where index != .myself && core.nodes[index].hasMajorityRules {
+            if let link = core.answeredLink(to: index) { core.send(packet, of: .module, on: link) }
         }
     }
 
-    mutating func receive(_ status: ReplicaStatus, from sender: NodeIndex, on link: LinkID) {
-        nodes[sender].lastStatus = ReceivedStatus(status: status, link: link)
+    static func receive(_ status: ReplicaStatus, from sender: NodeIndex, on link: LinkID, _ core: inout ClusterCore) {
+        core.nodes[sender].lastStatus = ReceivedStatus(status: status, link: link)
     }
 
     /// The status of a node as a replica of `primary`; nil if it has another primary, or may have restarted since.
-    func status(of index: NodeIndex, following primary: NodeIndex) -> ReplicaStatus? {
-        let node = nodes[index]
+    static func status(of index: NodeIndex, following primary: NodeIndex, _ core: ClusterCore) -> ReplicaStatus? {
+        let node = core.nodes[index]
         guard node.replicaOf == primary else { return nil }
-        guard let last = node.lastStatus else { return estimatedStatus(of: node, following: nodes[primary]) }
-        return last.link == node.inbound && last.status.primary == nodes[primary].id ? last.status : nil
+        guard let last = node.lastStatus else { return estimatedStatus(of: node, following: core.nodes[primary], core) }
+        return last.link == node.inbound && last.status.primary == core.nodes[primary].id ? last.status : nil
     }
 
     /// An older version sends no status. Its offset shows at least whether it has ever copied a primary.
-    private func estimatedStatus(of node: ClusterNode, following primary: ClusterNode) -> ReplicaStatus? {
+    private static func estimatedStatus(of node: ClusterNode, following primary: ClusterNode, _ core: ClusterCore)
+        -> ReplicaStatus?
+    {
         guard node.replicationOffset > 0 else { return nil }
         return ReplicaStatus(
             primary: primary.id,
             position: DataPosition(standing: .intact, offset: node.replicationOffset),
             linkDownMilliseconds: primary.isFailed || primary.isSuspected ? 0 : nil,
             mayStand: !node.flags.contains(.noFailover),
-            writeQuorum: configuration.replicaWriteQuorum,
+            writeQuorum: core.configuration.replicaWriteQuorum,
             isAnnounced: true
         )
     }

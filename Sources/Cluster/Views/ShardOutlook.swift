@@ -16,9 +16,9 @@ public struct ShardOutlook: Sendable {
             $0 != .myself && nodes[$0].flags.isDisjoint(with: [.failed, .suspected])
         }
         let replicas = answering.filter { nodes[$0].replicaOf == .myself }
-        (awaitsHandOver, lacksReplica) = (state.obstacle != nil, replicas.isEmpty)
+        (awaitsHandOver, lacksReplica) = (state.handOver.offers.obstacle != nil, replicas.isEmpty)
         guard !lacksReplica else { return }
-        lacksCandidate = !state.copies(ofShardOf: .myself, among: replicas).contains {
+        lacksCandidate = !Readiness.copies(ofShardOf: .myself, among: replicas, state.restart, state.core).contains {
             $0 != .myself && !nodes[$0].flags.contains(.noFailover)
         }
         lacksVoters = answering.count { nodes.isVoter($0) } < nodes.quorum

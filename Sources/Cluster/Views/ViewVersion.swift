@@ -11,20 +11,6 @@ public struct ViewVersion: Equatable, Sendable {
     let offsets: UInt64
 }
 
-extension ClusterState {
-    /// The version of what CLUSTER SLOTS shows. If `offsets` is true, the version of what CLUSTER SHARDS shows.
-    ///
-    /// Nil before `settle` has counted the latest changes: then a view must not be reused.
-    public func viewVersion(offsets: Bool) -> ViewVersion? {
-        guard !deferred.changesViews else { return nil }
-        return ViewVersion(
-            structure: structureCount,
-            membership: nodes.membershipCount,
-            offsets: offsets ? offsetCount : 0
-        )
-    }
-}
-
 /// Caches the lines of CLUSTER NODES. Only the times, epochs and link states are formatted again for each reply.
 ///
 /// With a thousand nodes, heartbeats change a time every few milliseconds, but rarely slots, addresses or flags.
@@ -47,7 +33,7 @@ public struct NodesTextCache: Sendable {
         if version != self.version || client != self.client {
             (self.version, self.client) = (version, client)
             lines = state.nodes.indices.map { index in
-                let entry = state.entry(for: index)
+                let entry = state.core.entry(for: index)
                 return Line(
                     index: index,
                     head: entry.head(address: state.address(of: index, for: client)),
@@ -59,7 +45,7 @@ public struct NodesTextCache: Sendable {
         text.reserveCapacity(lines.count * 160)
         for line in lines {
             text += line.head
-            text += state.times(of: line.index).text
+            text += state.core.times(of: line.index).text
             text += line.tail
             text += "\n"
         }

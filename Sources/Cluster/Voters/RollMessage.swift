@@ -7,7 +7,7 @@ struct RollMessage: Equatable, Sendable {
     /// The results of all elections that the sender knows. Nil in a question, and while an election is undecided there.
     var results: String?
 
-    static let module = ContactQuery.moduleID("apusvoter")
+    static let module = ModuleMessage.moduleID("apusvoter")
     /// Longer messages are ignored.
     static let greatestByteCount = 1 << 20
 

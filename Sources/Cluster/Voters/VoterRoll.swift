@@ -1,7 +1,7 @@
 // The list of voters for `cluster-voters all`. docs/internals/voters.md has the rule for changing it.
 
 /// One version of the list of voters. Of two rolls, the greater one counts.
-struct VoterRoll: Comparable, Sendable {
+package struct VoterRoll: Comparable, Sendable {
     /// The epoch that the author of this roll has won.
     private(set) var epoch: UInt64 = 0
     /// The number of changes that the author has made in that epoch.
@@ -18,7 +18,7 @@ struct VoterRoll: Comparable, Sendable {
         (self.epoch, self.step, self.voters) = (epoch, step, voters.sorted())
     }
 
-    var namesVoters: Bool { !voters.isEmpty }
+    package var namesVoters: Bool { !voters.isEmpty }
 
     /// The next version by the same author; nil if the author needs a new epoch.
     func changed(to voters: [NodeID]) -> VoterRoll? {
@@ -32,7 +32,7 @@ struct VoterRoll: Comparable, Sendable {
             + voters.filter { !goal.contains($0) }.map { leaver in voters.filter { $0 != leaver } }
     }
 
-    static func < (one: Self, other: Self) -> Bool {
+    package static func < (one: Self, other: Self) -> Bool {
         guard (one.epoch, one.step) == (other.epoch, other.step) else {
             return (one.epoch, one.step) < (other.epoch, other.step)
         }

@@ -83,7 +83,8 @@ final class PilotedCluster {
         case .measureSlots, .sizeSlots:
             var costs = SlotCosts()
             costs.bytes = (0..<slotCount).map { Double(byteCount(of: $0..<$0 + 1)) }
-            data.simulation.handle(.measured(costs), on: number)
+            guard data.simulation.running.contains(number) else { return }
+            data.simulation.administer(number) { state, now in state.noteCosts(costs, at: now) }
         default: break
         }
     }
@@ -111,7 +112,7 @@ final class PilotedCluster {
         let holdsKeys = keyReports[number]?.holdsKeys == true
         guard reported[number].map({ $0 != (incarnation, usage, holdsKeys) }) ?? true else { return }
         reported[number] = (incarnation, usage, holdsKeys)
-        data.simulation.handle(.usage(usage), on: number)
+        data.simulation.administer(number) { state, _ in state.noteUsage(usage) }
         data.simulation.handle(.holdsKeys(holdsKeys), on: number)
     }
 }

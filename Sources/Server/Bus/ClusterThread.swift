@@ -133,7 +133,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         tickCount += 1
         if tickCount % 20 == 0, source != nil { noteContact() }
         if tickCount % 10 == 0, keeper.saveFailure != nil { keeper.save(state.sharedTable, node.log) }
-        if configuration.autopilot.isOn { state.handle(.usage(usageMeter.usage(of: node, at: monotonic)), at: now) }
+        if configuration.autopilot.isOn { state.noteUsage(usageMeter.usage(of: node, at: monotonic)) }
         state.handle(.tick, at: now)
         port.isReady.store(state.obstacleToReadiness == nil, ordering: .relaxed)
         singleShard.shareStatus(of: node, in: &state, configuration)
@@ -274,7 +274,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             node.slotMigrations.export(request, from: state.myself.id, limit: configuration.slotMigrationLogLength)
         case .measureSlots, .sizeSlots:
             node.measureSlots(includingLoad: effect == .measureSlots) { [port] costs in
-                port.tell { $0.state.handle(.measured(costs), at: $0.now) }
+                port.tell { $0.state.noteCosts(costs, at: $0.now) }
             }
         case .limitConfirmations(let offset):
             node.replication.confirmationLimit.store(

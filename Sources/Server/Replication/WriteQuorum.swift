@@ -1,7 +1,7 @@
 // `replica-write-quorum`: a reply confirms a change only when enough replicas have it.
 //
 // Replies wait until then (`Worker+HeldReplies`), also those of reads, since a read may show a change that could still be
-// lost. `ClusterState+WriteQuorum` has the matching rules for failovers.
+// lost. `Eligibility` has the matching rules for failovers.
 
 internal import ApusCommands
 internal import ApusConfiguration

@@ -11,8 +11,8 @@ private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfigurati
     var subject = Subject(nodeTimeout: .seconds(15), configure: configure)
     for number in 0..<count {
         var node = ClusterNode(
-            id: .random(using: &subject.state.random),
-            shard: .random(using: &subject.state.random),
+            id: .random(using: &subject.state.core.random),
+            shard: .random(using: &subject.state.core.random),
             flags: .primary,
             ip: "10.0.\(number / 250).\(number % 250 + 2)",
             port: 7000,
@@ -20,12 +20,12 @@ private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfigurati
             createdAt: subject.now - .seconds(3600)
         )
         node.pongReceived = subject.now
-        guard let index = subject.state.nodes.insert(node) else { continue }
-        subject.state.setOwner(of: number, to: index)
-        let link = subject.state.links.open(.outbound, node: index, peerIP: node.ip, localIP: "", at: subject.now)
-        subject.state.nodes[index].outbound = link
-        subject.state.linkConnected(link, localIP: "10.0.0.1")
-        subject.state.nodes[index].pingSent = nil
+        guard let index = subject.state.core.nodes.insert(node) else { continue }
+        subject.state.core.setOwner(of: number, to: index)
+        let link = subject.state.core.links.open(.outbound, node: index, peerIP: node.ip, localIP: "", at: subject.now)
+        subject.state.core.nodes[index].outbound = link
+        subject.state.membership.linkConnected(link, localIP: "10.0.0.1", &subject.state.core)
+        subject.state.core.nodes[index].pingSent = nil
     }
     subject.settle()
     return subject
@@ -37,7 +37,7 @@ private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfigurati
         let addressee = subject.state.nodes.indices[1]
         var mentioned: Set<NodeID> = []
         for _ in 0..<25 {
-            let entries = subject.state.nextGossip(for: addressee)
+            let entries = subject.state.core.nextGossip(for: addressee)
             #expect(entries.count == 20, "a twenty-fifth of 501")
             mentioned.formUnion(entries.map(\.id))
         }
@@ -47,11 +47,11 @@ private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfigurati
     @Test func `leaves out nodes that the receiver knows better or that were silent`() {
         var subject = subjectWithPeers(100)
         let indices = subject.state.nodes.indices
-        for index in indices[2..<50] { subject.state.nodes[index].heardThrough = indices[1] }
-        for index in indices[50..<90] { subject.state.nodes[index].pongReceived = subject.now - .seconds(5) }
+        for index in indices[2..<50] { subject.state.core.nodes[index].heardThrough = indices[1] }
+        for index in indices[50..<90] { subject.state.core.nodes[index].pongReceived = subject.now - .seconds(5) }
 
         var mentioned: Set<NodeID> = []
-        for _ in 0..<20 { mentioned.formUnion(subject.state.nextGossip(for: indices[1]).map(\.id)) }
+        for _ in 0..<20 { mentioned.formUnion(subject.state.core.nextGossip(for: indices[1]).map(\.id)) }
 
         #expect(mentioned == Set(indices[90...].map { subject.state.nodes[$0].id }))
     }
@@ -59,24 +59,24 @@ private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfigurati
     @Test func `mentions a new node several times in succession`() {
         var subject = subjectWithPeers(100)
         let (old, new) = (subject.state.nodes.indices[1], subject.state.nodes.indices[40])
-        subject.state.announceNewNode(new)
+        subject.state.core.announceNewNode(new)
         let name = subject.state.nodes[new].id
 
-        let mentions = (0..<14).map { _ in subject.state.nextGossip(for: old).contains { $0.id == name } }
+        let mentions = (0..<14).map { _ in subject.state.core.nextGossip(for: old).contains { $0.id == name } }
 
         #expect(mentions.allSatisfy { $0 }, "a hundred nodes take seven doublings")
-        #expect(subject.state.gossip.newNodes.isEmpty)
+        #expect(subject.state.core.outbox.gossip.newNodes.isEmpty)
     }
 
     @Test func `mentions suspected nodes in turn if there are many`() {
         var subject = subjectWithPeers(200)
         let indices = subject.state.nodes.indices
-        for index in indices[100...] { subject.state.nodes[index].flags.insert(.suspected) }
-        subject.state.gossip.suspectedCount = 101
+        for index in indices[100...] { subject.state.core.nodes[index].flags.insert(.suspected) }
+        subject.state.core.outbox.gossip.suspectedCount = 101
 
         var mentioned: Set<NodeID> = []
         for _ in 0..<11 {
-            let suspects = subject.state.nextGossip(for: indices[1]).filter { $0.flags.contains(.suspected) }
+            let suspects = subject.state.core.nextGossip(for: indices[1]).filter { $0.flags.contains(.suspected) }
             #expect(suspects.count <= 10)
             mentioned.formUnion(suspects.map(\.id))
         }
@@ -87,21 +87,21 @@ private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfigurati
 @Suite struct `A suspicion` {
     @Test func `is reported to the three voting primaries with the smallest ids`() {
         var subject = subjectWithPeers(50)
-        subject.state.setOwner(of: 16383, to: .myself)
+        subject.state.core.setOwner(of: 16383, to: .myself)
         subject.settle()
         let indices = Array(subject.state.nodes.indices.dropFirst())
         let byName = indices.sorted { subject.state.nodes[$0].id < subject.state.nodes[$1].id }
-        subject.state.nodes[byName[1]].flags.insert(.failed)
+        subject.state.core.nodes[byName[1]].flags.insert(.failed)
         let victim = byName[20]
         let name = subject.state.nodes[victim].id
-        subject.state.suspect(victim)
+        subject.state.failureDetector.suspect(victim, &subject.state.core)
 
         subject.wait(.milliseconds(100))
 
         let told = subject.sent.filter { message in
             guard case .pong(let heartbeat) = message.body else { return false }
             return heartbeat.gossip.contains { $0.id == name && $0.flags.contains(.suspected) }
-        }.compactMap { subject.state.links[$0.link].node }
+        }.compactMap { subject.state.core.links[$0.link].node }
         #expect(told == [byName[0], byName[2], byName[3]])
 
         subject.wait(.milliseconds(100))
@@ -115,7 +115,7 @@ private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfigurati
         let due = subject.now + .seconds(6)
         subject.now = due
         for index in subject.state.nodes.indices where index != .myself {
-            subject.state.nodes[index].bytesReceived = nil
+            subject.state.core.nodes[index].bytesReceived = nil
         }
 
         subject.wait(.seconds(1))

@@ -23,7 +23,9 @@ import Testing
     func `takes turns with all others`(primaries: Int) throws {
         var cluster = try formed(primaries: primaries)
 
-        for number in 0..<primaries { cluster.administer(number) { state, _ in state.pauseAndOfferRole() } }
+        for number in 0..<primaries {
+            cluster.administer(number) { state, _ in state.handOver.pauseAndOfferRole(&state.core) }
+        }
 
         let isDone = cluster.run(within: .seconds(10)) { cluster in
             cluster.running.allSatisfy { !cluster[$0].hasUndecidedHandOvers }

@@ -31,7 +31,7 @@ import Testing
             random: SeededGenerator(seed: 1),
             at: Instant(milliseconds: 0)
         )
-        state.healthCheck = HealthCheck(health: health)
+        state.core.healthCheck = HealthCheck(health: health)
         return state.slotMap
     }
 

@@ -10,20 +10,20 @@ import Testing
     func `is the same on all nodes that agree`(seed: UInt64) throws {
         let cluster = try formedCluster(seed: seed, nodeCount: 5)
 
-        #expect(Set(cluster.running.map { cluster[$0].topologyHash }).count == 1)
+        #expect(Set(cluster.running.map { cluster[$0].core.topologyHash }).count == 1)
     }
 
     @Test func `changes with slot owners, but not with epochs or health`() throws {
         var cluster = try formedCluster(seed: 1, nodeCount: 3)
-        let first = cluster[0].topologyHash
+        let first = cluster[0].core.topologyHash
 
         _ = cluster.administer(1) { state, now in state.bumpEpoch(at: now) }
         cluster.crash(2)
         cluster.run(for: .seconds(20))
-        #expect(cluster[0].topologyHash == first)
+        #expect(cluster[0].core.topologyHash == first)
         try cluster.administer(0) { (state, now) throws(ClusterError) in try state.deleteSlots([5], at: now) }
 
-        #expect(cluster[0].topologyHash != first)
+        #expect(cluster[0].core.topologyHash != first)
     }
 
     @Test func `has a text of 16 digits`() {
@@ -40,8 +40,8 @@ import Testing
         let owner = try #require(cluster.subject.state.nodes.index(of: cluster.peers[0].id))
         #expect(before.changes(since: before).isEmpty)
 
-        for slot in [0, 1, 2, 9] { cluster.subject.state.setOwner(of: slot, to: owner) }
-        cluster.subject.state.setOwner(of: 3, to: nil)
+        for slot in [0, 1, 2, 9] { cluster.subject.state.core.setOwner(of: slot, to: owner) }
+        cluster.subject.state.core.setOwner(of: 3, to: nil)
         let changes = cluster.subject.state.slotMap.changes(since: before)
 
         #expect(changes.map(\.slots) == [0..<3, 3..<4, 9..<10])
@@ -53,7 +53,7 @@ import Testing
         let before = cluster.subject.state.slotMap
         let owner = try #require(cluster.subject.state.nodes.index(of: cluster.peers[0].id))
 
-        cluster.subject.state.nodes[owner].ip = "10.9.9.9"
+        cluster.subject.state.core.nodes[owner].ip = "10.9.9.9"
         let changes = cluster.subject.state.slotMap.changes(since: before)
 
         #expect(changes.map { $0.owner?.ip } == ["10.9.9.9"])

@@ -163,11 +163,13 @@ extension Simulation {
         var state = try Simulation.sharing(members: 2)[0]
         let sender = state.nodes.indices[1]
         let link = try #require(state.nodes[sender].inbound)
-        (state.configuration.isBusAuthenticated, state.links[link].hasFormerSecret) = (isAuthenticated, hasFormerSecret)
-        state.nodes[sender].knowsSecret = false
+        (state.core.configuration.isBusAuthenticated, state.core.links[link].hasFormerSecret) = (
+            isAuthenticated, hasFormerSecret
+        )
+        state.core.nodes[sender].knowsSecret = false
         let entry = SharedEntry(key("app"), value: [1], counter: 1, node: state.nodes[sender].id)
 
-        state.handle(.received(SharedMessage.change(number: 1, [entry]).packet, on: link), at: state.now)
+        state.handle(.received(SharedMessage.change(number: 1, [entry]).packet, on: link), at: state.core.now)
 
         #expect(state.sharedTable.isEmpty == (!isAuthenticated || hasFormerSecret))
     }

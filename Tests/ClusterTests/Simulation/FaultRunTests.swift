@@ -39,14 +39,14 @@ import Testing
             // The nodes have removed each other, so they cannot resolve the collision.
             try cluster.administer(number) { (state, now) throws(ClusterError) in
                 try state.forget(names[1 - number], at: now)
-                state.currentEpoch = 50
-                state.nodes[.myself].configEpoch = 50
+                state.core.epochs.current = 50
+                state.core.nodes[.myself].configEpoch = 50
             }
         }
 
         cluster.run(for: .seconds(20))
         #expect(cluster.violation == nil, "they claim different slots")
-        cluster.administer(1) { state, _ in state.setOwner(of: 1, to: .myself) }
+        cluster.administer(1) { state, _ in state.core.setOwner(of: 1, to: .myself) }
         cluster.partition([1])
         cluster.run(for: .seconds(20))
         #expect(cluster.violation == nil, "divided nodes cannot tell each other")
@@ -57,7 +57,7 @@ import Testing
 
     @Test func `reports an epoch that decreases`() throws {
         var cluster = try trio()
-        cluster.administer(0) { state, _ in state.currentEpoch -= 1 }
+        cluster.administer(0) { state, _ in state.core.epochs.current -= 1 }
         #expect(cluster.violation?.rule == .epochsAscend)
         #expect(cluster.violation?.node == 0)
     }
@@ -65,9 +65,9 @@ import Testing
     @Test func `reports a synced vote that a restart has lost`() throws {
         var cluster = try trio()
         cluster.administer(0) { state, _ in
-            state.currentEpoch = 9
-            state.lastVoteEpoch = 9
-            state.deferred.durableSave = true
+            state.core.epochs.current = 9
+            state.core.epochs.lastVote = 9
+            state.core.schedule(.durableSave)
         }
         cluster.losePower(0)
         cluster.start(0)
@@ -78,9 +78,9 @@ import Testing
         let other = cluster[1].myself.id
         cluster.administer(0) { state, _ in
             guard let index = state.nodes.index(of: other), let link = state.nodes[index].outbound else { return }
-            state.currentEpoch = 10
-            state.lastVoteEpoch = 10
-            state.send(.authAck, on: link)  // Without saving the vote.
+            state.core.epochs.current = 10
+            state.core.epochs.lastVote = 10
+            state.core.send(.authAck, on: link)  // Without saving the vote.
         }
         cluster.losePower(0)
         cluster.start(0)
@@ -90,8 +90,8 @@ import Testing
     @Test func `reports a lost claim only if it was sent to another node`() throws {
         var cluster = try trio()
         cluster.administer(0) { state, _ in
-            state.currentEpoch = 9
-            state.nodes[.myself].configEpoch = 9  // Neither saved nor sent.
+            state.core.epochs.current = 9
+            state.core.nodes[.myself].configEpoch = 9  // Neither saved nor sent.
         }
         cluster.losePower(0)
         cluster.start(0)
@@ -99,9 +99,9 @@ import Testing
         #expect(cluster.violation == nil)
 
         cluster.administer(0) { state, _ in
-            state.currentEpoch = 9
-            state.nodes[.myself].configEpoch = 9
-            state.deferred.pongBroadcast = true
+            state.core.epochs.current = 9
+            state.core.nodes[.myself].configEpoch = 9
+            state.core.schedule(.pongBroadcast)
         }
         cluster.losePower(0)
         cluster.start(0)
@@ -114,7 +114,7 @@ import Testing
             let name = cluster[other].myself.id
             cluster.administer(0) { state, _ in
                 guard let index = state.nodes.index(of: name), let link = state.nodes[index].outbound else { return }
-                state.send(.authAck, on: link)
+                state.core.send(.authAck, on: link)
             }
         }
         vote(&cluster, to: 1)
@@ -134,7 +134,7 @@ import Testing
                 busPort: 17000,
                 createdAt: now
             )
-            _ = state.nodes.insert(ghost)
+            _ = state.core.nodes.insert(ghost)
         }
         #expect(cluster.violation?.rule == .knownNames)
     }
@@ -150,7 +150,7 @@ import Testing
 
     @Test func `stops the run when a rule is broken, and describes the last events`() throws {
         var cluster = try trio()
-        cluster.administer(0) { state, _ in state.currentEpoch -= 1 }
+        cluster.administer(0) { state, _ in state.core.epochs.current -= 1 }
         let moment = cluster.now
 
         cluster.run(for: .seconds(10))
@@ -168,8 +168,8 @@ import Testing
             try cluster.meet(0, 1)
             cluster.run(for: .seconds(2))
             cluster.administer(0) { state, _ in
-                state.currentEpoch += 5
-                state.deferred.save = true
+                state.core.epochs.current += 5
+                state.core.schedule(.save)
             }
             let written = try #require(cluster.savedConfiguration(of: 0))
             #expect(written != synced)

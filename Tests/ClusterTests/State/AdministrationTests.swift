@@ -110,9 +110,9 @@ import Testing
             random: SeededGenerator(seed: 1),
             at: subject.now
         )
-        #expect(subject.state.header().replicaOf == NodeID("82a6a4500cd45b140c02e6a759d1401045f677cb"))
-        #expect(subject.state.header().slots.count == slotCount)
-        #expect(subject.state.header().configEpoch == 3)
+        #expect(subject.state.core.header().replicaOf == NodeID("82a6a4500cd45b140c02e6a759d1401045f677cb"))
+        #expect(subject.state.core.header().slots.count == slotCount)
+        #expect(subject.state.core.header().configEpoch == 3)
         #expect(throws: ClusterError.cannotForgetPrimary) {
             try subject.state.forget("82a6a4500cd45b140c02e6a759d1401045f677cb", at: subject.now)
         }

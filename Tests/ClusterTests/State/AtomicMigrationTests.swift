@@ -83,7 +83,7 @@ import Testing
 
     @Test func `ends at the source with the target's claim, even if its epoch is older`() throws {
         var cluster = try FourNodes()
-        _ = cluster.subject.state.bumpEpochWithoutConsensus()
+        _ = cluster.subject.state.core.bumpEpochWithoutConsensus()
         var target = cluster.peers[0]
         target.header.slots.insert(7)
         cluster.subject.receive(.ping(Heartbeat()), from: target, on: cluster.inbound[0])

@@ -56,7 +56,7 @@ import Testing
         #expect(packet.count == 37)
         #expect(packet.suffix(9) == [0, 1, 2, 3, 4, 5, 6, 7, 8])
         // Captured from Redis and Valkey for a module with this name.
-        #expect(ContactQuery.moduleID("bustestab") == 0x6EEB_2D7A_CB5A_6C00)
+        #expect(ModuleMessage.moduleID("bustestab") == 0x6EEB_2D7A_CB5A_6C00)
     }
 
     @Test func `is answered on its link with the same time`() throws {
@@ -91,7 +91,7 @@ import Testing
 
         for number in 0..<300 {
             let sent = step(&cluster, answering: answering)
-            #expect(cluster.subject.state.holdsLease)
+            #expect(cluster.subject.state.core.holdsLease)
             guard number >= 100 else { continue }
             pings += sent.pings
             questions += sent.questions
@@ -111,13 +111,13 @@ import Testing
         let peer = cluster.peers[0]
         let index = try #require(cluster.subject.state.nodes.index(of: peer.id))
         let link = try #require(cluster.subject.node(peer)?.outbound)
-        cluster.subject.state.nodes[index].answersContactQueries = true
+        cluster.subject.state.core.nodes[index].answersContactQueries = true
 
         cluster.subject.wait(.seconds(1))
         cluster.subject.wait(.seconds(1))
 
         #expect(cluster.subject.state.nodes[index].answersContactQueries == false)
-        #expect(!cluster.subject.state.links.contains(link) || cluster.subject.state.nodes[index].pingSent != nil)
+        #expect(!cluster.subject.state.core.links.contains(link) || cluster.subject.state.nodes[index].pingSent != nil)
     }
 
     @Test func `makes no contact if the answer has a wrong time or comes on another link`() throws {

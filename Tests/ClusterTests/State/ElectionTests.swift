@@ -73,7 +73,7 @@ struct Shard {
 
     /// Advances the election between two ticks, so that tests can measure delays to the millisecond.
     mutating func step() {
-        subject.state.deferred.election = true
+        subject.state.core.schedule(.election)
         subject.settle()
     }
 }

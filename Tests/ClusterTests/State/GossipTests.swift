@@ -66,10 +66,10 @@ import Testing
         subject.wait(.milliseconds(700))
 
         let heartbeats = subject.sent.compactMap { message -> (NodeIndex?, Heartbeat)? in
-            guard case .ping(let heartbeat) = message.body, subject.state.links.contains(message.link) else {
+            guard case .ping(let heartbeat) = message.body, subject.state.core.links.contains(message.link) else {
                 return nil
             }
-            return (subject.state.links[message.link].node, heartbeat)
+            return (subject.state.core.links[message.link].node, heartbeat)
         }
         #expect(!heartbeats.isEmpty)
         for (addressee, heartbeat) in heartbeats {

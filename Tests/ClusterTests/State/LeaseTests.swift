@@ -18,7 +18,7 @@ import Testing
         // Answers the PINGs that are outstanding since the peers joined.
         for peer in cluster.peers {
             guard let link = cluster.subject.node(peer)?.outbound else { continue }
-            while !cluster.subject.state.links[link].unansweredSince.isEmpty {
+            while !cluster.subject.state.core.links[link].unansweredSince.isEmpty {
                 cluster.subject.receive(.pong(Heartbeat()), from: peer, on: link)
             }
         }
@@ -28,10 +28,10 @@ import Testing
 
     /// Sends a PING to each of these peers now. Returns their links.
     private func ping(_ peers: [Peer], in cluster: inout FourNodes) throws -> [LinkID] {
-        cluster.subject.state.now = cluster.subject.now
+        cluster.subject.state.core.now = cluster.subject.now
         return try peers.map { peer in
             let link = try #require(cluster.subject.node(peer)?.outbound)
-            cluster.subject.state.sendHeartbeat(.ping, on: link)
+            cluster.subject.state.core.sendHeartbeat(.ping, on: link)
             return link
         }
     }
@@ -122,7 +122,7 @@ import Testing
         #expect(cluster.subject.state.health == .fail)
 
         cluster.subject.live(.seconds(1), with: cluster.peers)
-        #expect(cluster.subject.state.holdsLease && cluster.subject.state.health == .fail)
+        #expect(cluster.subject.state.core.holdsLease && cluster.subject.state.health == .fail)
         cluster.subject.live(.seconds(3), with: cluster.peers)
 
         #expect(cluster.subject.state.health == .ok)
@@ -138,7 +138,7 @@ import Testing
 
         cluster.subject.handle(.tick)
 
-        #expect(cluster.subject.state.holdsLease)
+        #expect(cluster.subject.state.core.holdsLease)
         #expect(cluster.subject.state.health == .fail, "another node may own the slots now")
         cluster.subject.live(.seconds(3), with: cluster.peers)
         #expect(cluster.subject.state.health == .ok)
@@ -170,7 +170,7 @@ import Testing
                 cluster.subject.receive(.ping(Heartbeat(gossip: news)), from: peer, on: link)
             }
             if number == slotsAt { try cluster.subject.state.addSlots(Array(0..<4096), at: cluster.subject.now) }
-            #expect(cluster.subject.state.holdsLease, "tick \(number)")
+            #expect(cluster.subject.state.core.holdsLease, "tick \(number)")
         }
         #expect(cluster.subject.state.lease.end != nil)
     }
@@ -181,7 +181,7 @@ import Testing
             let living = cluster.peers.enumerated().filter { $0.offset != dead }.map(\.element)
             for _ in 0..<80 {
                 cluster.subject.live(.milliseconds(100), with: living)
-                #expect(cluster.subject.state.holdsLease)
+                #expect(cluster.subject.state.core.holdsLease)
             }
         }
     }
@@ -218,7 +218,7 @@ import Testing
 
         let end = try #require(shard.subject.state.lease.end)
         #expect(end == asked + Lease.duration(nodeTimeout: Shard.nodeTimeout))
-        #expect(shard.subject.state.holdsLease)
+        #expect(shard.subject.state.core.holdsLease)
     }
 
     @Test func `is held after TAKEOVER as soon as other nodes answer`() throws {
@@ -228,6 +228,6 @@ import Testing
 
         shard.subject.live(.seconds(1), with: shard.primaries)
 
-        #expect(shard.subject.state.holdsLease && shard.subject.state.health == .ok)
+        #expect(shard.subject.state.core.holdsLease && shard.subject.state.health == .ok)
     }
 }

@@ -26,7 +26,7 @@ import Testing
         shard.vote(1)
         shard.vote(0)
         #expect(shard.myself.isPrimary && shard.myself.configEpoch == 13)
-        #expect(shard.subject.state.manualFailover == nil)
+        #expect(shard.subject.state.failover.manualFailover == nil)
     }
 
     @Test func `waits for the first offset of its own primary`() throws {
@@ -34,7 +34,7 @@ import Testing
         try shard.subject.state.failover(.agreed, at: shard.subject.now)
         shard.primaries[1].header.traits = .paused
         shard.receive(.ping(Heartbeat()), from: shard.primaries[1])
-        #expect(shard.subject.state.manualFailover?.step == .awaitingOffset)
+        #expect(shard.subject.state.failover.manualFailover?.step == .awaitingOffset)
 
         shard.primaries[0].header.traits = .paused
         for offset: UInt64 in [200, 100] {
@@ -42,7 +42,7 @@ import Testing
             shard.receive(.ping(Heartbeat()), from: shard.primaries[0])
         }
 
-        #expect(shard.subject.state.manualFailover?.step == .awaitingData(upTo: 200))
+        #expect(shard.subject.state.failover.manualFailover?.step == .awaitingData(upTo: 200))
     }
 
     @Test func `is given up after the timeout, and can be repeated`() throws {
@@ -50,7 +50,7 @@ import Testing
         try shard.subject.state.failover(.agreed, at: shard.subject.now)
 
         shard.live(.milliseconds(2200))
-        #expect(shard.subject.state.manualFailover == nil)
+        #expect(shard.subject.state.failover.manualFailover == nil)
         shard.primaries[0].header.traits = .paused
         shard.receive(.ping(Heartbeat()), from: shard.primaries[0])
         #expect(shard.subject.sent(.authRequest).isEmpty)
@@ -118,7 +118,7 @@ import Testing
         pair.cluster.subject.handle(.writesPaused(at: 77))
 
         pair.cluster.subject.live(.milliseconds(4900), with: pair.cluster.peers + [pair.replica])
-        #expect(pair.cluster.subject.state.manualFailover != nil)
+        #expect(pair.cluster.subject.state.failover.manualFailover != nil)
         pair.cluster.subject.wait(.milliseconds(200))
 
         #expect(pair.cluster.subject.effects.contains(.resumeWrites))
@@ -151,7 +151,7 @@ import Testing
         var pair = try Pair()
         pair.cluster.subject.receive(.manualFailoverStart, from: pair.cluster.peers[0], on: pair.cluster.inbound[0])
 
-        #expect(pair.cluster.subject.state.manualFailover == nil)
+        #expect(pair.cluster.subject.state.failover.manualFailover == nil)
     }
 }
 
@@ -219,7 +219,7 @@ import Testing
         let primary = shard.primaries[0]
         #expect(shard.subject.state.nodesConfiguration.contains("myself,slave \(primary.id) "))
         let role = Replication.Role.replica(of: .init(id: primary.id, ip: primary.ip, port: 7000, tlsPort: 0))
-        #expect(shard.subject.state.replication.role == role)
+        #expect(shard.subject.state.core.replication.role == role)
     }
 
     @Test func `is refused with the errors of Redis`() throws {
@@ -244,7 +244,7 @@ import Testing
 
         #expect(refusal(shard.primaries[1].id.description, of: &shard.subject, hasKeys: true) == nil)
         shard.subject.settle()
-        #expect(shard.subject.state.replication.upToDateAt == nil, "the data belongs to another shard")
+        #expect(shard.subject.state.core.replication.upToDateAt == nil, "the data belongs to another shard")
     }
 
     @Test func `NO ONE makes a replica an empty primary in a new shard`() throws {

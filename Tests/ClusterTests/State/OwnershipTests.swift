@@ -332,7 +332,7 @@ import Testing
 
         subject.handle(.received(Array("RCmb".utf8) + [0x10, 0, 0, 0, 0, 1, 0, 0, 0, 4], on: early))
 
-        #expect(subject.state.links.contains(early) && subject.state.links[early].node == nil)
+        #expect(subject.state.core.links.contains(early) && subject.state.core.links[early].node == nil)
     }
 
     @Test func `cannot send longer packets during a handshake either`() throws {

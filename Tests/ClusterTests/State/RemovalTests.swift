@@ -81,6 +81,6 @@ import Testing
             return text.contains(deaf.id.description) && text.contains("CLUSTER FORGET")
         }
         #expect(isSaid)
-        #expect(subject.state.removedNodes.unconfirmedCount == 0)
+        #expect(subject.state.core.removedNodes.unconfirmedCount == 0)
     }
 }

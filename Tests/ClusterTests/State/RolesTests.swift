@@ -85,7 +85,7 @@ extension Peer {
         shard.receive(.ping(Heartbeat()), from: taker)
 
         #expect(shard.myself.replicaOf == shard.subject.state.nodes.index(of: taker.id))
-        #expect(shard.subject.state.replication.upToDateAt == nil, "the data belongs to another shard")
+        #expect(shard.subject.state.core.replication.upToDateAt == nil, "the data belongs to another shard")
     }
 
     @Test func `follows its own replica, even if it had no slots before`() throws {
@@ -112,7 +112,7 @@ extension Peer {
 
         #expect(shard.myself.replicaOf == shard.subject.state.nodes.index(of: winner.id))
         #expect(shard.subject.node(winner)?.slots == shard.primaries[0].header.slots)
-        #expect(shard.subject.state.replication.upToDateAt != nil, "the data belongs to the same shard")
+        #expect(shard.subject.state.core.replication.upToDateAt != nil, "the data belongs to the same shard")
     }
 
     @Test func `does not change with packets from before a failover`() throws {

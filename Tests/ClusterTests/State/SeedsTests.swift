@@ -89,7 +89,7 @@ import Testing
     @Test func `does not meet itself`() {
         var subject = subject("10.0.0.1:7000", "10.0.0.1:7001")
         _ = subject.accept()
-        subject.state.nodes[.myself].ip = "10.0.0.1"
+        subject.state.core.nodes[.myself].ip = "10.0.0.1"
 
         subject.wait(.milliseconds(200))
 

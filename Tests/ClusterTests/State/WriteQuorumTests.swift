@@ -48,7 +48,7 @@ import Testing
 
     @Test func `is no candidate if it lacks changes that the primary had when it was elected`() throws {
         var shard = try shard(siblings: [])
-        shard.subject.state.nodes[try #require(shard.myself.replicaOf)].leastOffsetAsPrimary = 101
+        shard.subject.state.core.nodes[try #require(shard.myself.replicaOf)].leastOffsetAsPrimary = 101
         shard.losePrimary()
 
         #expect(timeUntilRequest(&shard) == nil)
@@ -83,7 +83,7 @@ import Testing
 
     init() throws {
         cluster = try FourNodes()
-        cluster.subject.state.configuration.replicaWriteQuorum = 1
+        cluster.subject.state.core.configuration.replicaWriteQuorum = 1
         replica = Peer("e", ip: "10.0.1.2")
         replica.header.flags = [.myself, .replica]
         replica.header.replicaOf = cluster.subject.state.myself.id
@@ -120,7 +120,7 @@ import Testing
 
 @Test func `A restarted primary without replicas does not wait for a failover`() throws {
     var cluster = try FourNodes()
-    cluster.subject.state.configuration.replicaWriteQuorum = 1
+    cluster.subject.state.core.configuration.replicaWriteQuorum = 1
 
     cluster.subject.state.yieldAfterRestart()
 

@@ -63,7 +63,7 @@ struct FailoverCluster {
     /// it. Nil if that node knows no running owner.
     func owner(ofShare number: Int) -> Int? {
         let slot = slotCount * number / primaryCount
-        guard let witness = living.first, let owner = cluster[witness].slots.owner(of: slot) else { return nil }
+        guard let witness = living.first, let owner = cluster[witness].core.slots.owner(of: slot) else { return nil }
         let id = cluster[witness].nodes[owner].id
         return cluster.running.first { cluster[$0].myself.id == id }
     }

@@ -1,5 +1,6 @@
 // One node under test, and peers whose packets the test writes.
 
+
 @testable import ApusCluster
 
 /// A simulated peer. Tests set the header of its packets.
@@ -106,8 +107,8 @@ struct Subject {
     /// Answers the PINGs of the last step on behalf of these peers.
     mutating func answer(as peers: [Peer]) {
         for case .send(let bytes, let link) in effects {
-            guard case .full(_, .ping) = try? BusMessage(decoding: bytes[...]), state.links.contains(link),
-                let index = state.links[link].node,
+            guard case .full(_, .ping) = try? BusMessage(decoding: bytes[...]), state.core.links.contains(link),
+                let index = state.core.links[link].node,
                 let peer = peers.first(where: { $0.id == state.nodes[index].id })
             else { continue }
             receive(.pong(Heartbeat()), from: peer, on: link)
@@ -120,7 +121,7 @@ struct Subject {
             wait(.milliseconds(100))
             let tickEffects = effects
             for link in opened {
-                guard let index = state.links[link.link].node,
+                guard let index = state.core.links[link.link].node,
                     peers.contains(where: { $0.id == state.nodes[index].id })
                 else { continue }
                 handle(.linkConnected(link.link, localIP: "10.0.0.1"))

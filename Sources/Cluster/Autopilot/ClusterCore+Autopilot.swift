@@ -1,0 +1,118 @@
+// The tables as the autopilot sees them, and its effects.
+
+internal import ApusProtocol
+
+extension ClusterCore {
+    /// Why the autopilot cannot run here; nil if it can.
+    var autopilotObstacle: String? {
+        if !configuration.autopilot.isOn { return "cluster-autopilot is off." }
+        if !configuration.isBusAuthenticated { return "The autopilot needs cluster-secret or tls-cluster." }
+        guard !decidesByMajority else { return nil }
+        let stranger = nodes.indices.first { nodes[$0].lacksMajorityRules } ?? .myself
+        return "The autopilot needs members that are all Apus, and \(address(of: stranger)) is another server."
+    }
+
+    /// The member that plans: the living owner of slots with the least id, or any member while no slot has an owner.
+    var autopilotCoordinator: NodeID? {
+        workingMembers.filter { isUnformed || !nodes[$0].slots.isEmpty }.map { nodes[$0].id }.min()
+    }
+
+    /// Why no step may be taken now, and whether that usually ends within moments.
+    func obstacle(to reports: [NodeID: Report]) -> (String, isPassing: Bool)? {
+        let members = workingMembers
+        let voterCount = members.count { nodes.isVoter($0) && reports[nodes[$0].id] != nil }
+        guard isUnformed || voterCount >= nodes.quorum else {
+            return (
+                "The coordinator reaches no majority of the \(nodes.roll.namesVoters ? "voters" : "primaries").", false
+            )
+        }
+        for index in members {
+            guard let report = reports[nodes[index].id] else {
+                return ("\(address(of: index)) does not report.", false)
+            }
+            if !report.flags.contains(.isOn) { return ("\(address(of: index)) has the autopilot off.", false) }
+            if report.flags.contains(.hasOpenSlots) {
+                return ("\(address(of: index)) has a slot that moves key by key.", false)
+            }
+            if report.flags.isSuperset(of: [.isBusy, .awaitsCopy]) {
+                return (Decision.awaitedCopy(of: address(of: index)).reason, false)
+            }
+            if report.flags.contains(.isBusy) {
+                return ("\(address(of: index)) is changing its slots or its role.", true)
+            }
+            if !sees(index, in: report.role) { return ("The news of \(address(of: index)) are on their way.", true) }
+        }
+        guard !isUnformed, slots.assignedCount < slotCount else { return nil }
+        return ("Some slots have no owner. If that stays so, run `apus cluster check --fix`.", false)
+    }
+
+    func fleet(_ reports: [NodeID: Report]) -> Fleet {
+        let members = nodes.indices.filter { !nodes[$0].isInHandshake }.map { index in
+            let node = nodes[index]
+            let isExpired = node.isFailed && now - (node.failedAt ?? now) >= configuration.autopilot.replacementDelay
+            return Fleet.Member(
+                place: place(of: index),
+                shard: node.shard,
+                report: node.isFailed ? nil : reports[node.id],
+                isExpired: isExpired || node.isFailed && node.isReplaced,
+                successor: node.succession.successor
+            )
+        }
+        return Fleet(members.sorted { $0.id < $1.id })
+    }
+
+    func place(of index: NodeIndex) -> ClusterLayout.Member {
+        let node = nodes[index]
+        let name = node.flags.contains(.withoutAddress) ? "\(node.id)" : address(of: index)
+        var place = ClusterLayout.Member(id: node.id, name: name, host: node.ip)
+        // A replica whose primary is unknown names itself, so that it is not taken for a primary.
+        place.primary = node.isReplica ? nodes[node.replicaOf ?? index].id : nil
+        (place.zone, place.slots) = (node.announcement.availabilityZone, node.slots)
+        return place
+    }
+
+    /// Whether a member has this role in the view of this node. A replica that was away may still follow a primary that
+    /// all others have forgotten.
+    private func sees(_ index: NodeIndex, in reported: String) -> Bool {
+        guard nodes[index].isReplica, nodes[index].replicaOf == nil else { return reported == role(of: index) }
+        return reported.hasPrefix("@") && !nodes.indices.contains { reported == Self.role(following: nodes[$0].id) }
+    }
+
+    private static func role(following primary: NodeID) -> String { "@" + primary.description.prefix(8) }
+
+    /// A short text that differs if two nodes see a member in different roles.
+    func role(of index: NodeIndex) -> String {
+        let node = nodes[index]
+        guard node.isReplica else { return node.slots.isEmpty ? "-" : "\(node.slots.count)/\(node.configEpoch)" }
+        return node.replicaOf.map { Self.role(following: nodes[$0].id) } ?? "@"
+    }
+
+    // MARK: Effects
+
+    mutating func changeRecord(_ change: (inout AutopilotRecord) -> Void) {
+        var record = autopilotRecord
+        change(&record)
+        guard record != autopilotRecord else { return }
+        autopilotRecord = record
+        schedule(.durableSave)
+    }
+
+    mutating func announce(_ step: String, because reason: String) {
+        log(.notice, "Autopilot: \(step) \(reason)")
+        add(.record(Incident(.note, node: myself.id, text: "Autopilot: \(step) \(reason)")))
+    }
+
+    /// Returns false if there is no link on which the member would accept the message.
+    @discardableResult
+    mutating func send(_ message: AutopilotMessage, to index: NodeIndex) -> Bool {
+        guard nodes[index].hasMajorityRules, let link = nodes[index].outbound, links[link].hasAnswered else {
+            return false
+        }
+        send(message, on: link)
+        return true
+    }
+
+    mutating func send(_ message: AutopilotMessage, on link: LinkID) {
+        sendLight(message.message, on: link)
+    }
+}

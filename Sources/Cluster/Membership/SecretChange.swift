@@ -1,0 +1,54 @@
+// Lets a cluster change its `cluster-secret` node by node. The server checks the secret, and reports the result.
+//
+// Meanwhile, a link may have the former secret, or none. Only members may use such a link, and only until they have
+// shown the present secret.
+
+enum SecretChange {
+    /// Applies a new secret.
+    ///
+    /// - Parameter outdated: the links whose other end has not shown it. Those that this node has opened are opened
+    ///   again, so that their nodes see the new secret.
+    static func begin(outdating outdated: [LinkID], _ core: inout ClusterCore) {
+        for index in core.nodes.indices { core.nodes[index].knowsSecret = false }
+        for link in core.links.links { core.links[link.id].hasFormerSecret = false }
+        for id in outdated where core.links.contains(id) {
+            if core.links[id].direction == .outbound {
+                core.closeLink(id)
+            } else {
+                core.links[id].hasFormerSecret = true
+            }
+        }
+    }
+
+    /// The number of members that have not shown the present secret.
+    static func membersWithoutSecretCount(_ core: ClusterCore) -> Int {
+        core.nodes.indices.count { $0 != .myself && !core.nodes[$0].isInHandshake && !core.nodes[$0].knowsSecret }
+    }
+
+    /// Whether the link may carry packets from or to `member`, which is nil for a stranger. Closes it if not.
+    static func checkSecret(of id: LinkID, for member: NodeIndex?, _ core: inout ClusterCore) -> Bool {
+        guard core.links[id].hasFormerSecret else { return true }
+        if let member, !core.nodes[member].isInHandshake, !core.nodes[member].knowsSecret { return true }
+        core.add(.closeLink(id))
+        refuseLink(id, &core)
+        return false
+    }
+
+    /// Records that a member has sent a packet on a link with the present secret.
+    static func noteSecret(of index: NodeIndex, _ core: inout ClusterCore) {
+        guard !core.nodes[index].knowsSecret else { return }
+        core.nodes[index].knowsSecret = true
+        for case let link? in [core.nodes[index].outbound, core.nodes[index].inbound]
+        where core.links[link].hasFormerSecret {
+            core.closeLink(link)
+        }
+    }
+
+    /// Counts a link that was closed, because its other end does not have the secret.
+    static func refuseLink(_ id: LinkID, _ core: inout ClusterCore) {
+        guard core.links.contains(id) else { return }
+        core.outbox.statistics.refusedLinks += 1
+        core.warn(about: id, "the other end has not shown the same cluster-secret")
+        core.linkClosed(id)
+    }
+}
