@@ -67,7 +67,7 @@ let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: 
 let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
 let features = ["Arrays", "VectorSets"]
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
-let belowServer = belowEngine + ["Engine", "System", "Link", "Storage"]
+let belowServer = belowEngine + ["Coordination", "Engine", "System", "Link", "Storage"]
 
 let package = Package(
     name: "apus",
@@ -89,8 +89,9 @@ let package = Package(
         floor("Kernels", on: ["Protocol", "CKernels"]),
         floor("Keyspace", on: ["Protocol", "CSystem"]),
         floor("Cluster", on: ["Protocol"], settings: fastInTests),
+        floor("Coordination", on: ["Protocol", "Cluster"], settings: small + fastInTests),
         floor("Scripting", on: ["CLua", "Protocol"]),
-        floor("Simulator", on: ["Protocol", "Cluster"], settings: fastInTests),
+        floor("Simulator", on: ["Protocol", "Cluster", "Coordination"], settings: fastInTests),
         floor("Persistence", on: ["Protocol", "Keyspace"]),
         floor("Configuration", on: ["Protocol", "Cluster"], settings: small),
         floor("Commands", on: ["CSystem", "Protocol", "Kernels", "Keyspace", "Persistence"]),
@@ -104,9 +105,9 @@ let package = Package(
         floor("Server", on: belowServer),
         floor("Metrics", on: belowServer + ["Server"]),
         floor("NodeCommands", on: belowServer + ["Features", "Server", "Metrics"], settings: small),
-        floor("NodeSimulator", on: belowEngine + features + ["Simulator", "Engine"]),
+        floor("NodeSimulator", on: belowEngine + features + ["Coordination", "Simulator", "Engine"]),
         floor("Library", named: "Apus", on: belowServer + ["Server", "NodeCommands"]),
-        floor("Admin", on: belowEngine + ["Features", "System", "Link"], settings: small),
+        floor("Admin", on: belowEngine + ["Coordination", "Features", "System", "Link"], settings: small),
         floor(
             "Console",
             on: ["CHTTP", "CPages", "Protocol", "Cluster", "Configuration", "System", "Server", "Admin"],
@@ -140,7 +141,7 @@ let package = Package(
         tests(of: "Protocol"),
         tests(of: "Kernels", with: "Protocol"),
         tests(of: "Keyspace", with: "Protocol"),
-        tests(of: "Cluster", with: "Protocol", "Simulator"),
+        tests(of: "Cluster", with: "Protocol", "Coordination", "Simulator"),
         tests(of: "Scripting", with: "Protocol"),
         tests(of: "Persistence", with: "Protocol", "Keyspace"),
         tests(of: "Configuration", with: "Protocol"),

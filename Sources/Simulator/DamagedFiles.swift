@@ -1,6 +1,7 @@
 // A fuzzer for nodes.conf. A node must either refuse a damaged file, or start from it and run without a crash.
 
 import ApusCluster
+import ApusCoordination
 import ApusProtocol
 
 /// Mutates files, and runs a node for three seconds from each one that can be parsed.

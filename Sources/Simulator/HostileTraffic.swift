@@ -2,6 +2,7 @@
 // of an unknown node or of a member.
 
 public import ApusCluster
+internal import ApusCoordination
 
 /// Sends random packets to one node, the victim, and checks it after each.
 ///

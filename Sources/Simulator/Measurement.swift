@@ -1,6 +1,7 @@
 // Measures the traffic of a large cluster, and how fast its nodes learn of new and dead nodes.
 
 public import ApusCluster
+public import ApusCoordination
 
 /// A simulated cluster whose nodes already know each other, and what can be measured in it.
 public struct Measurement {

@@ -1,6 +1,7 @@
 // The server's part of CLUSTER EVERYWHERE in the simulator: a node saves its entries, and applies them without failure.
 
 import ApusCluster
+import ApusCoordination
 
 extension Simulation {
     /// The answers leave with the effects of the node's next event, as they would after a worker has done its part.

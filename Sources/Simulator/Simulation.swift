@@ -6,6 +6,7 @@
 // recovery.
 
 public import ApusCluster
+internal import ApusCoordination
 internal import ApusProtocol
 
 /// Nodes 0 ..< n with the addresses 10.0.0.1 ... and the client port 7000.

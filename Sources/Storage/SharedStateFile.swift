@@ -1,7 +1,8 @@
 // The file beside nodes.conf in which a node keeps the entries of CLUSTER EVERYWHERE.
 
-package import ApusCluster
+internal import ApusCluster
 package import ApusConfiguration
+package import ApusCoordination
 package import ApusSystem
 internal import Glibc
 

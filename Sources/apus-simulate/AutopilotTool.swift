@@ -2,6 +2,7 @@
 // the time in which a shared change spreads.
 
 import ApusCluster
+import ApusCoordination
 import ApusSimulator
 import ArgumentParser
 

@@ -1,6 +1,7 @@
 // A change of a cluster that was planned and not carried out yet. The tool and the console show its plan, and ask.
 
 internal import ApusCluster
+internal import ApusCoordination
 
 package struct Change: Sendable {
     /// One sentence for each step. It is empty if the cluster is as it should be.

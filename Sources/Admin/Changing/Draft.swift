@@ -1,6 +1,7 @@
 // Collects the steps of a change. Each plan starts from the layout that the earlier steps leave.
 
 internal import ApusCluster
+internal import ApusCoordination
 
 struct Draft {
     let cluster: RemoteCluster

@@ -1,6 +1,7 @@
 // Says how evenly a weight is spread over the shards, and which slots prevent an even spread.
 
 internal import ApusCluster
+internal import ApusCoordination
 
 struct Imbalance {
     private let layout: ClusterLayout

@@ -1,6 +1,7 @@
 // Turns what an operator asks for into a goal of the planner. Nothing here changes the slots or the members.
 
 package import ApusCluster
+internal import ApusCoordination
 internal import ApusLink
 internal import ApusProtocol
 

@@ -1,6 +1,7 @@
 // Moves slots in batches, atomically where both nodes can. The owners are looked up again before each batch.
 
 internal import ApusCluster
+internal import ApusCoordination
 internal import ApusLink
 internal import ApusProtocol
 

@@ -1,6 +1,7 @@
 // Carries out the steps of a plan. Each step looks at the nodes first, and does only what is missing.
 
 internal import ApusCluster
+internal import ApusCoordination
 internal import ApusLink
 internal import ApusProtocol
 

@@ -1,6 +1,7 @@
 // The file manifest.json, which lists the files of a backup.
 
 internal import ApusCluster
+internal import ApusCoordination
 internal import ApusProtocol
 internal import ApusSystem
 internal import FoundationEssentials

@@ -1,6 +1,7 @@
 // Compares the keys of a snapshot with those of a cluster: their presence, their expiry, and the digests of their values.
 
 internal import ApusCluster
+internal import ApusCoordination
 internal import ApusFeatures
 internal import ApusLink
 internal import ApusSystem

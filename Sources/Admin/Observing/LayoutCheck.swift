@@ -1,6 +1,7 @@
 // Finds what is wrong with the members, the slots and the shards of a cluster. It asks the nodes nothing.
 
 internal import ApusCluster
+internal import ApusCoordination
 
 struct LayoutCheck {
     private let survey: Survey

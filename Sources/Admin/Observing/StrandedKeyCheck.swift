@@ -1,6 +1,7 @@
 // Finds keys on a primary that does not own their slot. No client can reach them.
 
 internal import ApusCluster
+internal import ApusCoordination
 internal import ApusLink
 internal import ApusProtocol
 

@@ -1,6 +1,7 @@
 // The answers of all nodes of a cluster at one moment.
 
 package import ApusCluster
+package import ApusCoordination
 internal import ApusProtocol
 
 package struct Survey: Sendable {

@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusCoordination
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
+internal import ApusCoordination
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer

@@ -6,6 +6,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
+internal import ApusCoordination
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusServer

@@ -1,6 +1,7 @@
 // A seeded simulation of the autopilot: nodes start, join, drain and die, while faults strike and clients write.
 
 internal import ApusCluster
+internal import ApusCoordination
 public import ApusSimulator
 
 /// The cluster forms once. No key ever has two nodes that accept writes, and no step loses an acknowledged write. Within

@@ -1,6 +1,7 @@
 // A seeded simulation of what happens to the copies of a shard: machines are replaced, restored and cloned.
 
 internal import ApusCluster
+internal import ApusCoordination
 public import ApusSimulator
 
 /// Each episode has one or two faults, and may strike while the autopilot adds a shard. No acknowledged write is lost,

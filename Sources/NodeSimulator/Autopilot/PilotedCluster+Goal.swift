@@ -1,6 +1,7 @@
 // Compares a simulated cluster with the goal of its autopilot.
 
 internal import ApusCluster
+internal import ApusCoordination
 internal import ApusProtocol
 internal import ApusSimulator
 

@@ -1,6 +1,7 @@
 // A simulated cluster with data whose servers carry out the effects of the autopilot.
 
 internal import ApusCluster
+internal import ApusCoordination
 internal import ApusProtocol
 internal import ApusSimulator
 

@@ -2,6 +2,7 @@
 // state.
 
 internal import ApusCluster
+internal import ApusCoordination
 internal import ApusProtocol
 
 /// The state of the slot of `prefix`. The node serves all other slots except 16383, which a second node owns.

@@ -5,6 +5,7 @@
 
 internal import ApusCluster
 internal import ApusConfiguration
+internal import ApusCoordination
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusStorage

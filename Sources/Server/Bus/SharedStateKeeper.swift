@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusConfiguration
+internal import ApusCoordination
 internal import ApusEngine
 internal import ApusStorage
 internal import ApusSystem

@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 package import ApusConfiguration
+internal import ApusCoordination
 package import ApusEngine
 package import ApusSystem
 internal import Glibc

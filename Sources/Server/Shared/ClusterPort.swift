@@ -2,6 +2,7 @@
 
 package import ApusCluster
 package import ApusConfiguration
+package import ApusCoordination
 package import ApusEngine
 package import ApusProtocol
 internal import ApusSystem

@@ -1,7 +1,8 @@
 // The meaning of shared settings and users. A starting node and a running one apply them by the same rules.
 
-package import ApusCluster
+internal import ApusCluster
 package import ApusConfiguration
+package import ApusCoordination
 package import ApusEngine
 internal import ApusProtocol
 

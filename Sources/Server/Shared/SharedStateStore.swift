@@ -1,6 +1,7 @@
 // Passes the shared entries from the cluster's thread to the workers, which apply them.
 
-package import ApusCluster
+internal import ApusCluster
+package import ApusCoordination
 package import ApusEngine
 package import Synchronization
 

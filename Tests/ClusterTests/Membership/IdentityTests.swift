@@ -1,5 +1,6 @@
 // Tests the id of a cluster, and which MEETs join two clusters.
 
+import ApusCoordination
 import ApusProtocol
 import ApusSimulator
 import Testing

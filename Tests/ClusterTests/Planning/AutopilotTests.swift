@@ -4,6 +4,7 @@ import ApusProtocol
 import Testing
 
 @testable import ApusCluster
+@testable import ApusCoordination
 
 @Suite struct `The autopilot` {
     private var random = SeededGenerator(seed: 33)

@@ -4,6 +4,7 @@ import ApusProtocol
 import Testing
 
 @testable import ApusCluster
+@testable import ApusCoordination
 
 @Suite struct `The planner` {
     private func layout(count: Int, hosts: Int = 1, zones: Int = 1, using random: inout SeededGenerator)

@@ -1,5 +1,6 @@
 // Tests where a command must run: the rules of redirection in the order of Valkey 9.1, and the exact error texts.
 
+import ApusCoordination
 import ApusProtocol
 import Testing
 

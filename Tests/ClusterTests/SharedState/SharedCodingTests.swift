@@ -3,6 +3,7 @@
 import Testing
 
 @testable import ApusCluster
+@testable import ApusCoordination
 
 @Suite struct `Shared entries` {
     private static func entries(_ random: inout SeededGenerator) -> [SharedEntry] {

@@ -4,6 +4,7 @@ import ApusSimulator
 import Testing
 
 @testable import ApusCluster
+@testable import ApusCoordination
 
 private func key(_ name: String) -> SharedKey { SharedKey(.user, Array(name.utf8)) }
 

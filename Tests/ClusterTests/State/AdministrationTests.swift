@@ -1,5 +1,6 @@
 // Tests the CLUSTER commands that change nodes, epochs and slots, their errors, and CLUSTER REPLICAS and INFO.
 
+import ApusCoordination
 import ApusProtocol
 import Testing
 

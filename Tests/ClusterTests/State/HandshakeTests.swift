@@ -1,5 +1,6 @@
 // Tests the handshake of CLUSTER MEET, and how addresses are learned.
 
+import ApusCoordination
 import ApusSimulator
 import Testing
 

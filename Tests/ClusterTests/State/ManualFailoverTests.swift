@@ -1,5 +1,6 @@
 // Tests CLUSTER FAILOVER and REPLICATE as operations of the state machine. The errors are those of Redis 7.0.
 
+import ApusCoordination
 import Testing
 
 @testable import ApusCluster

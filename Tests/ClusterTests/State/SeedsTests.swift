@@ -1,5 +1,6 @@
 // Tests nodes that find each other through `cluster-seeds`.
 
+import ApusCoordination
 import ApusSimulator
 import Testing
 

@@ -1,5 +1,6 @@
 // Tests which replica gets the vote of a primary, and that the vote is saved. The rules are those of Redis and Valkey.
 
+import ApusCoordination
 import Testing
 
 @testable import ApusCluster

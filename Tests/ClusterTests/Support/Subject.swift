@@ -1,5 +1,6 @@
 // One node under test, and peers whose packets the test writes.
 
+import ApusCoordination
 
 @testable import ApusCluster
 

@@ -1,6 +1,8 @@
 // The rounds and the pace of the coordinator. A round asks all working members for a report, and ends with at most one
 // step. Nothing here outlasts the role.
 
+internal import ApusCluster
+
 struct Coordinator: Sendable {
     private(set) var round: UInt64
     private(set) var reports: [NodeID: Report] = [:]

@@ -1,5 +1,7 @@
 // The planner's view of a cluster, its goals, and its steps.
 
+package import ApusCluster
+
 /// The members of a cluster with their places, roles and slots.
 package struct ClusterLayout: Equatable, Sendable {
     package struct Member: Equatable, Sendable {

@@ -1,6 +1,7 @@
 // Computes the steps from a layout to a goal. A plan depends on nothing else, so no progress is stored: after an
 // interruption, the same goal gives the steps that are left.
 
+internal import ApusCluster
 internal import ApusProtocol
 
 package struct Planner {

@@ -1,5 +1,6 @@
 // The work of each member: it reports to the coordinator, and carries out an order if that is safe in its own view.
 
+internal import ApusCluster
 internal import ApusProtocol
 
 struct Orders: Sendable {

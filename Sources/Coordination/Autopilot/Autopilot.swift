@@ -4,6 +4,8 @@
 // Two nodes may both take themselves for the coordinator for a moment. That does no harm: each node checks an order
 // against its own state, and a majority decides every change of a slot's owner.
 
+internal import ApusCluster
+
 struct Autopilot: ClusterService {
     var orders = Orders()
     private var formation = Formation()

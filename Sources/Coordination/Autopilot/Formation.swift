@@ -3,6 +3,7 @@
 // When all have promised, the founder saves its verdict and tells it. Only the founder can give an attempt up, and only
 // before that. Each attempt includes most of the seeds, so two attempts share a node, which promises only to one.
 
+internal import ApusCluster
 internal import ApusProtocol
 
 struct Formation: Sendable {

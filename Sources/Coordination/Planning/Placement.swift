@@ -1,5 +1,7 @@
 // Chooses which nodes share a shard, so that the loss of one host or one zone leaves each shard a copy.
 
+internal import ApusCluster
+
 enum Placement {
     typealias Member = ClusterLayout.Member
 

@@ -4,6 +4,7 @@
 // The goal: as many shards as the nodes can fill with a primary and its replicas. Dead nodes alone never take a cluster
 // below three shards, which a majority needs to outlast one of them.
 
+internal import ApusCluster
 internal import ApusProtocol
 
 struct Policy {

@@ -1,5 +1,7 @@
 // The cluster as the coordinator sees it when all working members have reported: shards, and the nodes outside them.
 
+internal import ApusCluster
+
 struct Fleet {
     struct Member {
         var place: ClusterLayout.Member

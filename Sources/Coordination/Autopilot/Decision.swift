@@ -1,5 +1,7 @@
 // The result of a round of the autopilot, and the decisions that several of its rules make.
 
+internal import ApusCluster
+
 /// The next step of the autopilot with its reason, or the reason why there is none.
 struct Decision {
     enum Step: Equatable {

@@ -1,5 +1,7 @@
 // Evens out the weight of shards with few moves, and in ranges where possible.
 
+internal import ApusCluster
+
 /// Each exchange makes the difference between two shards smaller, so the balance ends and never moves back and forth.
 struct SlotBalance {
     private var shares: [SlotSet]

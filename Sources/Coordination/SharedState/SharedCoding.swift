@@ -4,6 +4,8 @@
 //     text     number, so many bytes       version   counter, node id (40 digits), checksum
 //     list     number, so many items       entry     key, version, 0 for a tombstone or 1 and a text
 
+internal import ApusCluster
+
 struct SharedWriter {
     var bytes: [UInt8] = []
 

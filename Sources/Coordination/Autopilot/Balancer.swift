@@ -1,5 +1,6 @@
 // Chooses the steps that even out a cluster whose shards are complete: primaries over the sites, and weight over the shards.
 
+internal import ApusCluster
 internal import ApusProtocol
 
 struct Balancer {

@@ -1,5 +1,7 @@
 // The messages that spread shared entries. Each is a light MODULE message in the format of `SharedCoding`.
 
+internal import ApusCluster
+
 enum SharedMessage: Equatable, Sendable {
     /// A new change. The receiver answers when it has applied the entries.
     case change(number: UInt64, [SharedEntry])

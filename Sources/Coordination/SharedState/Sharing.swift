@@ -1,6 +1,8 @@
 // CLUSTER EVERYWHERE on one node (docs/internals/shared-state.md). It sends a change to all members, and collects their
 // answers. To repair what a member has missed, nodes tell their digests, and request what they lack.
 
+internal import ApusCluster
+
 struct Sharing: ClusterService {
     /// A change of this node that waits for the answers of the members.
     private struct Round: Sendable {

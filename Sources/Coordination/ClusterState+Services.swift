@@ -1,5 +1,7 @@
 // Gives the state machine its services, `Autopilot` and `Sharing`, and passes the requests of other floors to them.
 
+public import ApusCluster
+
 extension ClusterState {
     private static var allServices: [any ClusterService] { [Autopilot(), Sharing()] }
 

@@ -1,5 +1,6 @@
 // The measured costs of slots, and the choice of those that fit into the memory of another node.
 
+internal import ApusCluster
 internal import ApusProtocol
 
 /// The memory and CPU time of each slot on this node.

@@ -1,5 +1,6 @@
 // One setting, user or library that all members share, with the version that orders its changes.
 
+internal import ApusCluster
 internal import ApusProtocol
 
 /// The name of a shared entry.

@@ -1,5 +1,7 @@
 // The messages of the autopilot. Each is a light MODULE message with words that spaces separate.
 
+internal import ApusCluster
+
 enum AutopilotMessage: Equatable, Sendable {
     /// The coordinator asks for a report, and tells what it does.
     case survey(round: UInt64, PauseSwitch, AutopilotStatus)

@@ -1,5 +1,6 @@
 // The tables as the autopilot sees them, and its effects.
 
+internal import ApusCluster
 internal import ApusProtocol
 
 extension ClusterCore {
