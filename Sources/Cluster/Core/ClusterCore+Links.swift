@@ -17,6 +17,7 @@ extension ClusterCore {
     }
 
     mutating func openLink(to index: NodeIndex) {
+        assert(index != .myself && nodes[index].outbound == nil, "this node opens one link to each other node")
         let node = nodes[index]
         let link = links.open(.outbound, node: index, peerIP: node.ip, localIP: "", at: now)
         nodes[index].outbound = link
@@ -79,6 +80,7 @@ extension ClusterCore {
 
     /// Records that an inbound link comes from the node `index`. Closes an older inbound link from the same node.
     mutating func bind(_ id: LinkID, to index: NodeIndex) {
+        assert(links[id].direction == .inbound && index != .myself)
         guard links[id].node != index else { return }
         unbind(id)
         if let older = nodes[index].inbound { closeLink(older) }

@@ -31,12 +31,16 @@ extension ClusterCore {
 
     /// Changes the owner of a slot, in `slots` and in the bitmaps of both nodes. Nil: the slot has no owner.
     package mutating func setOwner(of slot: Int, to owner: NodeIndex?) {
-        if let former = slots.owner(of: slot) { nodes[former].slots.remove(slot) }
+        if let former = slots.owner(of: slot) {
+            assert(nodes[former].slots.contains(slot), "a slot is missing in the bitmap of its owner")
+            nodes[former].slots.remove(slot)
+        }
         slots.setOwner(of: slot, to: owner)
         if let owner {
             if nodes[owner].slots.isEmpty, nodes.indices.contains(where: { nodes[$0].isReplica }) {
                 nodes[owner].flags.insert(.attractsReplicas)
             }
+            assert(!nodes[owner].slots.contains(slot), "a slot is in the bitmap of another node than its owner")
             nodes[owner].slots.insert(slot)
         }
         schedule([.slotMap, .healthCheck])

@@ -110,6 +110,7 @@ public struct ClusterState: Sendable {
         }
         if core.outbox.isDue(.pongBroadcast) { core.broadcastPong() }
         assert(isStandingCurrent, "a protocol has changed without publishing it")
+        assert(core.myself.replicaOf.map { core.myself.isReplica && core.nodes.contains($0) } ?? true)
         let change = core.changeOfReplication()
         core.outbox.drain(changingReplication: change, into: &effects)
     }

@@ -62,6 +62,8 @@ package struct LinkTable: Sendable {
         localIP: String,
         at now: Instant
     ) -> LinkID {
+        assert(ids.count == links.count && ids.last ?? 0 < nextID)
+        assert(direction == .inbound || node != nil, "an outbound link leads to a known node")
         defer { nextID += 1 }
         let id = LinkID(rawValue: nextID)
         ids.append(nextID)
@@ -88,6 +90,7 @@ package struct LinkTable: Sendable {
 
     mutating func remove(_ id: LinkID) {
         let position = requiredPosition(of: id)
+        assert(links[position].node == nil, "a node would keep a closed link")
         links.remove(at: position)
         ids.remove(at: position)
     }

@@ -59,18 +59,20 @@ public struct NodeTable: Sendable {
         }
         order.append(index)
         indicesByID[node.id] = index
-        membershipCount += 1
+        noteChange()
         return index
     }
 
     mutating func remove(_ index: NodeIndex) {
         precondition(index != .myself, "a node cannot forget itself")
+        assert(self[index].slots.isEmpty, "a slot would keep an unknown owner")
+        assert(self[index].outbound == nil && self[index].inbound == nil, "a link would keep an unknown node")
         indicesByID[self[index].id] = nil
         order.removeAll { $0 == index }
         storage[Int(index.rawValue)].forget()
         isUsed[Int(index.rawValue)] = false
         freeIndices.append(index)
-        membershipCount += 1
+        noteChange()
     }
 
     /// Changes the id of a node. No other node may have it.
@@ -79,12 +81,20 @@ public struct NodeTable: Sendable {
         indicesByID[self[index].id] = nil
         self[index].id = id
         indicesByID[id] = index
+        noteChange()
+    }
+
+    private var hasMatchingCounts: Bool {
+        order.first == .myself && order.count == indicesByID.count && order.count + freeIndices.count == storage.count
+    }
+
+    private mutating func noteChange() {
+        assert(hasMatchingCounts)
         membershipCount += 1
     }
 
     func checkInvariants() {
-        precondition(order.first == .myself && order.count == indicesByID.count)
-        precondition(order.count + freeIndices.count == storage.count)
+        precondition(hasMatchingCounts)
         for index in order { precondition(indicesByID[self[index].id] == index) }
     }
 }

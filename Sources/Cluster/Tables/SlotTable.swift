@@ -32,6 +32,7 @@ package struct SlotTable: Sendable {
         assignedCount += (owner == nil ? 0 : 1) - (owners[slot] == SlotTable.noOwner ? 0 : 1)
         owners[slot] = owner?.rawValue ?? SlotTable.noOwner
         unclaimed.remove(slot)
+        assert((0...slotCount).contains(assignedCount))
     }
 
     var hasOpenSlots: Bool { !migrating.isEmpty || !importing.isEmpty || !unresolved.isEmpty }
