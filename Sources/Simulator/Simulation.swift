@@ -77,6 +77,8 @@ public struct Simulation {
     public var delayMilliseconds: ClosedRange<Int64> = 1...20
     /// The number of bytes that a node can send per second, nil: no limit.
     public var uplinkBytesPerSecond: Int64?
+    /// Whether the nodes hand slots over by the rules of Redis.
+    public var usesClassicHandOvers = false
 
     /// - Parameter formed: how many of the first nodes start as members of one cluster, with equal shares of the slots.
     ///   The other nodes know no other node.
@@ -160,8 +162,9 @@ public struct Simulation {
     /// Runs CLUSTER MEET on node `number` with the address of node `other`.
     public mutating func meet(_ number: Int, _ other: Int) throws(ClusterError) {
         let ip = addresses.indices.contains(other) ? addresses[other] : Simulation.ip(of: other)
+        let isForced = configurations[number].usesClassicMembership  // Valkey does not ask who has the address.
         try administer(number) { (state, now) throws(ClusterError) in
-            try state.meet(ip: ip, port: "7000", busPort: nil, at: now)
+            try state.meet(ip: ip, port: "7000", busPort: nil, isForced: isForced, at: now)
         }
     }
 
@@ -255,6 +258,7 @@ public struct Simulation {
         guard nodes[number].state != nil, nodes[number].incarnation == incarnation else { return }
         guard !nodes[number].isPaused else { return nodes[number].waiting.insert(event, at: 0) }
         if keepsHistory { trace.mix(UInt64(truncatingIfNeeded: now.microseconds) ^ UInt64(number) << 48) }
+        if configurations[number].usesClassicMembership { meetAgainAsValkeyDoes(on: number) }
         handle(.tick, on: number)
         if keepsHistory { checkAtTick(of: number) }
         queue.insert(event, at: now + nodes[number].clock.trueTime(of: .milliseconds(100)))
@@ -320,7 +324,7 @@ public struct Simulation {
                 let claimsSlots = nodes[number].state?.myself.isVotingPrimary ?? false
                 watch.checkDeparture(bytes, of: number, claimingSlots: claimsSlots, at: now)
             }
-            send(bytes, on: link, of: number)
+            send(usesClassicHandOvers ? removingHandOverFlags(from: bytes) : bytes, on: link, of: number)
         case .adoptSharedTable: adoptSharedTable(of: number)
         case .record: return
         case .resolve: return  // Seeds have literal addresses here.

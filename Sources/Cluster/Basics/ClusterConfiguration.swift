@@ -99,12 +99,9 @@ public struct ClusterConfiguration: Equatable, Sendable {
     /// (`cluster-heartbeat-bandwidth`).
     public var heartbeatBytesPerSecond = 0
 
-    /// Whether this node hands slots over as Redis does, and announces no other rules. The simulator uses this for
-    /// mixed clusters, and to show the faults of these rules.
-    public var usesClassicHandOvers = false
-    /// Whether this node meets others and restarts as Valkey does, without an identity. Only the simulator uses this, to
-    /// show the faults of these rules.
-    public var usesClassicMembership = false
+    /// Whether this node has no identity, like Valkey: it names no cluster, accepts every MEET, and does not remember the
+    /// cluster that it has left. Only the simulator uses this, to show the faults of these rules.
+    package var usesClassicMembership = false
 
     public init(port: UInt16) { self.port = port }
 
@@ -129,7 +126,7 @@ public struct ClusterConfiguration: Equatable, Sendable {
     }
 
     /// How long a handshake may take. A new member that opens no link to this node for this long gets another MEET.
-    var handshakeTimeout: Duration { max(nodeTimeout, .seconds(1)) }
+    package var handshakeTimeout: Duration { max(nodeTimeout, .seconds(1)) }
 
     /// The ports that this node announces to other nodes and clients.
     var publicPort: UInt16 { announcedPort != 0 ? announcedPort : port }

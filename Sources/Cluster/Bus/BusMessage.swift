@@ -59,7 +59,7 @@ public struct BusHeader: Equatable, Sendable {
     public var flags: NodeFlags
     public var seesClusterFailing: Bool
     public var traits: MessageTraits
-    var handOver: HandOverFlags = []
+    package var handOver: HandOverFlags = []
     /// Nil in the packets of Redis and Valkey.
     var membership: MembershipMark?
 }

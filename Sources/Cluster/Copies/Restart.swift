@@ -138,9 +138,7 @@ struct Restart: Sendable {
     /// - Parameter hasGoneBack: whether the files are known to be an old copy.
     mutating func waitForReplicas(hasGoneBack: Bool = false, _ core: inout ClusterCore) {
         let hasQuorum = core.configuration.replicaWriteQuorum > 0
-        guard hasQuorum || !core.configuration.usesClassicMembership, core.myself.isVotingPrimary,
-            !core.shardMembers.isEmpty
-        else { return }
+        guard core.myself.isVotingPrimary, !core.shardMembers.isEmpty else { return }
         let hasGoneBack = hasGoneBack || self.wait?.hasGoneBack == true
         let trustsFiles = start?.trustsFiles == true && !hasGoneBack && self.wait?.rule != .prefersReplica
         let rule: RestartWait.Rule = !hasQuorum ? .protectsCopies : trustsFiles ? .comparesFiles : .prefersReplica

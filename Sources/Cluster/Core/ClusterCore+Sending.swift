@@ -83,7 +83,6 @@ extension ClusterCore {
 
     /// The flags for the headers of this node.
     var handOverFlags: HandOverFlags {
-        guard !configuration.usesClassicHandOvers else { return [] }
         let isCandidate = standing.isRenewing || mayWinElection
         return voterFlags.union(.isCapable).union(isCandidate ? .isCandidate : []).union(
             isYielding && standing.offersRole ? .yields : []

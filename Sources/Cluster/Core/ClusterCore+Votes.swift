@@ -6,9 +6,7 @@ extension ClusterCore {
 
     /// Whether this node begins hand-overs by the rules of docs/internals/hand-over.md. It does unless it has heard
     /// from a member that lacks them. It follows them as a voter in any case.
-    package var decidesByMajority: Bool {
-        !configuration.usesClassicHandOvers && !nodes.indices.contains { nodes[$0].lacksMajorityRules }
-    }
+    package var decidesByMajority: Bool { !nodes.indices.contains { nodes[$0].lacksMajorityRules } }
 
     /// Whether this replica has asked for votes, and still counts them.
     var mayWinElection: Bool { standing.electionStart.map { now - $0 <= configuration.electionTimeout } ?? false }

@@ -60,8 +60,7 @@ enum Contacts {
     static func receive(_ query: ContactQuery, from sender: NodeIndex, on link: LinkID, _ core: inout ClusterCore) {
         switch query.kind {
         case .question:
-            let isBacked =
-                (!core.nodes[sender].isReplica || core.configuration.usesClassicHandOvers) && backs(sender, &core)
+            let isBacked = !core.nodes[sender].isReplica && backs(sender, &core)
             send(ContactQuery(isBacked ? .answer : .refusal, askedAt: query.askedAt), on: link, &core)
         case .refusal:
             guard link == core.nodes[sender].outbound else { return }
@@ -89,7 +88,6 @@ enum Contacts {
     /// Whether this node lets a primary count its answer as a contact. If so, it votes for no successor of the primary
     /// for a node timeout.
     private static func backs(_ index: NodeIndex, _ core: inout ClusterCore) -> Bool {
-        guard !core.configuration.usesClassicHandOvers else { return true }
         guard !core.hasRival(index), core.successor(of: index) == nil, !core.mayHaveLostVote(.myself),
             core.sharesRoll(with: index)
         else { return false }
@@ -101,7 +99,7 @@ enum Contacts {
 
     /// The flags of the PONG that answers a PING with this header.
     static func flags(for header: BusHeader, from member: NodeIndex?, _ core: inout ClusterCore) -> HandOverFlags {
-        guard !core.configuration.usesClassicHandOvers, let member else { return [] }
+        guard let member else { return [] }
         guard header.replicaOf == nil else { return .withholdsLease }
         return backs(member, &core) ? [] : core.hasRival(member) ? [.withholdsLease, .knowsRival] : .withholdsLease
     }

@@ -46,8 +46,10 @@ struct ElectionTerms: Equatable, Sendable {
 }
 
 /// The flags of a packet header that only Apus uses.
-struct HandOverFlags: OptionSet, Equatable, Sendable {
-    let rawValue: UInt8
+package struct HandOverFlags: OptionSet, Equatable, Sendable {
+    package let rawValue: UInt8
+
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// The sender decides hand-overs by a majority.
     static let isCapable = HandOverFlags(rawValue: 0x01)

@@ -126,8 +126,7 @@ struct Membership: Sendable {
         guard let purpose = core.nodes[index].handshake?.purpose else { return }
         let isProbing =
             switch purpose {
-            case .meeting(let isForced):
-                !isForced && !core.configuration.usesClassicMembership && core.slots.assignedCount > 0
+            case .meeting(let isForced): !isForced && core.slots.assignedCount > 0
             case .seedProbe: true
             case .joining, .answering: false
             }
@@ -240,7 +239,6 @@ struct Membership: Sendable {
 
     /// Repeats the MEET to a new member that answers but opens no link. Called at every tick.
     private func meetAgainIfOneSided(_ index: NodeIndex, on link: LinkID, _ core: inout ClusterCore) {
-        guard !core.configuration.usesClassicMembership else { return meetAgainAsValkeyDoes(index, on: link, &core) }
         guard let retry = core.nodes[index].handshakeRetry else { return }
         let timeout = core.configuration.handshakeTimeout
         // The link of a handshake that has failed does not last this long.
@@ -256,14 +254,6 @@ struct Membership: Sendable {
         core.log(.verbose, "Node \(core.nodes[index].id) answers but opens no link: meeting it again")
         core.nodes[index].handshakeRetry?.waitAgain(from: core.now)
         core.sendHeartbeat(.meet, on: link, mark: .isAutomatic)
-    }
-
-    /// Begins each link with a MEET while the node opens none, whichever node has its address.
-    private func meetAgainAsValkeyDoes(_ index: NodeIndex, on link: LinkID, _ core: inout ClusterCore) {
-        guard core.nodes[index].inbound == nil, core.links[link].isConnected,
-            core.now - core.links[link].createdAt > core.configuration.handshakeTimeout / 2
-        else { return }
-        core.nodes[index].flags.insert(.meet)
     }
 
     // MARK: Admission

@@ -94,15 +94,8 @@ struct Seeds: Sendable {
         guard let rank = core.configuration.seeds.firstIndex(of: seed),
             ip != core.myself.ip || seed.busPort != core.configuration.listeningBusPort
         else { return }
-        let purpose: Handshake.Purpose =
-            core.configuration.usesClassicMembership ? .meeting(isForced: true) : .seedProbe(rank: rank)
-        Membership.start(
-            Handshake(purpose: purpose, isProbing: true),
-            ip: ip,
-            port: seed.port,
-            busPort: seed.busPort,
-            &core
-        )
+        let handshake = Handshake(purpose: .seedProbe(rank: rank), isProbing: true)
+        Membership.start(handshake, ip: ip, port: seed.port, busPort: seed.busPort, &core)
     }
 
     /// Applies the answer of the seed whose temporary entry is `index`.

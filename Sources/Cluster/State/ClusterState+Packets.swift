@@ -156,7 +156,7 @@ extension ClusterState {
             core.nodes[index].flags.insert(.understandsExtensions)
         }
         adoptEpochs(header, from: index)
-        if !core.configuration.usesClassicHandOvers { voter.adoptHandOverFlags(header, from: index, &core) }
+        voter.adoptHandOverFlags(header, from: index, &core)
         if header.traits.contains(.paused), index == core.myself.replicaOf { failover.primaryPaused(header, &core) }
     }
 
@@ -205,7 +205,6 @@ extension ClusterState {
         // Without a cluster id, only a link from the sender shows that it has not left for another cluster.
         let isInCluster =
             header.membership != nil || core.nodes[sender].inbound != nil || core.nodes[sender].handshakeRetry != nil
-            || core.configuration.usesClassicMembership
         Gossip.receive(heartbeat.gossip, from: sender, addsNodes: isInCluster, &failureDetector, &core)
         for (id, time) in Gossip.receive(heartbeat.extensions, from: sender, &core) { forget(id, for: time) }
         if core.nodes.contains(sender) { followIfReplacedWithoutSlots(by: sender, from: header) }
@@ -316,7 +315,6 @@ extension ClusterState {
         _ header: BusHeader?,
         on link: LinkID
     ) {
-        guard !core.configuration.usesClassicHandOvers else { return }
         switch (message, header) {
         case (.terms(let terms), _): core.nodes[sender].electionTerms = terms
         case (.openVotes(let votes), _): voter.adopt(votes, &core)

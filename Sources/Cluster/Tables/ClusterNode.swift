@@ -20,7 +20,7 @@ struct Vote: Sendable {
 public struct ClusterNode: Sendable {
     public internal(set) var id: NodeID
     public internal(set) var shard: ShardID
-    public internal(set) var flags: NodeFlags
+    public package(set) var flags: NodeFlags
     public internal(set) var ip: String
     public internal(set) var port: UInt16
     public internal(set) var tlsPort: UInt16

@@ -33,7 +33,7 @@ struct Voter: Sendable {
         _ handOver: inout HandOver,
         _ core: inout ClusterCore
     ) {
-        if header.handOver.contains(.hasTerms), !core.configuration.usesClassicHandOvers {
+        if header.handOver.contains(.hasTerms) {
             return receiveRequestWithTerms(from: candidate, header, &failover, &handOver, &core)
         }
         guard mayVote(core), core.sharesRoll(with: candidate), let link = core.nodes[candidate].outbound,

@@ -42,12 +42,12 @@ public struct DataRun {
         )
         let nodeTimeout = Duration.seconds(Int.random(in: 1...3, using: &random))
         let nodeCount = primaryCount + 2 * replicaCount
-        let simulation = Simulation(seed: seed, nodeCount: nodeCount, nodeTimeout: nodeTimeout) { _, configuration in
+        var simulation = Simulation(seed: seed, nodeCount: nodeCount, nodeTimeout: nodeTimeout) { _, configuration in
             configuration.replicaWriteQuorum = quorum
             configuration.allowsReplicaMigration = false
             configuration.manualFailoverTimeout = .seconds(2)
-            configuration.usesClassicHandOvers = usesClassicHandOvers
         }
+        simulation.usesClassicHandOvers = usesClassicHandOvers
         let ownedCount = hasEmptyShard ? slotCount / (primaryCount - 1) : slotCount * 2 / primaryCount
         let keys = (0..<40).map { ListKey("key:\($0)") }.filter { $0.slot < ownedCount }.prefix(6)
         data = DataCluster(simulation, keys: Array(keys), quorum: quorum, nodeTimeout: nodeTimeout, random: random)

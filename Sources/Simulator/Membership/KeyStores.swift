@@ -47,7 +47,7 @@ struct KeyStores {
         stores[number] = Store(keys: keys, history: takeHistory())
         cluster.start(number)
         cluster.administer(number) { state, now in
-            state.yieldAfterRestart()
+            if !state.configuration.usesClassicMembership { state.yieldAfterRestart() }
             state.keysWereLoaded(of: SlotSet(keys.map(\.slot)), savedAt: now, at: now)
         }
         cluster.handle(.loaded(history: history, offset: offset(of: number)), on: number)
