@@ -68,7 +68,7 @@ struct HandOver: Sendable {
 
     // MARK: Offers
 
-    /// Whether `offer` may be used for a migration to `target`. If not, `grant` hands the slots over as Valkey does.
+    /// Whether `offer` may be used for a migration to `target`. If not, `Grants` hands the slots over as Valkey does.
     func canOffer(to target: NodeID, _ core: ClusterCore) -> Bool {
         core.decidesByMajority && core.nodes.index(of: target).map { core.nodes[$0].hasMajorityRules } ?? false
     }

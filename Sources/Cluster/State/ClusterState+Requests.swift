@@ -88,13 +88,6 @@ extension ClusterState {
 
     public mutating func adopt(_ openSlots: OpenSlots) { OpenSlotTracking.adopt(openSlots, &core) }
 
-    public mutating func grant(_ granted: SlotSet, to target: NodeID) { Grants.grant(granted, to: target, &core) }
-
-    public mutating func endGrant(of granted: SlotSet, to target: NodeID, at now: Instant) {
-        core.now = now
-        Grants.endGrant(of: granted, to: target, &core)
-    }
-
     public mutating func take(_ taken: SlotSet, from source: NodeID, at now: Instant) throws(ClusterError) {
         core.now = now
         try Grants.take(taken, from: source, &core)
@@ -127,18 +120,4 @@ extension ClusterState {
 
     public mutating func giveUpImport(_ name: NodeID) { handOver.giveUpImport(name, &core) }
 
-    public func canOffer(to target: NodeID) -> Bool { handOver.canOffer(to: target, core) }
-
-    public mutating func prepareOffer(of offered: SlotSet, name: NodeID) {
-        handOver.prepareOffer(of: offered, name: name, &core)
-    }
-
-    @discardableResult public mutating func discardPreparedOffer(_ name: NodeID) -> Bool {
-        handOver.discardPreparedOffer(name, &core)
-    }
-
-    public mutating func offer(_ offered: SlotSet, name: NodeID, at now: Instant) throws(ClusterError) -> SlotTransfer {
-        core.now = now
-        return try handOver.offer(offered, name: name, &core)
-    }
 }

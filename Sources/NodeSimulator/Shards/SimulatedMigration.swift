@@ -1,4 +1,4 @@
-// The conversation of an atomic slot migration, as `Server/Migration` has it. The state machines decide on the owner.
+// An atomic slot migration. The steps that decide on the owner are the server's; the transport of the keys is a model.
 
 internal import ApusCluster
 internal import ApusSimulator
@@ -107,6 +107,8 @@ struct SimulatedMigration {
 
     // MARK: Steps
 
+    private var release: SlotRelease { SlotRelease(of: slots, name: name, to: target.id) }
+
     private mutating func copy(in cluster: DataCluster) -> Step {
         let range = ["SLOTSRANGE"] + slots.ranges.flatMap { ["\($0.lowerBound)", "\($0.upperBound - 1)"] }
         let beginning = ["SOURCE", "\(source.id)", "NAME", "\(name)"] + range
@@ -116,9 +118,7 @@ struct SimulatedMigration {
             (try? cluster.simulation[target.number].importRequest(beginning, moving: SlotSet())) != nil
         else { return .ended }
         (isPaused, isImporting) = (true, true)
-        cluster.simulation.administer(source.number) { [slots, name, target] state, _ in
-            if state.canOffer(to: target.id) { state.prepareOffer(of: slots, name: name) }
-        }
+        cluster.simulation.administer(source.number) { state, _ in release.prepare(&state) }
         cluster[source.number].setPause(true, for: name)
         for key in keys { cluster[target.number].beginImport(of: key, cluster[source.number].list(key)) }
         keysEnd = cluster[target.number].log.count
@@ -126,15 +126,9 @@ struct SimulatedMigration {
     }
 
     private mutating func grant(in cluster: DataCluster) -> Step {
-        let (slots, name, target) = (slots, name, target.id)
-        guard cluster.simulation[source.number].canOffer(to: target) else {
-            cluster.simulation.administer(source.number) { state, _ in state.grant(slots, to: target) }
-            return .deliver(offer: nil)
-        }
-        let offer = cluster.simulation.administer(source.number) { state, now in
-            try? state.offer(slots, name: name, at: now)
-        }
-        guard let offer else { return .ended }
+        let permission = cluster.simulation.administer(source.number) { release.permit(&$0, at: $1) }
+        guard let permission else { return .ended }
+        guard let offer = permission.offer else { return .deliver(offer: nil) }
         cluster.carryOutEffects(of: source.number)
         resume(in: cluster)
         return .deliver(offer: offer)
@@ -165,11 +159,7 @@ struct SimulatedMigration {
         if cluster.processes[source.number].incarnation != source.incarnation { isPaused = false }
         if cluster.processes[target.number].incarnation != target.incarnation { isImporting = false }
         if isPaused, isAwake(source, cluster) {
-            let (slots, target) = (slots, target.id)
-            cluster.simulation.administer(source.number) { [name] state, now in
-                state.discardPreparedOffer(name)
-                state.endGrant(of: slots, to: target, at: now)
-            }
+            cluster.simulation.administer(source.number) { release.end(&$0, at: $1) }
             cluster.carryOutEffects(of: source.number)
             resume(in: cluster)
         }

@@ -89,10 +89,7 @@ final class SlotExportConversation {
         let resume: @Sendable () -> Void = { migrations.core.endPause(for: .migration(export.migration.name)) }
         if migration.current == .succeeded { resume() }
         migrations.cluster?.tell { context in
-            context.state.discardPreparedOffer(export.migration.name)
-            if let target = export.migration.target {
-                context.state.endGrant(of: export.migration.slots, to: target, at: context.now)
-            }
+            export.release.end(&context.state, at: context.now)
             // If the slots stay here, writes go on when this node has its new epoch.
             migrations.cluster?.tell { _ in resume() }
         }
@@ -195,11 +192,9 @@ final class SlotExportConversation {
 
     private func pauseWrites() {
         hasAskedForPause = true
-        let (export, migration, migrations) = (export, migration, migrations)
+        let (export, migrations) = (export, migrations)
         migrations.cluster?.tell { context in
-            if migration.target.map(context.state.canOffer) == true {
-                context.state.prepareOffer(of: migration.slots, name: migration.name)
-            }
+            export.release.prepare(&context.state)
             // The next request runs after nodes.conf was saved.
             migrations.cluster?.tell { _ in migrations.core.post(.perform { Self.pauseWrites(for: export, $0) }, to: 0)
             }
@@ -228,16 +223,12 @@ final class SlotExportConversation {
         handOver = .requested
         let (export, migration, cluster) = (export, migration, migrations.cluster)
         cluster?.tell { context in
-            guard let target = migration.target, !migration.current.isFinal else { return }
-            var offer: SlotTransfer?
-            if context.state.canOffer(to: target) {
-                offer = try? context.state.offer(migration.slots, name: migration.name, at: context.now)
-                guard offer != nil else { return export.events.post(.offerDidEnd(isTaken: false)) }
-            } else {
-                context.state.grant(migration.slots, to: target)
+            guard !migration.current.isFinal else { return }
+            guard let permission = export.release.permit(&context.state, at: context.now) else {
+                return export.events.post(.offerDidEnd(isTaken: false))
             }
             // The next request runs after nodes.conf was saved and the slot map was published.
-            cluster?.tell { [offer] _ in export.events.post(.ownershipIsGranted(offer: offer)) }
+            cluster?.tell { _ in export.events.post(.ownershipIsGranted(offer: permission.offer)) }
         }
     }
 
@@ -329,4 +320,8 @@ final class SlotExportConversation {
             if progress.state == .sendsSnapshot { progress.copiedByteCount = max(progress.copiedByteCount, copied) }
         }
     }
+}
+
+extension SlotExport {
+    fileprivate var release: SlotRelease { SlotRelease(of: migration.slots, name: migration.name, to: request.target) }
 }

@@ -164,7 +164,7 @@ import Testing
         (successor.header.flags, successor.header.handOver) = ([.myself, .replica], .isCapable)
         successor.header.replicaOf = cluster.subject.state.myself.id
         let link = try cluster.subject.join(successor)
-        _ = try cluster.subject.state.offer(SlotSet([7]), name: Peer("9").id, at: cluster.subject.now)
+        _ = try cluster.subject.state.handOver.offer(SlotSet([7]), name: Peer("9").id, &cluster.subject.state.core)
 
         (successor.header.flags, successor.header.replicaOf) = ([.myself, .primary], nil)
         successor.header.slots = cluster.subject.state.myself.slots.subtracting(SlotSet([7]))

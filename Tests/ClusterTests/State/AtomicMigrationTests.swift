@@ -89,7 +89,7 @@ import Testing
         cluster.subject.receive(.ping(Heartbeat()), from: target, on: cluster.inbound[0])
         #expect(cluster.subject.state.myself.slots.contains(7), "it was not granted yet")
 
-        cluster.subject.state.grant(SlotSet([7]), to: target.id)
+        Grants.grant(SlotSet([7]), to: target.id, &cluster.subject.state.core)
         cluster.subject.receive(.ping(Heartbeat()), from: target, on: cluster.inbound[0])
 
         #expect(!cluster.subject.state.myself.slots.contains(7))
@@ -100,9 +100,10 @@ import Testing
         var cluster = try FourNodes()
         var target = cluster.peers[0]
         let newest = cluster.subject.state.currentEpoch
-        cluster.subject.state.grant(SlotSet([7]), to: target.id)
+        Grants.grant(SlotSet([7]), to: target.id, &cluster.subject.state.core)
 
-        cluster.subject.state.endGrant(of: SlotSet([7]), to: target.id, at: cluster.subject.now)
+        SlotRelease(of: SlotSet([7]), name: Peer("9").id, to: target.id)
+            .end(&cluster.subject.state, at: cluster.subject.now)
         cluster.subject.settle()
         // The target took the slot, saved nodes.conf, and was killed. After its restart, it claims the slot.
         target.header.slots.insert(7)
