@@ -1,5 +1,7 @@
 // Reads text files as editors save them, and finds what a person may have typed by mistake.
 
+internal import ApusProtocol
+
 /// The functions for the text of redis.conf, of the ACL file, and of files with a password or a secret.
 public enum SavedText {
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
@@ -35,8 +37,7 @@ public enum SavedText {
     public static func likelyMistake(in line: [UInt8]) -> String? {
         let scalars = String(decoding: line, as: UTF8.self).unicodeScalars
         if let space = scalars.first(where: isUnusualSpace) {
-            let digits = String(space.value, radix: 16, uppercase: true)
-            let code = String(repeating: "0", count: 4 - digits.count) + digits
+            let code = UInt16(truncatingIfNeeded: space.value).hexText.uppercased()
             return "The line has a no-break space or a similar character (U+\(code)), which does not separate words."
         }
         if scalars.contains(where: { (0x2018...0x201F).contains($0.value) }) {

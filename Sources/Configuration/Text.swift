@@ -13,7 +13,6 @@ public func splitArguments(_ line: some Collection<UInt8>) -> [[UInt8]]? {
 
 /// Returns `argument` in double quotes, so that `splitArguments` returns the original.
 public func quoted(_ argument: [UInt8]) -> [UInt8] {
-    let hexadecimal = Array("0123456789abcdef".utf8)
     var result: [UInt8] = [UInt8(ascii: "\"")]
     for byte in argument {
         switch byte {
@@ -24,7 +23,7 @@ public func quoted(_ argument: [UInt8]) -> [UInt8] {
         case 0x08: result += "\\b".utf8
         case 0x07: result += "\\a".utf8
         case 0x20...0x7E: result.append(byte)
-        default: result += "\\x".utf8 + [hexadecimal[Int(byte >> 4)], hexadecimal[Int(byte & 15)]]
+        default: result += "\\x\(byte.hexText)".utf8
         }
     }
     result.append(UInt8(ascii: "\""))

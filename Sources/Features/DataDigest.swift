@@ -67,7 +67,7 @@ package struct DataDigest: ValueDigest {
 
     /// The digest as 40 hexadecimal digits.
     package var text: String {
-        words.indices.map { String(1 << 32 | UInt64(words[$0].bigEndian), radix: 16).dropFirst() }.joined()
+        words.indices.map { words[$0].bigEndian.hexText }.joined()
     }
 
     // MARK: Parts of values

@@ -19,11 +19,7 @@ public enum SHA1 {
         while (padded.count + 8) % blockByteCount != 0 { padded.append(0) }
         for place in (0..<8).reversed() { padded.append(UInt8(truncatingIfNeeded: (message.count * 8) >> (place * 8))) }
         padded.withBytes { add($0, to: &state) }
-        let digits = (0..<40).map { place in
-            let digit = UInt8(state[place / 8] >> (28 - place % 8 * 4) & 15)
-            return digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)
-        }
-        return String(decoding: digits, as: UTF8.self)
+        return (0..<20).lazy.map { [state] in UInt8(truncatingIfNeeded: state[$0 / 4] >> (24 - $0 % 4 * 8)) }.hexText
     }
 
     private static func add(_ blocks: Bytes, to state: inout [UInt32]) {

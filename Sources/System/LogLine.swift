@@ -1,6 +1,7 @@
 // Formats a line of the log as `log-format` and `log-timestamp-format` ask. The formats are those of Valkey 9.1.
 
 internal import ApusConfiguration
+internal import ApusProtocol
 internal import Glibc
 
 struct LogLine {
@@ -40,7 +41,7 @@ struct LogLine {
         message.unicodeScalars.map { scalar -> String in
             if scalar == "\"" || scalar == "\\" { return "\\" + String(scalar) }
             guard scalar.value < 32 else { return String(scalar) }
-            return (scalar.value < 16 ? "\\u000" : "\\u00") + String(scalar.value, radix: 16)
+            return "\\u" + UInt16(scalar.value).hexText
         }.joined()
     }
 

@@ -34,8 +34,5 @@ enum ValueCondition {
 
 extension StringValue {
     /// The XXH3 hash of 64 bits, as 16 hexadecimal digits in lower case.
-    var digest: String {
-        let digits = String(withBytes { Kernels.chosen.xxh3(of: $0) }, radix: 16)
-        return String(repeating: "0", count: 16 - digits.utf8.count) + digits
-    }
+    var digest: String { withBytes { Kernels.chosen.xxh3(of: $0) }.hexText }
 }

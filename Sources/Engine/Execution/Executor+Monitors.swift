@@ -1,6 +1,7 @@
 // MONITOR: shows the commands that run to monitoring clients. Also posts messages to workers and wakes them.
 
 internal import ApusCommands
+internal import ApusConfiguration
 public import ApusProtocol
 
 extension Executor {
@@ -50,21 +51,5 @@ extension Executor {
 
 /// Returns the first `limit` of `bytes` in double quotes, with escapes for characters that are not printable.
 public func quoted(_ bytes: Bytes, limit: Int = .max) -> String {
-    var text = "\""
-    for index in 0..<min(bytes.count, limit) {
-        switch bytes[index] {
-        case UInt8(ascii: "\\"): text += "\\\\"
-        case UInt8(ascii: "\""): text += "\\\""
-        case UInt8(ascii: "\n"): text += "\\n"
-        case UInt8(ascii: "\r"): text += "\\r"
-        case UInt8(ascii: "\t"): text += "\\t"
-        case 0x07: text += "\\a"
-        case 0x08: text += "\\b"
-        case let byte where byte >= 0x20 && byte < 0x7f: text.unicodeScalars.append(Unicode.Scalar(byte))
-        case let byte:
-            let digits = String(byte, radix: 16)
-            text += "\\x" + (byte < 16 ? "0" : "") + digits
-        }
-    }
-    return text + "\""
+    String(decoding: quoted(bytes[0..<min(bytes.count, limit)].array), as: UTF8.self)
 }

@@ -34,8 +34,7 @@ struct AOFBlock {
         let numbers = Array("#]\(byteCount) \(logOffset) ".utf8)
         var checksum = checksum
         numbers.withBytes { checksum.update(with: $0) }
-        let digits = String(checksum.value, radix: 16)
-        return numbers + Array((String(repeating: "0", count: 16 - digits.utf8.count) + digits + "\r\n").utf8)
+        return numbers + Array("\(checksum.value.hexText)\r\n".utf8)
     }
 
     /// Returns the offset in the change log from the last line of a block; nil if the line does not match the block's

@@ -6,6 +6,8 @@
 //
 // The rules are those of Redis 7.0, as far as its tests and a running server show them.
 
+internal import ApusProtocol
+
 /// The parts of an append-only file.
 public struct AOFManifest: Equatable, Sendable {
     public struct Part: Equatable, Sendable {
@@ -84,7 +86,7 @@ private func quoted(_ name: String) -> String {
         case UInt8(ascii: "\r"): "\\r"
         case UInt8(ascii: "\t"): "\\t"
         case 0x20...0x7E: String(Unicode.Scalar(byte))
-        default: "\\x" + (byte < 16 ? "0" : "") + String(byte, radix: 16)
+        default: "\\x" + byte.hexText
         }
     }
     return "\"\(text.joined())\""

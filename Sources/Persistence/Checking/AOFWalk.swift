@@ -115,7 +115,7 @@ struct AOFWalk {
         // After the end of the file, redis-check-aof reads zeros.
         let (first, second) = (end < file.count ? file[end] : 0, end + 1 < file.count ? file[end + 1] : 0)
         guard (first, second) != (0x0D, 0x0A) else { return }
-        throw failure("Expected \\r\\n, got: \(hex(first))\(hex(second))")
+        throw failure("Expected \\r\\n, got: \([first, second].hexText)")
     }
 
     private func failure(_ text: String) -> Failure {
@@ -123,8 +123,6 @@ struct AOFWalk {
         return Failure(text: "0x" + String(repeating: " ", count: max(0, 16 - position.count)) + position + ": " + text)
     }
 }
-
-private func hex(_ byte: UInt8) -> String { (byte < 16 ? "0" : "") + String(byte, radix: 16) }
 
 extension Bytes {
     fileprivate var withoutLeadingZeros: Bytes {

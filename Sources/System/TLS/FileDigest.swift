@@ -1,5 +1,6 @@
 // SHA-256 from OpenSSL, for bytes that come in pieces.
 
+internal import ApusProtocol
 internal import CApusOpenSSL
 
 /// Memory: owns OpenSSL's context. Thread: one.
@@ -23,6 +24,6 @@ package final class FileDigest {
     package func finish() -> String {
         var digest = [UInt8](repeating: 0, count: 32)
         unsafe EVP_DigestFinal_ex(handle, &digest, nil)
-        return digest.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        return digest.hexText
     }
 }
