@@ -189,8 +189,9 @@ struct JSONReader {
     private mutating func readEscapedString(after beginning: Bytes) throws(LuaError) -> Token {
         try machine.pushString(on: stack) { output in
             output.append(beginning)
-            while self[0] == "\\", let scalar = readEscape() {
-                for byte in scalar.utf8 { output.append(byte: byte) }
+            while let escape = JSONEscape(in: text, at: offset) {
+                for byte in escape.scalar.utf8 { output.append(byte: byte) }
+                offset += escape.byteCount
                 output.append(readPlainBytes())
             }
         }
@@ -206,45 +207,5 @@ struct JSONReader {
         while end < text.count, !(text[end] == "\"" || text[end] == "\\" || text[end] == 0) { end &+= 1 }
         offset = end
         return text[start..<end]
-    }
-
-    /// Returns nil, and stays at the backslash, if the escape is invalid.
-    private mutating func readEscape() -> Unicode.Scalar? {
-        let scalar: Unicode.Scalar
-        switch self[1] {
-        case "\"", "\\", "/": scalar = Unicode.Scalar(self[1])
-        case "b": scalar = "\u{8}"
-        case "f": scalar = "\u{c}"
-        case "n": scalar = "\n"
-        case "r": scalar = "\r"
-        case "t": scalar = "\t"
-        default: return readUnicodeEscape()
-        }
-        offset += 2
-        return scalar
-    }
-
-    private mutating func readUnicodeEscape() -> Unicode.Scalar? {
-        guard let first = codeUnit(at: 0) else { return nil }
-        if let scalar = Unicode.Scalar(first) {
-            offset += 6
-            return scalar
-        }
-        guard UTF16.isLeadSurrogate(first), let second = codeUnit(at: 6), UTF16.isTrailSurrogate(second) else {
-            return nil
-        }
-        offset += 12
-        return String(decoding: [first, second], as: UTF16.self).unicodeScalars.first
-    }
-
-    /// Returns the value of an escape such as `\u00e4`.
-    private func codeUnit(at distance: Int) -> UInt16? {
-        guard self[distance] == "\\", self[distance + 1] == "u" else { return nil }
-        var unit: UInt16 = 0
-        for place in distance + 2..<distance + 6 {
-            guard let digit = hexDigit(self[place]) else { return nil }
-            unit = unit << 4 | UInt16(digit)
-        }
-        return unit
     }
 }

@@ -115,16 +115,7 @@ struct JSONWriter {
     @inline(never)
     private func writeEscape(_ byte: UInt8) throws(LuaError) {
         try machine.step()
-        output.append("\\")
-        switch byte {
-        case "\"", "\\", "/": output.append(byte: byte)
-        case 0x08: output.append("b")
-        case 0x0c: output.append("f")
-        case "\n": output.append("n")
-        case "\r": output.append("r")
-        case "\t": output.append("t")
-        default: output.append((byte < 0x10 ? "u000" : "u00") + String(byte, radix: 16))
-        }
+        JSONEscape.write(byte, to: output)
     }
 
     private func refusal(of position: Int, _ reason: String) -> LuaError {

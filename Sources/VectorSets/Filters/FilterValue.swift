@@ -72,35 +72,22 @@ enum FilterValue {
         (0..<text.count).contains { text[$0] == UInt8(ascii: "\\") } ? unescaped(text).withBytes(body) : body(text)
     }
 
+    /// Half of a surrogate pair becomes the replacement character. Any other invalid escape loses its backslash.
     private static func unescaped(_ text: Bytes) -> [UInt8] {
-        let controls: [UInt8: UInt8] = [0x62: 0x08, 0x66: 0x0C, 0x6E: 0x0A, 0x72: 0x0D, 0x74: 0x09]  // b f n r t
         var (result, offset) = ([UInt8](), 0)
         while offset < text.count {
-            // Two units in a row may be one character.
-            var units: [UInt16] = []
-            while let unit = unit(in: text, at: offset) {
-                units.append(unit)
-                offset += 6
-            }
-            if !units.isEmpty {
-                result += String(decoding: units, as: UTF16.self).utf8
-            } else if text[offset] == UInt8(ascii: "\\"), offset + 1 < text.count {
-                result.append(controls[text[offset + 1]] ?? text[offset + 1])
-                offset += 2
+            if let escape = JSONEscape(in: text, at: offset) {
+                result += escape.scalar.utf8
+                offset += escape.byteCount
+            } else if JSONEscape.codeUnit(in: text, at: offset) != nil {
+                result += "\u{FFFD}".utf8
+                offset += JSONEscape.codeUnitByteCount
             } else {
+                if text[offset] == UInt8(ascii: "\\"), offset + 1 < text.count { offset += 1 }
                 result.append(text[offset])
                 offset += 1
             }
         }
         return result
-    }
-
-    /// The number in an escape of the form `\u00e9`.
-    private static func unit(in text: Bytes, at offset: Int) -> UInt16? {
-        guard offset + 6 <= text.count, text[offset] == UInt8(ascii: "\\"), text[offset + 1] == UInt8(ascii: "u") else {
-            return nil
-        }
-        let digits = (offset + 2..<offset + 6).compactMap { hexDigit(text[$0]) }
-        return digits.count == 4 ? digits.reduce(0) { $0 << 4 | UInt16($1) } : nil
     }
 }
