@@ -1,13 +1,15 @@
 // A node with its distance from a query, and the queues in which a search keeps such nodes.
 
+internal import ApusProtocol
+
 /// Neighbors are ordered by distance, and then by node, so that every server gets the same order.
-struct Neighbor: Comparable {
+struct Neighbor: Comparable, HeapElement {
     /// The bits of a float that is not negative have the order of its value.
-    fileprivate let bits: UInt64
+    private let bits: UInt64
 
     static let farthest = Neighbor(bits: .max)
 
-    fileprivate init(bits: UInt64) { self.bits = bits }
+    private init(bits: UInt64) { self.bits = bits }
 
     @inline(__always)
     init(_ node: Int, _ distance: Float) { bits = UInt64(distance.bitPattern) << 32 | UInt64(truncatingIfNeeded: node) }
@@ -16,76 +18,42 @@ struct Neighbor: Comparable {
     var distance: Float { Float(bitPattern: UInt32(truncatingIfNeeded: bits >> 32)) }
 
     static func < (left: Neighbor, right: Neighbor) -> Bool { left.bits < right.bits }
+
+    func precedes(_ other: Neighbor) -> Bool { self < other }
 }
 
 /// The nodes that a search has yet to expand. The nearest comes first.
-struct Frontier {
-    private var heap = Heap(capacity: 512)
+typealias Frontier = Heap<Neighbor>
 
-    init(_ start: Neighbor) { insert(start) }
-
-    var first: Neighbor? { heap.greatest.map { Neighbor(bits: ~$0) } }
-
-    mutating func insert(_ neighbor: Neighbor) { heap.insert(~neighbor.bits) }
-
-    mutating func popFirst() -> Neighbor? {
-        defer { heap.removeGreatest() }
-        return first
+extension Frontier {
+    init(_ start: Neighbor) {
+        self.init(capacity: 512)
+        insert(start)
     }
 }
 
 /// Keeps the nearest of the nodes that it is offered.
 struct Nearest {
-    private var heap: Heap
+    private struct FarthestFirst: HeapElement {
+        let neighbor: Neighbor
+
+        func precedes(_ other: Self) -> Bool { other.neighbor < neighbor }
+    }
+
+    private var heap: Heap<FarthestFirst>
     private let limit: Int
     /// A node must be nearer than this to be kept.
     private(set) var bound = Neighbor.farthest
 
     init(limit: Int) { (self.limit, heap) = (limit, Heap(capacity: min(limit, 512))) }
 
-    var sorted: [Neighbor] { heap.numbers.sorted().map(Neighbor.init(bits:)) }
+    var sorted: [Neighbor] { heap.elements.map(\.neighbor).sorted() }
 
     @inline(__always)
     mutating func offer(_ neighbor: Neighbor) {
         guard neighbor < bound else { return }
-        if heap.numbers.count == limit { heap.replaceGreatest(by: neighbor.bits) } else { heap.insert(neighbor.bits) }
-        if heap.numbers.count == limit { bound = Neighbor(bits: heap.numbers[0]) }
-    }
-}
-
-/// A binary heap with the greatest number at its root.
-private struct Heap {
-    private(set) var numbers: [UInt64] = []
-
-    init(capacity: Int) { numbers.reserveCapacity(capacity) }
-
-    var greatest: UInt64? { numbers.first }
-
-    mutating func insert(_ number: UInt64) {
-        var place = numbers.count
-        numbers.append(number)
-        var heap = numbers.mutableSpan
-        while place > 0, case let parent = (place &- 1) &>> 1, heap[parent] < number {
-            heap[place] = heap[parent]
-            place = parent
-        }
-        heap[place] = number
-    }
-
-    mutating func removeGreatest() {
-        if let last = numbers.popLast(), !numbers.isEmpty { replaceGreatest(by: last) }
-    }
-
-    mutating func replaceGreatest(by number: UInt64) {
-        var place = 0
-        var heap = numbers.mutableSpan
-        while case let left = 2 &* place &+ 1, left < heap.count {
-            let right = min(left &+ 1, heap.count &- 1)
-            let child = left &+ (heap[right] > heap[left] ? 1 : 0)
-            guard heap[child] > number else { break }
-            heap[place] = heap[child]
-            place = child
-        }
-        heap[place] = number
+        let element = FarthestFirst(neighbor: neighbor)
+        if heap.count == limit { heap.replaceFirst(by: element) } else { heap.insert(element) }
+        if heap.count == limit, let farthest = heap.first { bound = farthest.neighbor }
     }
 }
