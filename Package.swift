@@ -76,7 +76,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0")
     ],
     targets: [
-        cFloor("CSystem", linking: "jemalloc", ":libxxhash.a"),
+        cFloor("CSystem", linking: "jemalloc", ":libxxhash.a", ":liblz4.a"),
         cFloor("CProcess", on: "CSystem"),
         // The static library of LuaJIT is faster than the shared one.
         cFloor("CLua", linking: ":libluajit-5.1.a"),
@@ -92,12 +92,12 @@ let package = Package(
         floor("Coordination", on: ["Protocol", "Cluster"], settings: small + fastInTests),
         floor("Scripting", on: ["CLua", "Protocol"]),
         floor("Simulator", on: ["Protocol", "Cluster", "Coordination"], settings: fastInTests),
-        floor("Persistence", on: ["Protocol", "Keyspace"]),
+        floor("Persistence", on: ["CSystem", "Protocol", "Keyspace"]),
         floor("Configuration", on: ["Protocol", "Cluster"], settings: small),
         floor("Commands", on: ["CSystem", "Protocol", "Kernels", "Keyspace", "Persistence"]),
         floor("Arrays", on: belowFeatures + ["CRE2"]),
         floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
-        floor("Engine", on: belowEngine + ["CSystem", "Scripting"]),
+        floor("Engine", on: belowEngine + ["CSystem", "COpenSSL", "Scripting"]),
         floor("Features", on: belowFeatures + features + ["COpenSSL"]),
         floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
         floor("Link", on: ["Protocol", "Cluster", "System"]),

@@ -30,7 +30,9 @@ need_swift() {
 }
 
 # Installs the C libraries that the server is built with.
-need_libraries() { need_packages libjemalloc-dev libluajit-5.1-dev libmicrohttpd-dev libre2-dev libssl-dev libxxhash-dev; }
+need_libraries() {
+    need_packages libjemalloc-dev libluajit-5.1-dev liblz4-dev libmicrohttpd-dev libre2-dev libssl-dev libxxhash-dev
+}
 
 # Builds the release version, which ./run, ./bench and the tests use.
 build_release() {

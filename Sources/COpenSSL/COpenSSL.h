@@ -42,13 +42,24 @@ static inline EVP_MAC_CTX *apus_new_hmac(const unsigned char *key, size_t length
     return NULL;
 }
 
-/// Stores the 20 bytes of a SHA-1 digest. The newer functions would initialize OpenSSL, and allocate in each call.
-static inline void apus_sha1(const void *bytes, size_t count, void *digest) {
+// The digests use deprecated functions. The newer ones would initialize OpenSSL, and allocate in each call.
 #pragma clang diagnostic push
 #pragma clang diagnostic ignored "-Wdeprecated-declarations"
+
+/// Stores the 20 bytes of a SHA-1 digest.
+static inline void apus_sha1(const void *bytes, size_t count, void *digest) {
     SHA_CTX context;
     SHA1_Init(&context);
     SHA1_Update(&context, bytes, count);
     SHA1_Final((unsigned char *)digest, &context);
-#pragma clang diagnostic pop
 }
+
+/// Stores the 32 bytes of a SHA-256 digest.
+static inline void apus_sha256(const void *bytes, size_t count, unsigned char *digest) {
+    SHA256_CTX context;
+    SHA256_Init(&context);
+    SHA256_Update(&context, bytes, count);
+    SHA256_Final(digest, &context);
+}
+
+#pragma clang diagnostic pop

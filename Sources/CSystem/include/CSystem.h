@@ -1,4 +1,4 @@
-// The C functions that the server needs: processor instructions, jemalloc, xxHash, and some system calls.
+// The C functions that the server needs: processor instructions, jemalloc, LZ4, xxHash, and some system calls.
 #pragma once
 
 #include <stdbool.h>
@@ -7,6 +7,8 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <jemalloc/jemalloc.h>
+#include <lz4.h>
+#define XXH_STATIC_LINKING_ONLY  // Declares the fields of a state, so that it needs no allocation.
 #include <xxhash.h>
 
 /// Prefetches the cache line at `address`. Any address is allowed.

@@ -10,6 +10,8 @@
 //     4       0
 //     [4]     the checksum of the content
 //
+// The frame functions of liblz4 would link its second compressor, 48 KB, and do not tell the position of an error.
+//
 // - Source: the specification of the LZ4 frame format.
 
 internal import ApusProtocol
