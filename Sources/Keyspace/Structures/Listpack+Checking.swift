@@ -43,26 +43,7 @@ extension Listpack {
 
     /// Whether two elements are equal, among the first one and each `stride`-th after it. Takes O(*n*).
     func hasDuplicates(stride: Int, hasher: KeyHasher) -> Bool {
-        let (endOffset, capacity) = (endOffset, 2 << (Int.bitWidth - (count / stride).leadingZeroBitCount))
-        // A hash table with open addressing. It has the offsets of elements, and 0 in free places.
-        return unsafe withUnsafeTemporaryAllocation(of: UInt32.self, capacity: capacity) { offsets in
-            unsafe offsets.initialize(repeating: 0)
-            var here = firstOffset
-            while here < endOffset {
-                let isRepeated = self[here].withBytes { text in
-                    var place = Int(truncatingIfNeeded: hasher.hash(of: text)) & (capacity - 1)
-                    while case let other = unsafe Int(offsets[place]), other != 0 {
-                        if self[other].withBytes({ $0.isEqual(to: text) }) { return true }
-                        place = (place + 1) & (capacity - 1)
-                    }
-                    unsafe offsets[place] = UInt32(here)
-                    return false
-                }
-                if isRepeated { return true }
-                here = offset(stride, elementsAfter: here, upTo: endOffset)
-            }
-            return false
-        }
+        ListpackIndex(self, stride: stride, hasher: hasher) == nil
     }
 
     private static func hasElements(_ bytes: Bytes, _ range: Range<Int>, _ form: Form) -> Bool {
