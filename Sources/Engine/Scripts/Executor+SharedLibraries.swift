@@ -45,18 +45,7 @@ extension Executor {
             guard !conditions.isReplica, !conditions.isLoading, !conditions.isStaging, !isHeldBack(.write) else {
                 return
             }
-            let present = core.scripts.libraries
-            let result = merge(shared, into: present)
-            failures = result.failures
-            let changed = shared.map(\.name).filter { present[$0] !== result.libraries[$0] }
-            guard !changed.isEmpty else { return }
-            core.scripts.changeLibraries { $0 = result.libraries }
-            // All deletions come first, because a function may have moved to another library.
-            for name in changed where present[name] != nil { call.propagate("FUNCTION", "DELETE" as String, name) }
-            for library in changed.compactMap({ result.libraries[$0] }) {
-                library.source.withBytes { call.propagate("FUNCTION", "LOAD" as String, "REPLACE" as String, $0) }
-            }
-            core.addChanges(changed.count)
+            failures = install(shared)
         }
         return failures
     }
@@ -72,15 +61,28 @@ extension Executor {
                     let name = try source.withBytes { text throws(ScriptError) in try ScriptHeader.libraryName(of: text)
                     }
                     guard core.scripts.libraries[name] == nil, !isBarred(name) else { continue }
-                    let library = try compileLibrary(source, isKnown: true)
-                    try core.scripts.changeLibraries { all throws(ScriptError) in try all.insert(library) }
-                    source.withBytes { call.propagate("FUNCTION", "LOAD" as String, "REPLACE" as String, $0) }
-                    core.addChanges(1)
+                    failures += install([SharedLibrary(name: name, source: source)]).values
                 } catch {
                     failures.append(error.text)
                 }
             }
         }
+        return failures
+    }
+
+    /// Changes the libraries, and records the changes. All partitions must be locked. Returns the errors by name.
+    private func install(_ shared: [SharedLibrary]) -> [String: String] {
+        let present = core.scripts.libraries
+        let (libraries, failures) = merge(shared, into: present)
+        let changed = shared.map(\.name).filter { present[$0] !== libraries[$0] }
+        guard !changed.isEmpty else { return failures }
+        core.scripts.changeLibraries { $0 = libraries }
+        // All deletions come first, because a function may have moved to another library.
+        for name in changed where present[name] != nil { call.propagate("FUNCTION", "DELETE" as String, name) }
+        for library in changed.compactMap({ libraries[$0] }) {
+            library.source.withBytes { call.propagate("FUNCTION", "LOAD" as String, "REPLACE" as String, $0) }
+        }
+        core.addChanges(changed.count)
         return failures
     }
 
