@@ -325,66 +325,6 @@ public final class Call {
     /// Adds to `changeCount` the changes of a command that has run on a thread of its own.
     public func addChanges(_ count: Int) { changeCount &+= count }
 
-    /// Reports that `key` was created, changed or removed.
-    @inline(__always)
-    public func didChange(_ key: Key) { didChange(key, database: database) }
-
-    @inline(__always)
-    public func didChange(_ key: Key, database: Int) {
-        changeCount &+= 1
-        if isObserved { tellChange(of: key, database: database) }
-    }
-
-    @inline(never)
-    func tellChange(of key: Key, database: Int) {
-        noteEffect()
-        rememberChange(of: key, database: database)
-        host.keyDidChange(key, database: database)
-    }
-
-    /// Makes the executor collect the effects of the running command.
-    private func noteEffect() {
-        guard let effects else { return }
-        effects.isChanged = true
-        mustHandleWaits = true
-    }
-
-    /// Reports a change of the data that does not concern a single key.
-    public func noteChange() {
-        changeCount &+= 1
-        if isObserved { noteEffect() }
-    }
-
-    /// Reports a change to the key at argument `index`, without aborting transactions that WATCH the key.
-    public func noteChange(ofKeyAt index: Int) {
-        changeCount &+= 1
-        guard isObserved else { return }
-        noteEffect()
-        rememberChange(of: key(index), database: database)
-    }
-
-    /// Reports a change to `key` and has the commands that are blocked on it retried. Transactions that WATCH the key
-    /// are not aborted.
-    public func noteChange(waking key: Key) {
-        changeCount &+= 1
-        guard isObserved else { return }
-        noteEffect()
-        rememberChange(of: key, database: database)
-        host.keyMayServe(key, database: database)
-    }
-
-    private func rememberChange(of key: Key, database: Int) {
-        withKeyspace(of: key) { $0.noteChange(of: key, in: database) }
-    }
-
-    /// Reports that `count` keys of a database, or of all databases, are being removed or exchanged.
-    public func didChangeDatabase(_ database: Int?, count: Int) {
-        changeCount &+= count
-        guard isObserved else { return }
-        noteEffect()
-        host.databaseDidChange(database)
-    }
-
     // MARK: Arguments
 
     /// Returns the argument at `index` as a 64-bit integer.

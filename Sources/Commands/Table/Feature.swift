@@ -2,6 +2,7 @@
 
 public import ApusKeyspace
 public import ApusPersistence
+public import ApusProtocol
 
 /// Commands, and the types of values that they store. The commands bring their groups and ACL categories.
 public struct Feature: Sendable {

@@ -4,7 +4,7 @@
 public import ApusCommands
 public import ApusKeyspace
 public import ApusPersistence
-internal import ApusProtocol
+public import ApusProtocol
 internal import Synchronization
 
 /// The command, and the partition in which it works. No other thread uses that partition, so nothing is locked.
