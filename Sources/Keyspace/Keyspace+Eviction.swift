@@ -70,7 +70,7 @@ extension Keyspace {
     }
 
     private func evict(at place: Table.EntryPosition, slot: Int, in database: Int) {
-        onEvicted?(database, place.entry.key)
+        report(.evicted, of: place.entry, slot: slot, in: database)
         free(takeOut(place, slot: slot, in: database), lazily: lazyFreeing.contains(.eviction))
         evictedCount += 1
     }

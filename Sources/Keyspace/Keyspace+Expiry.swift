@@ -38,7 +38,7 @@ extension Keyspace {
 
     /// Removes the entry at `place`, which has expired.
     func expire(at place: Table.EntryPosition, slot: Int, in database: Int, shrinking: Bool) {
-        onExpired?(database, place.entry.key)
+        report(.expired, of: place.entry, slot: slot, in: database)
         // A running snapshot can omit the key, because the key will still be expired when the snapshot is loaded.
         if snapshotWalk != nil { skipInSnapshot(key(place.entry.key), in: database) }
         let entry = takeOut(place, slot: slot, in: database, shrinking: shrinking)

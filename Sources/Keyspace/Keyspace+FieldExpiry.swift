@@ -7,7 +7,8 @@
 //
 // The list contains the visible volatile hashes of the database. Code that removes a hash from the database unlists it,
 // code that inserts one lists it, and a command that may change the expiry of fields calls `noteFields`. Hashes in
-// hidden slots are not listed, because their fields must not expire here.
+// hidden slots are not listed, because their fields must not expire here. The list is no `KeyChangeObserver`: one
+// volatile hash would then make every write of the partition report its change.
 
 internal import ApusProtocol
 
@@ -147,10 +148,10 @@ extension Keyspace {
     private func expireFields(of entry: Entry, _ key: Key, in database: Int, budget: inout Int) {
         let fields = HashValue(entry: entry, keyspace: self).table
         let removed = fields.removeExpired(before: now, budget: &budget, in: environment) { field in
-            onFieldExpired?(database, entry.key, field)
+            report(.key(key, database: database, .fieldExpired(field)))
         }
         expiredFieldCount += removed
-        if removed > 0 { onFieldsExpired?(database, entry.key, fields.count == 0) }
+        if removed > 0 { report(.key(key, database: database, .fieldsExpired(isEmpty: fields.count == 0))) }
         guard fields.count > 0 else {
             guard let place = find(key, in: database, writing: true) else { return }
             return free(takeOut(place, slot: key.slot, in: database), lazily: lazyFreeing.contains(.expiry))

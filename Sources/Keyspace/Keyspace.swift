@@ -51,26 +51,23 @@ public final class Keyspace {
     public var limits = ValueLimits()
     var random: SplitMix
 
+    /// The engine's end of the stream of changes.
+    public var onChange: ((KeyChange) -> Void)?
+    /// The features that have joined the stream (`Call.addObservers`).
+    public var observers: [any KeyChangeObserver] = []
+
     /// How to treat an expired key that a lookup finds.
     public var lazyExpiry = LazyExpiry.remove
     /// If false, `expireSlice` and `expireFieldsSlice` do nothing.
     public var isActiveExpiryEnabled = true
     /// The number of keys that were removed because they had expired.
     public internal(set) var expiredCount = 0
-    /// Called with the database and the key before an expired key is removed. It must not change the keyspace.
-    public var onExpired: ((_ database: Int, _ key: Bytes) -> Void)?
     /// The database at which `expireSlice` continues.
     var expiryDatabase = 0
     /// The share of expired keys among those that `expireSlice` has recently examined, from 0 to 1.
     public internal(set) var expiredShare = 0.0
     /// The number of hash fields that `expireFieldsSlice` has removed.
     public internal(set) var expiredFieldCount = 0
-    /// Called with the database, the key and the field before `expireFieldsSlice` removes a field. It must not change
-    /// the keyspace.
-    public var onFieldExpired: ((_ database: Int, _ key: Bytes, _ field: Bytes) -> Void)?
-    /// Called with the database and the key after `expireFieldsSlice` has removed fields. `isEmpty`: no field is left,
-    /// so that the key will be removed.
-    public var onFieldsExpired: ((_ database: Int, _ key: Bytes, _ isEmpty: Bool) -> Void)?
     /// The database at which `expireFieldsSlice` continues.
     var fieldExpiryDatabase = 0
     /// The number of hashes that are listed as volatile, in all databases together.
@@ -84,8 +81,6 @@ public final class Keyspace {
     }
     /// The number of evicted keys.
     public internal(set) var evictedCount = 0
-    /// Called with the database and the key before the key is evicted. It must not change the keyspace.
-    public var onEvicted: ((_ database: Int, _ key: Bytes) -> Void)?
     var evictionPool = EvictionPool()
     var evictionPosition = EvictionPosition()
 
@@ -159,6 +154,7 @@ public final class Keyspace {
     }
 
     deinit {
+        (onChange, observers) = (nil, [])
         freeRetiredTables()
         for index in 0..<totalDatabaseCount { flush(index, lazily: false) }
         while collectGarbage(budget: .max) {}
@@ -414,6 +410,7 @@ public final class Keyspace {
                 resizing[index].database = first
             }
         }
+        if !isRetired(first), !isRetired(second) { report(.swapped(first, second)) }
     }
 
     /// Removes all keys of a database, including hidden ones. If a snapshot still needs them, they are freed after it
@@ -423,6 +420,7 @@ public final class Keyspace {
     /// - Returns: the number of removed keys that were visible.
     @discardableResult
     public func flush(_ database: Int, lazily: Bool) -> Int {
+        if !isRetired(database) { report(.flushed(database: database)) }
         let count = self[database].keyCount
         self[database].averageTTL = 0
         if retire(database) { return count }
@@ -448,6 +446,7 @@ public final class Keyspace {
     }
 
     /// Removes all keys of a slot, for example when the slot has moved to another node. Returns their number.
+    /// The caller reports `slotGone`, once for all databases.
     ///
     /// - Parameter preserving: whether a running snapshot still gets the keys. If it needs them, they are freed after
     ///   it ends, whatever `lazily` is.

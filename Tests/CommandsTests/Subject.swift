@@ -46,9 +46,13 @@ final class Subject: CallHost {
         move(to: 1_000_000)
     }
 
-    func keyDidChange(_ key: Key, database: Int) { changedKeys.append(key.bytes.text) }
-    func keyEvent(_ event: KeyEvent, of key: Key, database: Int) {}
-    func keyMayServe(_ key: Key, database: Int) {}
+    func report(_ kind: KeyChange.Kind, of key: Key, database: Int) {
+        switch kind {
+        case .written, .deleted, .renamed: changedKeys.append(key.bytes.text)
+        default: break
+        }
+    }
+
     func databaseDidChange(_ database: Int?) { changedKeys.append("all of \(database.map(String.init) ?? "all")") }
 
     /// Runs a command, and returns the reply with spaces in the place of line breaks.

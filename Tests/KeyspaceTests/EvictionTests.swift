@@ -22,9 +22,11 @@ extension Keyspace {
     /// Evicts keys, and returns their numbers in the order of eviction.
     fileprivate func evicted(_ count: Int) -> [Int] {
         var numbers: [Int] = []
-        onEvicted = { _, key in numbers.append(Int(key.text.dropFirst(4)) ?? -1) }
+        onChange = {
+            if case .key(let key, _, .evicted) = $0 { numbers.append(Int(key.bytes.text.dropFirst(4)) ?? -1) }
+        }
         for _ in 0..<count where !evict() { break }
-        onEvicted = nil
+        onChange = nil
         return numbers
     }
 }
@@ -186,7 +188,7 @@ private func policy(_ order: EvictionPolicy.Order, volatileOnly: Bool = false, s
         let keyspace = Keyspace(databaseCount: usesHashSlots ? 1 : 3, usesHashSlots: usesHashSlots, seed: seed)
         let bytes = keyspace.usedBytes
         var (made, gone) = (0, 0)
-        keyspace.onEvicted = { _, _ in gone += 1 }
+        keyspace.onChange = { if case .key(_, _, .evicted) = $0 { gone += 1 } }
         for step in 0..<4000 {
             keyspace.now += Int64.random(in: 0...2000, using: &random)
             let database = Int.random(in: 0..<keyspace.databaseCount, using: &random)

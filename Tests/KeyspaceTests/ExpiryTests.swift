@@ -22,7 +22,9 @@ import Testing
     @Test func `is reported before it is removed`() {
         let keyspace = Keyspace.standalone()
         var named: [String] = []
-        keyspace.onExpired = { database, key in named.append("\(database):\(key.text)") }
+        keyspace.onChange = {
+            if case .key(let key, let database, .expired) = $0 { named.append("\(database):\(key.bytes.text)") }
+        }
         keyspace.set("k", "v", expiry: .at(1_000_100), in: 1)
 
         keyspace.now = 2_000_000

@@ -117,9 +117,9 @@ private struct Run {
         guard !living.isEmpty else { return }
         var removed: Set<[UInt8]> = []
         let before = keyspace.expiredFieldCount
-        keyspace.onFieldExpired = { _, _, field in removed.insert(field.array) }
+        keyspace.onChange = { if case .key(_, _, .fieldExpired(let field)) = $0 { removed.insert(field.array) } }
         while keyspace.expireFieldsSlice(budget: 1 + below(50)) {}
-        keyspace.onFieldExpired = nil
+        keyspace.onChange = nil
         #expect(removed == Set(model.keys).subtracting(living.keys))
         #expect(keyspace.expiredFieldCount - before == removed.count)
         model = living
@@ -308,8 +308,9 @@ private struct Run {
         }
 
         var told = 0
-        keyspace.onFieldExpired = { database, key, _ in
-            #expect(database == 0 && key.text == "key")
+        keyspace.onChange = { change in
+            guard case .key(let key, let database, .fieldExpired) = change else { return }
+            #expect(database == 0 && key.bytes.text == "key")
             told += 1
         }
         for _ in 0..<1001 {

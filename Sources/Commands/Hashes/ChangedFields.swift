@@ -45,6 +45,9 @@ extension Call {
 
     @inline(never)
     private func notify(_ event: StaticString, fields: [Int], _ key: Key) {
-        host.fieldEvent(event, of: key, fields: fields.map { arguments[$0] }, database: database)
+        let names = ArgumentVector(capacity: max(1, fields.count))
+        for position in fields { names.append(arguments[position]) }
+        host.report(.fieldEvent(event, fields: names.slice(from: 0, count: names.count)), of: key, database: database)
+        extendLifetime(names)
     }
 }

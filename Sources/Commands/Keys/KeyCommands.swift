@@ -151,8 +151,7 @@ public enum KeyCommands {
         guard let entry = call.keyspace(of: source).take(source, in: call.database) else { throw .noSuchKey }
         call.keyspace(of: target).attach(entry, as: target, in: call.database)
         call.notify(.new, target)
-        call.didChange(source, .generic("rename_from"))
-        call.didChange(target, .generic("rename_to"))
+        call.didRename(source, to: target)
         call.notifyReplacement(of: former, by: type, target)
         return true
     }

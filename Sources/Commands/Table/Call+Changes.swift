@@ -1,7 +1,8 @@
 // Reports the changes and the events of a command.
 //
-// A command's body states the event together with the change: `call.didChange(key, .list("lpush"))`. While
-// `Call.isObserved` is false, an event costs only a test of that flag.
+// A command's body states the event together with the change: `call.didChange(key, .list("lpush"))`. It does so
+// after its last write to the key, because observers read the value. While `Call.isObserved` is false, a report costs
+// only a test of that flag.
 
 public import ApusKeyspace
 public import ApusProtocol
@@ -14,21 +15,15 @@ extension Call {
     @inline(__always)
     public func didChange(_ key: Key, database: Int) {
         changeCount &+= 1
-        if isObserved { tellChange(of: key, database: database) }
+        if isObserved { tellWrite(of: key, database: database) }
     }
 
-    @inline(never)
-    func tellChange(of key: Key, database: Int) {
-        noteEffect()
-        rememberChange(of: key, database: database)
-        host.keyDidChange(key, database: database)
-    }
-
-    /// Makes the executor collect the effects of the running command.
-    private func noteEffect() {
-        guard let effects else { return }
-        effects.isChanged = true
-        mustHandleWaits = true
+    /// Reports that the value of `source` has moved to `target`.
+    func didRename(_ source: Key, to target: Key) {
+        changeCount &+= 1
+        if isObserved { tell(.renamed(to: target), of: source, database: database) }
+        notify(.generic("rename_from"), source)
+        didChange(target, .generic("rename_to"))
     }
 
     /// Reports a change of the data that does not concern a single key.
@@ -40,23 +35,14 @@ extension Call {
     /// Reports a change to the key at argument `index`, without aborting transactions that WATCH the key.
     public func noteChange(ofKeyAt index: Int) {
         changeCount &+= 1
-        guard isObserved else { return }
-        noteEffect()
-        rememberChange(of: key(index), database: database)
+        if isObserved { tell(.amended(mayUnblock: false), of: key(index), database: database) }
     }
 
     /// Reports a change to `key` and has the commands that are blocked on it retried. Transactions that WATCH the key
     /// are not aborted.
     public func noteChange(waking key: Key) {
         changeCount &+= 1
-        guard isObserved else { return }
-        noteEffect()
-        rememberChange(of: key, database: database)
-        host.keyMayServe(key, database: database)
-    }
-
-    private func rememberChange(of key: Key, database: Int) {
-        withKeyspace(of: key) { $0.noteChange(of: key, in: database) }
+        if isObserved { tell(.amended(mayUnblock: true), of: key, database: database) }
     }
 
     /// Reports that `count` keys of a database, or of all databases, are being removed or exchanged.
@@ -76,15 +62,7 @@ extension Call {
     @inline(__always)
     public func didChange(_ key: Key, _ event: KeyEvent, isNew: Bool = false, isGone: Bool = false) {
         changeCount &+= 1
-        if isObserved { tellChange(of: key, event, isNew: isNew, isGone: isGone) }
-    }
-
-    @inline(never)
-    private func tellChange(of key: Key, _ event: KeyEvent, isNew: Bool, isGone: Bool) {
-        tellChange(of: key, database: database)
-        if isNew { host.keyEvent(.new, of: key, database: database) }
-        host.keyEvent(event, of: key, database: database)
-        if isGone { host.keyEvent(.deleted, of: key, database: database) }
+        if isObserved { tellWrite(of: key, event, isNew: isNew, isGone: isGone) }
     }
 
     /// Publishes `event` without reporting a change. Use it if the change is reported separately, or nothing changed.
@@ -92,7 +70,7 @@ extension Call {
     /// - Parameter database: the database of the key; nil for the selected one.
     @inline(__always)
     public func notify(_ event: KeyEvent, _ key: Key, database: Int? = nil) {
-        if isObserved { host.keyEvent(event, of: key, database: database ?? self.database) }
+        if isObserved { tellEvent(event, of: key, database: database ?? self.database) }
     }
 
     /// Publishes that a value of the type `new` has replaced that of `key`. Does nothing if `former` is nil.
@@ -100,5 +78,36 @@ extension Call {
         guard let former else { return }
         notify(.overwritten, key, database: database)
         if former != new { notify(.typeChanged, key, database: database) }
+    }
+
+    // MARK: While the call is observed
+
+    @inline(never)
+    private func tellWrite(of key: Key, database: Int) { tell(.written, of: key, database: database) }
+
+    @inline(never)
+    private func tellWrite(of key: Key, _ event: KeyEvent, isNew: Bool, isGone: Bool) {
+        tellWrite(of: key, database: database)
+        if isNew { tellEvent(.new, of: key, database: database) }
+        tellEvent(event, of: key, database: database)
+        if isGone { tellEvent(.deleted, of: key, database: database) }
+    }
+
+    @inline(never)
+    private func tellEvent(_ event: KeyEvent, of key: Key, database: Int) {
+        host.report(.event(event), of: key, database: database)
+    }
+
+    private func tell(_ kind: KeyChange.Kind, of key: Key, database: Int) {
+        noteEffect()
+        withKeyspace(of: key) { $0.noteChange(of: key, in: database) }
+        host.report(kind, of: key, database: database)
+    }
+
+    /// Makes the executor collect the effects of the running command.
+    private func noteEffect() {
+        guard let effects else { return }
+        effects.isChanged = true
+        mustHandleWaits = true
     }
 }

@@ -6,14 +6,10 @@ public import ApusProtocol
 
 /// The functions that a call needs from its worker, apart from access to keys.
 public protocol CallHost: AnyObject {
-    /// A key was created, changed or removed. `Call` reports this only while `isObserved` is true.
-    func keyDidChange(_ key: Key, database: Int)
-    /// Publishes a keyspace notification. `Call` requests this only while `isObserved` is true.
-    func keyEvent(_ event: KeyEvent, of key: Key, database: Int)
-    /// Publishes which fields of a hash an event has affected. `Call` requests this only while `reportsDetails` is true.
-    func fieldEvent(_ name: StaticString, of key: Key, fields: [Bytes], database: Int)
-    /// A key has changed, so the commands that are blocked on it must be retried.
-    func keyMayServe(_ key: Key, database: Int)
+    /// Adds an item to the stream of the key's partition. `Call` requests this only while `isObserved` is true.
+    func report(_ kind: KeyChange.Kind, of key: Key, database: Int)
+    /// Observers have joined or left the locked keyspaces.
+    func keyspaceObserversDidChange()
     /// All keys of a database are being removed or exchanged; those of all databases if `database` is nil.
     func databaseDidChange(_ database: Int?)
     /// FLUSHALL is about to remove all keys.
@@ -69,7 +65,7 @@ extension CallHost {
     public var mayReadAllKeys: Bool { true }
     public var followsRedis70: Bool { false }
     public var followsRedis88: Bool { false }
-    public func fieldEvent(_ name: StaticString, of key: Key, fields: [Bytes], database: Int) {}
+    public func keyspaceObserversDidChange() {}
 }
 
 /// A running command. A worker reuses one object for its commands. A long command that moves to a thread of its own
@@ -373,9 +369,7 @@ private final class UnconnectedHost: CallHost, Sendable {
     var longestString: Int { 0 }
     var mayWait: Bool { false }
     var mayLeaveWorker: Bool { false }
-    func keyDidChange(_ key: Key, database: Int) {}
-    func keyEvent(_ event: KeyEvent, of key: Key, database: Int) {}
-    func keyMayServe(_ key: Key, database: Int) {}
+    func report(_ kind: KeyChange.Kind, of key: Key, database: Int) {}
     func databaseDidChange(_ database: Int?) {}
 }
 

@@ -1,5 +1,5 @@
-// Reactions to changed keys: transactions that watch them fail, commands that wait for them may run, and tracking
-// clients get invalidations. Also removes the keys of a slot.
+// Feeds the changes of commands into the streams of their partitions, to which `KeyObservers` react. Also removes the
+// keys of a slot.
 
 public import ApusCommands
 internal import ApusConfiguration
@@ -51,23 +51,27 @@ extension Executor: CallHost {
         core.observers[core.partitions.partition(ofSlot: key.slot)]
     }
 
-    public func keyDidChange(_ key: Key, database: Int) {
-        if adopted.isWritableReplica { localKeys.examine(LocalKey(database: database, bytes: key.bytes.array), at: 0) }
-        let observers = observers(of: key)
-        observers.keyDidChange(key, database: database)
-        if adopted.isBroadcasting || !observers.tracked.isEmpty { trackChange(of: key, observers) }
+    public func keyspaceObserversDidChange() {
+        call.hold.set.forEach { partition in
+            core.observers[partition].hasFeatures = !call.keyspace(ofSlot: partition).observers.isEmpty
+            observersDidChange(of: partition)
+        }
     }
 
-    public func keyMayServe(_ key: Key, database: Int) { observers(of: key).mayServe(key, database: database) }
+    public func report(_ kind: KeyChange.Kind, of key: Key, database: Int) {
+        // A call is also observed if its changes are only recorded.
+        guard observers(of: key).areNeeded || adopted.isBroadcasting || adopted.isWritableReplica else { return }
+        report(.key(key, database: database, kind), in: core.partitions.partition(ofSlot: key.slot))
+    }
+
+    private func report(_ change: KeyChange, in partition: Int) {
+        core.observers[partition].executor = self
+        call.hold.withKeyspace(ofSlot: partition) { $0.report(change) }
+    }
 
     public func databaseDidChange(_ database: Int?) {
-        call.hold.set.forEach { partition in
-            let (observers, keyspace) = (core.observers[partition], call.hold.keyspace(ofSlot: partition))
-            observers.watches.databaseDidChange(database) { watched in
-                watched.bytes.withBytes { keyspace.contains(keyspace.key($0), in: watched.database) }
-            }
-            if observers.waits.noteAll(of: database) { call.mustHandleWaits = true }
-        }
+        call.hold.set.forEach { report(.invalidated(database: database), in: $0) }
+        // Tracking clients get one message for all partitions.
         if core.trackingTotals.hasClients || core.trackingTotals.keyCount > 0 { invalidateEverything() }
     }
 
@@ -93,13 +97,7 @@ extension Executor: CallHost {
     @discardableResult
     public func flush(slot: Int, lazily: Bool) -> Int {
         let keyspace = call.hold.keyspace(ofSlot: slot)
-        core.observers[core.partitions.partition(ofSlot: slot)].watches.databaseDidChange(nil) { watched in
-            watched.bytes.withBytes { bytes in
-                let key = keyspace.key(bytes)
-                return key.slot == slot && keyspace.contains(key, in: watched.database)
-            }
-        }
-        invalidate(slot: slot)
+        report(.slotGone(slot), in: core.partitions.partition(ofSlot: slot))
         if settings.hotKeyPercent > 0 { core.hotKeys.remove { $0.bytes.withBytes { hashSlot(of: $0) } == slot } }
         // Without a session, the slot belongs to another node. Its keys would be dropped after loading anyway.
         let preserves = session != nil

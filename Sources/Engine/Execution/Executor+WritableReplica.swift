@@ -9,6 +9,10 @@ extension Executor {
     /// The number of keys with an expiry that clients of this worker have changed on a replica.
     public var localKeyCount: Int { localKeys.count }
 
+    func noteLocalChange(of key: Key, database: Int) {
+        if adopted.isWritableReplica { localKeys.examine(LocalKey(database: database, bytes: key.bytes.array), at: 0) }
+    }
+
     /// Removes the keys in `localKeys` that have expired. Called `hz` times per second.
     /// After 25 ms, the remaining keys wait for the next call.
     public func expireLocalKeys() {

@@ -67,8 +67,7 @@ extension Executor {
             long.giveBack(to: call, isSlotLost: isSlotLost)
             frame.enterSession(long.session)
             defer { frame.leaveSession() }
-            for key in long.changedKeys { keyDidChange(key, database: long.database) }
-            for (event, key) in long.events { keyEvent(event, of: key, database: long.database) }
+            for (kind, key) in long.changes { report(kind, of: key, database: long.database) }
             call.addChanges(long.call.changeCount)
             // The keys of a lost slot are gone, and replicas or an AOF replay must not create them again.
             if let recorder, let effects = long.call.effects, !effects.isEmpty, !isSlotLost { recorder.record(effects) }

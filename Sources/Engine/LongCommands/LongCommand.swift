@@ -4,7 +4,7 @@
 public import ApusCommands
 public import ApusKeyspace
 public import ApusPersistence
-public import ApusProtocol
+internal import ApusProtocol
 internal import Synchronization
 
 /// The command, and the partition in which it works. No other thread uses that partition, so nothing is locked.
@@ -19,9 +19,9 @@ public final class LongCommand: CallHost, @unchecked Sendable {
     let keys: [Key]
     /// The keys that existed at the beginning.
     private(set) var lentKeys: Set<[UInt8]> = []
-    private(set) var changedKeys: [Key] = []
-    /// The events of keys, which are published after `giveBack`.
-    private(set) var events: [(event: KeyEvent, key: Key)] = []
+    /// The changes and events, which are reported after `giveBack`. None refers to temporary bytes, because the call
+    /// reports no details.
+    private(set) var changes: [(kind: KeyChange.Kind, key: Key)] = []
     /// The duration of `run`, in ticks of the processor's counter.
     private(set) var ticks: UInt64 = 0
     /// The call that runs the command. It has the reply and the effects.
@@ -118,7 +118,7 @@ public final class LongCommand: CallHost, @unchecked Sendable {
             let isGone = lentKeys.contains(key.bytes.array) && !keyspace.hasLent(key, in: database)
             if isGone || isSlotLost {
                 call.keyspace.remove(key, in: database)
-                keyspace.remove(key, in: database)
+                if keyspace.remove(key, in: database) { changes.append((.deleted, key)) }
             } else {
                 keyspace.takeBack(key, in: database, from: call.keyspace)
             }
@@ -129,15 +129,10 @@ public final class LongCommand: CallHost, @unchecked Sendable {
 
     // MARK: CallHost
 
-    public func keyDidChange(_ key: Key, database: Int) {
-        if let changed = keys.first(where: { $0.bytes.isEqual(to: key.bytes) }) { changedKeys.append(changed) }
+    public func report(_ kind: KeyChange.Kind, of key: Key, database: Int) {
+        if let key = keys.first(where: { $0.bytes.isEqual(to: key.bytes) }) { changes.append((kind, key)) }
     }
 
-    public func keyEvent(_ event: KeyEvent, of key: Key, database: Int) {
-        if let key = keys.first(where: { $0.bytes.isEqual(to: key.bytes) }) { events.append((event, key)) }
-    }
-
-    public func keyMayServe(_ key: Key, database: Int) { keyDidChange(key, database: database) }
     public func databaseDidChange(_ database: Int?) { preconditionFailure("a long command changes its own keys only") }
 }
 

@@ -1,16 +1,9 @@
 // Publishes events of keys, as `notify-keyspace-events` asks for.
 
-public import ApusCommands
 public import ApusConfiguration
-public import ApusKeyspace
-public import ApusProtocol
+internal import ApusProtocol
 
 extension Executor {
-    public func keyEvent(_ event: KeyEvent, of key: Key, database: Int) {
-        let events = observers(of: key).events
-        if !events.isEmpty { publish(event, of: key.bytes, database: database, events) }
-    }
-
     /// Publishes an event on the channel of the key and on that of the event, as far as `events` enables them. The
     /// partition of the key is locked, so the messages about the key have the order of the changes.
     func publish(_ event: KeyEvent, of key: Bytes, database: Int, _ events: KeyspaceEvents) {
@@ -23,10 +16,6 @@ extension Executor {
         if events.contains(.keyeventChannel) {
             (Array("__keyevent@\(database)__:".utf8) + name.array).withBytes { _ = deliver(key, to: $0) }
         }
-    }
-
-    public func fieldEvent(_ name: StaticString, of key: Key, fields: [Bytes], database: Int) {
-        publish(name, of: key.bytes, fields: fields.map { $0.array }, database: database, observers(of: key).events)
     }
 
     /// Publishes an event of hash fields on the channels that `events` enables. A name that is followed by more bytes

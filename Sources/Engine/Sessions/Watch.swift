@@ -62,13 +62,17 @@ struct WatchRegistry {
     }
 
     func keyDidChange(_ key: Bytes, database: Int) {
+        guard !isEmpty else { return }
         watches[Watch.WatchedKey(database: database, bytes: key.array)]?.forEach { $0.markBroken() }
     }
 
-    /// Breaks the watches of all existing keys of a database, or of all databases if `database` is nil.
-    func databaseDidChange(_ database: Int?, exists: (Watch.WatchedKey) -> Bool) {
-        for (key, list) in watches where (database == nil || key.database == database) && exists(key) {
-            list.forEach { $0.markBroken() }
+    /// Breaks the watches of the affected keys that exist in a database, or in any database if `database` is nil.
+    func breakWatches(of database: Int?, in keyspace: Keyspace, where isAffected: (Key) -> Bool) {
+        for (watched, list) in watches where database == nil || watched.database == database {
+            watched.bytes.withBytes { bytes in
+                let key = keyspace.key(bytes)
+                if isAffected(key), keyspace.contains(key, in: watched.database) { list.forEach { $0.markBroken() } }
+            }
         }
     }
 }

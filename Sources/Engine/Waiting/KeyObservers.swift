@@ -1,5 +1,5 @@
 // The engine's state for each partition: watched, awaited and tracked keys, keys in transit, and the reactions to
-// expiry and eviction.
+// the stream of key changes.
 
 internal import ApusCommands
 internal import ApusConfiguration
@@ -21,6 +21,8 @@ final class KeyObservers: @unchecked Sendable {
     var tracked = TrackedKeys()
     /// The events of keys that are published (`notify-keyspace-events`).
     var events: KeyspaceEvents = []
+    /// Whether a feature has joined the stream.
+    var hasFeatures = false
     /// The fields that have just expired in one hash, until their event is published.
     private var expiredFields: [[UInt8]] = []
     /// The memory of the partition's keys as last reported to the `MemoryBudget`.
@@ -30,46 +32,71 @@ final class KeyObservers: @unchecked Sendable {
 
     init(partition: Int) { self.partition = partition }
 
-    /// Whether clients watch, wait for or have cached keys, or events are published.
-    var areNeeded: Bool { !watches.isEmpty || !waits.isEmpty || !events.isEmpty || !tracked.isEmpty }
+    /// Whether clients watch, wait for or have cached keys, events are published, or features observe the keys.
+    var areNeeded: Bool { !watches.isEmpty || !waits.isEmpty || !events.isEmpty || !tracked.isEmpty || hasFeatures }
 
-    /// Makes `keyspace` report keys and fields that expire, and keys that it evicts. Expired keys break no watches
-    /// here, because EXEC finds them itself.
     func listen(to keyspace: Keyspace, of core: Core) {
-        keyspace.onExpired = { [unowned self, unowned keyspace, unowned core] database, key in
-            core.trackRemoval(key, self)
-            if !waits.isEmpty { mayServe(keyspace.key(key), database: database) }
-            if !events.isEmpty { executor?.publish(.expired, of: key, database: database, events) }
-            if isRecorded { executor?.call.propagateRemoval(of: key, in: database) }
-        }
-        keyspace.onFieldExpired = { [unowned self] database, key, field in
-            if isRecorded { executor?.call.propagateRemoval(of: field, from: key, in: database) }
-            if !events.isDisjoint(with: .fieldChannels) { expiredFields.append(field.array) }
-        }
-        keyspace.onFieldsExpired = { [unowned self, unowned core] database, key, isEmpty in
-            core.trackRemoval(key, self)
-            guard !events.isEmpty else { return }
-            executor?.publish(.hash("hexpired"), of: key, database: database, events)
-            let fields = exchange(&expiredFields, with: [])
-            executor?.publish("hexpired", of: key, fields: fields, database: database, events)
-            if isEmpty { executor?.publish(.deleted, of: key, database: database, events) }
-        }
-        keyspace.onEvicted = { [unowned self, unowned keyspace, unowned core] database, key in
-            core.trackRemoval(key, self)
-            executor?.preserve(keyspace.key(key), in: database)
-            if areNeeded { keyDidChange(keyspace.key(key), database: database) }
-            if !events.isEmpty { executor?.publish(.evicted, of: key, database: database, events) }
-            if isRecorded { executor?.call.propagateRemoval(of: key, in: database) }
+        keyspace.onChange = { [unowned self, unowned keyspace, unowned core] change in
+            switch change {
+            case .key(let key, let database, let kind): react(to: kind, of: key, database: database, core)
+            case .invalidated(let database):
+                watches.breakWatches(of: database, in: keyspace) { _ in true }
+                if waits.noteAll(of: database) { executor?.call.mustHandleWaits = true }
+            case .slotGone(let slot):
+                watches.breakWatches(of: nil, in: keyspace) { $0.slot == slot }
+                executor?.invalidate(slot: slot)
+            case .flushed, .swapped: break
+            }
         }
     }
 
-    func keyDidChange(_ key: Key, database: Int) {
-        if !watches.isEmpty { watches.keyDidChange(key.bytes, database: database) }
+    private func react(to kind: KeyChange.Kind, of key: Key, database: Int, _ core: Core) {
+        switch kind {
+        case .written, .deleted, .renamed:
+            watches.keyDidChange(key.bytes, database: database)
+            mayServe(key, database: database)
+            executor?.trackChange(of: key, self)
+            executor?.noteLocalChange(of: key, database: database)
+        case .amended(let mayUnblock): if mayUnblock { mayServe(key, database: database) }
+        case .loaded: break
+        case .expired:
+            // This breaks no watches, because EXEC finds expired keys itself.
+            didRemove(key, database: database, .expired, core)
+        case .evicted:
+            executor?.preserve(key, in: database)
+            watches.keyDidChange(key.bytes, database: database)
+            didRemove(key, database: database, .evicted, core)
+        case .fieldExpired(let field):
+            if isRecorded { executor?.call.propagateRemoval(of: field, from: key.bytes, in: database) }
+            if !events.isDisjoint(with: .fieldChannels) { expiredFields.append(field.array) }
+        case .fieldsExpired(let isEmpty):
+            core.trackRemoval(key.bytes, self)
+            publish(.hash("hexpired"), of: key, database: database)
+            publish("hexpired", of: key, fields: exchange(&expiredFields, with: []), database: database)
+            if isEmpty { publish(.deleted, of: key, database: database) }
+        case .event(let event): publish(event, of: key, database: database)
+        case .fieldEvent(let name, let fields): publish(name, of: key, fields: fields.arrays, database: database)
+        }
+    }
+
+    /// Reacts to a removal that no command has asked for.
+    private func didRemove(_ key: Key, database: Int, _ event: KeyEvent, _ core: Core) {
+        core.trackRemoval(key.bytes, self)
         mayServe(key, database: database)
+        publish(event, of: key, database: database)
+        if isRecorded { executor?.call.propagateRemoval(of: key.bytes, in: database) }
     }
 
     /// Notes that `key` may serve waiting clients before the partition is unlocked.
-    func mayServe(_ key: Key, database: Int) {
-        if waits.note(key, database: database) { executor?.call.mustHandleWaits = true }
+    private func mayServe(_ key: Key, database: Int) {
+        if !waits.isEmpty, waits.note(key, database: database) { executor?.call.mustHandleWaits = true }
+    }
+
+    private func publish(_ event: KeyEvent, of key: Key, database: Int) {
+        if !events.isEmpty { executor?.publish(event, of: key.bytes, database: database, events) }
+    }
+
+    private func publish(_ name: StaticString, of key: Key, fields: [[UInt8]], database: Int) {
+        if !events.isEmpty { executor?.publish(name, of: key.bytes, fields: fields, database: database, events) }
     }
 }

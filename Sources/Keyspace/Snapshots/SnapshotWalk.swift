@@ -136,6 +136,7 @@ extension Keyspace {
 
     /// The number of the database that keeps the flushed keys of the database `original` until the snapshot ends.
     func retired(_ original: Int) -> Int { 2 * databaseCount + original }
+    func isRetired(_ database: Int) -> Bool { database >= retired(0) }
 
     /// If the snapshot still needs keys of `database`, empties it by moving its tables to a retired database, where the
     /// walk continues. Returns whether it did so.

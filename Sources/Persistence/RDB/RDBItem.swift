@@ -93,6 +93,7 @@ public struct RDBKey: Sendable {
             guard !keyspace.contains(key, in: database, writing: true) else { return .duplicate }
             guard let entry = try decode(name, in: keyspace) else { return .empty }
             keyspace.attachNew(entry, as: key, in: database)
+            keyspace.report(.key(key, database: database, .loaded))
             return .done
         }
     }
