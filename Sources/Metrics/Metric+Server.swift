@@ -1,6 +1,7 @@
 // The metrics about the process, its certificates, its clients and its processor time.
 
 internal import ApusCluster
+internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
@@ -137,8 +138,11 @@ extension Metric {
     }
 
     static let modules = MetricSection("Modules") {
-        text("module", "With `compatible-version 8.8`, the built-in vector sets.") {
-            $0.followsRedis88 ? "name=vectorset,ver=1,api=1,filters=0,usedby=[],using=[],options=[]" : nil
+        texts("module", "With `compatible-version 8.8`, the built-in vector sets.") { reading in
+            guard reading.followsRedis88 else { return [] }
+            return reading.core.table.modules.map {
+                "name=\($0.name),ver=\($0.version),api=1,filters=0,usedby=[],using=[],options=[]"
+            }
         }
     }
 

@@ -77,6 +77,11 @@ extension Metric {
         Metric(field: field, kind: .text, help: help, source: .single { read($0).metricValue })
     }
 
+    /// A field that INFO repeats for each text.
+    static func texts(_ field: StaticString, _ help: String, read: @escaping Read<[String]>) -> Metric {
+        Metric(field: field, kind: .text, help: help, source: .samples { read($0).map { MetricSample(value: $0) } })
+    }
+
     /// A line of INFO for each sample. Its name is `prefix` and the sample's label.
     static func lines(_ prefix: StaticString, by label: String, _ help: String, read: @escaping Read<[MetricSample]>)
         -> Metric

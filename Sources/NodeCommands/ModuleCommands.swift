@@ -1,6 +1,7 @@
 // MODULE LIST, with which tools look for modules. Apus cannot load any.
 
 internal import ApusCommands
+internal import ApusEngine
 internal import ApusProtocol
 
 enum ModuleCommands {
@@ -29,19 +30,20 @@ enum ModuleCommands {
         replyModules(call)
     }
 
-    /// Replies with the modules. Redis 8 counts its vector sets as one, and clients look for it before they use them.
+    /// Replies with the features that are modules in Redis 8.
     static func replyModules(_ call: Call) {
-        let reply = call.reply
-        guard call.followsRedis88 else { return reply.array(0) }
-        reply.array(1)
-        reply.map(4)
-        reply.bulk("name")
-        reply.bulk("vectorset")
-        reply.bulk("ver")
-        reply.integer(1)
-        reply.bulk("path")
-        reply.bulk("")
-        reply.bulk("args")
-        reply.array(0)
+        let (reply, modules) = (call.reply, call.followsRedis88 ? call.executor.core.table.modules : [])
+        reply.array(modules.count)
+        for module in modules {
+            reply.map(4)
+            reply.bulk("name")
+            reply.bulk(module.name)
+            reply.bulk("ver")
+            reply.integer(module.version)
+            reply.bulk("path")
+            reply.bulk("")
+            reply.bulk("args")
+            reply.array(0)
+        }
     }
 }

@@ -6,11 +6,21 @@ public import ApusProtocol
 
 /// Commands, and the types of values that they store. The commands bring their groups and ACL categories.
 public struct Feature: Sendable {
+    /// A module of Redis. Clients look for it in MODULE LIST, HELLO or INFO before they use its commands.
+    public struct Module: Sendable {
+        public let name: String
+        public let version: Int
+
+        public init(_ name: String, version: Int) { (self.name, self.version) = (name, version) }
+    }
+
     public let commands: [Command]
     public let valueTypes: [any StoredValue.Type]
+    /// Nil if the feature is a part of the core of Redis.
+    public let module: Module?
 
-    public init(commands: [Command], valueTypes: [any StoredValue.Type]) {
-        (self.commands, self.valueTypes) = (commands, valueTypes)
+    public init(commands: [Command], valueTypes: [any StoredValue.Type], module: Module? = nil) {
+        (self.commands, self.valueTypes, self.module) = (commands, valueTypes, module)
     }
 }
 

@@ -5,7 +5,11 @@ internal import ApusKeyspace
 internal import ApusProtocol
 
 extension Feature {
-    public static let vectorSets = Feature(commands: VectorCommands.all, valueTypes: [VectorSet.self])
+    public static let vectorSets = Feature(
+        commands: VectorCommands.all,
+        valueTypes: [VectorSet.self],
+        module: Module("vectorset", version: 1)
+    )
 }
 
 extension Command.Group {
