@@ -23,20 +23,16 @@ public struct InternalSecret: Equatable, Sendable {
 
 public struct RedisMembers: Sendable {
     /// The secrets that the members have announced last.
-    public fileprivate(set) var secrets: [InternalSecret] = []
+    public private(set) var secrets: [InternalSecret] = []
     /// Whether a replica of this node needs each `MigrationNotice`, and no other replica would refuse it.
-    public fileprivate(set) var wantNotices = false
+    public private(set) var wantNotices = false
 
     public init() {}
-}
 
-extension RedisMembers {
-    static func current(_ core: ClusterCore) -> RedisMembers {
-        var members = RedisMembers()
-        members.secrets = core.nodes.indices.compactMap { core.nodes[$0].internalSecret }
-        guard !members.secrets.isEmpty else { return members }
+    init(_ core: ClusterCore) {
+        secrets = core.nodes.indices.compactMap { core.nodes[$0].internalSecret }
+        guard !secrets.isEmpty else { return }
         let others = core.nodes.replicas(of: .myself).filter { !core.nodes[$0].hasIdentity }
-        members.wantNotices = !others.isEmpty && others.allSatisfy { core.nodes[$0].internalSecret != nil }
-        return members
+        wantNotices = !others.isEmpty && others.allSatisfy { core.nodes[$0].internalSecret != nil }
     }
 }

@@ -31,5 +31,4 @@ struct ContactQuery: Equatable {
         let payload = (0..<8).map { UInt8(truncatingIfNeeded: askedAt >> (56 - 8 * $0)) }
         return ModuleMessage(module: Self.module, type: kind.rawValue, payload: payload)
     }
-
 }

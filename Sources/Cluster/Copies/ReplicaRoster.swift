@@ -17,7 +17,7 @@ public struct ReplicaClaim: Equatable, Sendable {
 
 public struct ReplicaRoster: Equatable, Sendable {
     /// A replica that the cluster could elect.
-    fileprivate struct Witness: Equatable, Sendable {
+    private struct Witness: Equatable, Sendable {
         let id: NodeID
         let run: RunID?
         /// The addresses of a replica that may not name its id; empty for Apus.
@@ -31,12 +31,12 @@ public struct ReplicaRoster: Equatable, Sendable {
     }
 
     /// The run of this node, which it names to its own primary.
-    public fileprivate(set) var ownRun: RunID?
+    public private(set) var ownRun: RunID?
     /// The nodes that must not copy this one, because they may have the only data of their shard.
-    fileprivate var barred: [NodeID] = []
+    private var barred: [NodeID] = []
     /// The members that have confirmed this node's role since its start.
-    fileprivate var acquainted: Set<NodeID> = []
-    fileprivate var witnesses: [Witness] = []
+    private var acquainted: Set<NodeID> = []
+    private var witnesses: [Witness] = []
 
     /// A roster that admits no node and counts none.
     public init() {}
@@ -60,21 +60,16 @@ public struct ReplicaRoster: Equatable, Sendable {
 
 extension ReplicaRoster {
     /// It changes only with the `viewVersion`.
-    static func current(_ restart: Restart, _ core: ClusterCore) -> ReplicaRoster {
-        var roster = ReplicaRoster()
-        roster.ownRun = core.standing.run
-        roster.barred = core.identity.formerMembers + restart.lateCopies
-        roster.acquainted = Set(
-            core.nodes.indices.filter { !core.standing.hasRestarted || core.nodes[$0].hasRecollected }.map {
-                core.nodes[$0].id
-            }
-        )
-        roster.witnesses = core.witnesses(of: .myself).filter { core.nodes[$0].bytesReceived != nil }.map { index in
+    init(_ restart: Restart, _ core: ClusterCore) {
+        ownRun = core.standing.run
+        barred = core.identity.formerMembers + restart.lateCopies
+        let members = core.nodes.indices.filter { !core.standing.hasRestarted || core.nodes[$0].hasRecollected }
+        acquainted = Set(members.map { core.nodes[$0].id })
+        witnesses = core.witnesses(of: .myself).filter { core.nodes[$0].bytesReceived != nil }.map { index in
             let node = core.nodes[index]
             let hosts = node.hasIdentity ? [] : [node.ip, node.inbound.map { core.links[$0].peerIP } ?? node.ip]
             let ports = [node.port, node.tlsPort].filter { $0 != 0 }.map(Int.init)
-            return ReplicaRoster.Witness(id: node.id, run: node.presence.run, hosts: hosts, ports: ports)
+            return Witness(id: node.id, run: node.presence.run, hosts: hosts, ports: ports)
         }
-        return roster
     }
 }

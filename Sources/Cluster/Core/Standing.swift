@@ -1,6 +1,7 @@
 // The facts about this node that one protocol decides, and that packet headers and other protocols need.
 
-/// Only the named protocol writes a fact, in its `publish(to:)`. `ClusterState.settle` asserts that none is outdated.
+/// Only the named owner writes a fact. A protocol does so in its `publish(to:)`, after each change.
+/// `ClusterState.settle` asserts that no protocol has left that out.
 package struct Standing: Equatable, Sendable {
     // MARK: From `ClusterState`
 

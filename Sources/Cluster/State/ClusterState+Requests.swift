@@ -54,7 +54,7 @@ extension ClusterState {
     // MARK: Failovers and copies
 
     public var obstacleToReadiness: String? { readiness.obstacleToReadiness(restart, reentry, core) }
-    public var replicaRoster: ReplicaRoster { ReplicaRoster.current(restart, core) }
+    public var replicaRoster: ReplicaRoster { ReplicaRoster(restart, core) }
 
     package mutating func noteSharedStateIsCurrent() { reentry.noteSharedStateIsCurrent(&core) }
 
@@ -79,7 +79,7 @@ extension ClusterState {
 
     // MARK: Moving slots
 
-    public var redisMembers: RedisMembers { RedisMembers.current(core) }
+    public var redisMembers: RedisMembers { RedisMembers(core) }
 
     public mutating func followSetSlot(_ slot: Int, _ action: SlotAction, at now: Instant) {
         core.now = now

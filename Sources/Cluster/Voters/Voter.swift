@@ -13,7 +13,7 @@
 // Requests that come with terms have the stricter rules of docs/internals/hand-over.md.
 
 /// An AUTH_REQUEST with its terms.
-struct VoteRequest: Sendable {
+private struct VoteRequest: Sendable {
     let header: BusHeader
     let terms: ElectionTerms
 }
