@@ -1,5 +1,7 @@
 // The identity of a cluster. docs/internals/membership.md has its rules.
 
+internal import ApusProtocol
+
 /// 128 bits: the time at which the id was chosen in 48 bits, and 80 random ones. When two clusters join, the lesser id
 /// stays, which is that of the older cluster.
 public struct ClusterID: Hashable, Comparable, Sendable {
@@ -32,13 +34,5 @@ public struct ClusterID: Hashable, Comparable, Sendable {
 }
 
 extension ClusterID: CustomStringConvertible {
-    public var description: String { high.hexadecimalDigits + low.hexadecimalDigits }
-}
-
-extension UInt64 {
-    /// All 16 digits.
-    var hexadecimalDigits: String {
-        let digits = String(self, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+    public var description: String { high.hexText + low.hexText }
 }

@@ -22,7 +22,7 @@ extension ClusterCore {
         return text.withBytes { CRC64.checksum(of: $0) }
     }
 
-    var topologyText: String { topologyHash.hexadecimalDigits }
+    var topologyText: String { topologyHash.hexText }
 
     private func appendTopology(of index: NodeIndex, to text: inout [UInt8]) {
         let node = nodes[index]
@@ -32,7 +32,7 @@ extension ClusterCore {
 
 extension SlotMap {
     /// The topology hash as in replies: 16 hexadecimal digits.
-    public var topologyText: String { topologyHash.hexadecimalDigits }
+    public var topologyText: String { topologyHash.hexText }
 
     /// The ranges of slots that have a new owner or a new address since `previous`, with the new owner.
     public func changes(since previous: SlotMap) -> [(slots: Range<Int>, owner: NodeEndpoint?)] {

@@ -1,5 +1,6 @@
 // Tests the hash of the topology, and the changes between two slot maps.
 
+import ApusProtocol
 import ApusSimulator
 import Testing
 
@@ -27,9 +28,9 @@ import Testing
     }
 
     @Test func `has a text of 16 digits`() {
-        #expect(UInt64(0).hexadecimalDigits == "0000000000000000")
-        #expect(UInt64.max.hexadecimalDigits == "ffffffffffffffff")
-        #expect(UInt64(0xab).hexadecimalDigits == "00000000000000ab")
+        #expect(UInt64(0).hexText == "0000000000000000")
+        #expect(UInt64.max.hexText == "ffffffffffffffff")
+        #expect(UInt64(0xab).hexText == "00000000000000ab")
     }
 }
 
