@@ -12,8 +12,6 @@ def write_files(folder):
     """Returns what redis-server, valkey-server and Apus save: for each the contents of its files by name."""
     written = []
     for kind in ("redis", "valkey", "apus"):
-        if not nodes.commands_of(kind):
-            continue
         for options in (), ("--appendonly", "yes"), ("--appendonly", "yes", "--aof-use-rdb-preamble", "no"):
             shutil.rmtree(folder, ignore_errors=True)
             node = nodes.Node(kind, folder, *options).start()

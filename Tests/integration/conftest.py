@@ -12,7 +12,7 @@ import shutil
 import pytest
 
 from differential import Pair
-from nodes import IS_APUS, ClusterNode, Node, commands_of
+from nodes import IS_APUS, ClusterNode, Node
 
 #: Tests that use the fixture `workers` run once with each of these numbers. A module may define its own WORKERS.
 WORKERS = [1, 2]
@@ -61,8 +61,6 @@ class Starter:
         self.nodes = []
 
     def __call__(self, kind="apus", *options, start=True, cluster=False, **keywords):
-        if not commands_of(kind):
-            pytest.skip(f"{kind} is not installed")
         made = ClusterNode if cluster else Node
         node = made(kind, self.folder / f"{kind}-{len(self.nodes)}", *options, **keywords)
         node.folder.mkdir(parents=True)

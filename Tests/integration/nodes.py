@@ -50,6 +50,17 @@ def commands_of(kind):
     raise ValueError(kind)
 
 
+def require(name, found):
+    """Returns `found`, the result of looking for a program. Fails if the program is missing."""
+    assert found, f"{name} is not installed. Run ./test integration, which installs it"
+    return found
+
+
+def sentinel_program():
+    require("redis8", REDIS_8.exists())
+    return REDIS_8.with_name("redis-sentinel")
+
+
 def preloading(source, folder):
     """Compiles C source text, and returns an environment in which a server loads it before its libraries."""
     library = folder / "preloaded.so"
@@ -125,8 +136,9 @@ class Node:
     def launch(self, **arguments):
         """Starts the process without waiting."""
         self.folder.mkdir(parents=True, exist_ok=True)
+        program = require(self.kind, commands_of(self.kind))
         self.process = subprocess.Popen(
-            self.prefix + commands_of(self.kind) + self.options, cwd=self.folder, stdin=arguments.pop("stdin", subprocess.DEVNULL),
+            self.prefix + program + self.options, cwd=self.folder, stdin=arguments.pop("stdin", subprocess.DEVNULL),
             stdout=open(self.output, "ab"), stderr=subprocess.STDOUT, **arguments,
         )
         return self
@@ -225,6 +237,7 @@ class Node:
 
     def cli(self, *arguments, check=True, input=""):
         """Runs redis-cli with `input` as its standard input, and returns its standard output."""
+        require("redis-tools", shutil.which("redis-cli"))
         done = subprocess.run(
             ["redis-cli", "-p", str(self.port), *map(str, arguments)], capture_output=True, text=True, timeout=120, input=input
         )

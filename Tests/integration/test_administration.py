@@ -6,11 +6,11 @@ import re
 import pytest
 import redis
 
-from nodes import IS_APUS, commands_of, slot_owners, wait_for_cluster
+from nodes import IS_APUS, slot_owners, wait_for_cluster
 from wire import wait_for
 
 SLOTS = 16384
-KINDS = {"alike": ["apus"] * 3, "mixed": [kind for kind in ("apus", "redis", "valkey") if commands_of(kind)]}
+KINDS = {"alike": ["apus"] * 3, "mixed": ["apus", "redis", "valkey"]}
 
 
 @pytest.fixture(params=KINDS if IS_APUS else ["alike"], scope="module")

@@ -14,13 +14,13 @@ import pytest
 import redis
 
 from cluster_load import Load, Writer
-from nodes import commands_of, join, slot_owners, wait_for_cluster
+from nodes import join, slot_owners, wait_for_cluster
 from wire import command, wait_for
 
 pytestmark = pytest.mark.apus_only
 WORKERS = [1, 4]
 FINAL = {"success", "failed", "cancelled"}
-KINDS = ["apus"] + ["valkey"] * bool(commands_of("valkey"))
+KINDS = ["apus", "valkey"]
 PAIRS = [pair for pair in itertools.product(KINDS, KINDS) if "apus" in pair]
 
 
@@ -443,7 +443,6 @@ class TestLimits:
         assert values(source, 2000) == list(range(2000))
         assert target.call("DBSIZE") == 0
 
-    @pytest.mark.skipif(not commands_of("redis"), reason="redis-server is not installed")
     def test_migration_to_redis_fails(self, start, workers):
         source, target = nodes = [start("apus", cluster=True, workers=workers), start("redis", cluster=True)]
         join(nodes)

@@ -1,6 +1,5 @@
 """SYNC returns an RDB file that redis-server and valkey-server can load."""
 
-import shutil
 import subprocess
 
 import pytest
@@ -60,7 +59,6 @@ def test_valkey_can_load_a_copy_with_volatile_fields(start, server, workers, tmp
     assert peer.call("HLEN", "hash") == 2
 
 
-@pytest.mark.skipif(not shutil.which("redis-check-rdb"), reason="redis-tools is not installed")
 def test_a_copy_passes_the_check_of_redis(server, tmp_path):
     fill(server)
 

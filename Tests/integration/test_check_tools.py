@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from nodes import APUS
+from nodes import APUS, require
 from wire import command
 
 pytestmark = pytest.mark.apus_only
@@ -21,7 +21,7 @@ def check(request, tmp_path):
     def program(kind):
         name = f"redis-check-{kind}"
         if request.param == "redis":
-            return [shutil.which(name) or pytest.skip("redis-tools is not installed")]
+            return [require("redis-tools", shutil.which(name))]
         return [APUS[0], "check", kind] if request.param == "subcommand" else [tmp_path / name]
 
     def run(kind, *arguments, says, answer=""):

@@ -10,10 +10,10 @@ import time
 import pytest
 import redis
 
-from nodes import IS_APUS, SLOTS, WORKERS_DIRECTIVE, commands_of, join, wait_for_cluster
+from nodes import IS_APUS, SLOTS, WORKERS_DIRECTIVE, join, wait_for_cluster
 from wire import Error, Null, command, wait_for
 
-KINDS = [kind for kind in ("apus", "redis", "valkey") if commands_of(kind)]
+KINDS = ["apus", "redis", "valkey"]
 
 #: Texts that must not appear in the logs of healthy nodes.
 TROUBLE = ("assert", "crash", "Bad message", "wrong type", "corrupted", "PANIC", "BUG")

@@ -9,7 +9,6 @@ import re
 
 import pytest
 
-from nodes import commands_of
 from wire import command, wait_for
 
 SLOTS = 16384
@@ -62,7 +61,7 @@ class TestAThousandNodes:
 
     def test_topology_replies_take_less_than_five_milliseconds(self, known, workers):
         kinds = ("apus", "redis", "valkey") if workers == 1 else ("apus",)
-        figures = {kind: measure(known(kind), self.VIEWS) for kind in kinds if commands_of(kind)}
+        figures = {kind: measure(known(kind), self.VIEWS) for kind in kinds}
 
         for kind, times in figures.items():
             print(f"\n{kind:7}", *(f"{name} {time:8.1f} us" for name, time in sorted(times.items())), end="")

@@ -7,12 +7,12 @@ import itertools
 
 import pytest
 
-from nodes import commands_of, join, slot_owners
+from nodes import join, slot_owners
 from wire import Error, command, wait_for
 
 pytestmark = pytest.mark.apus_only
 
-KINDS = [kind for kind in ("apus", "redis", "valkey") if commands_of(kind)]
+KINDS = ["apus", "redis", "valkey"]
 #: The slot of this channel is 5061, which the first of three nodes serves.
 CHANNEL = "bar"
 

@@ -7,11 +7,11 @@ and ports by PA and PB.
 
 import pytest
 
-from nodes import commands_of, wait_for_cluster
+from nodes import wait_for_cluster
 from wire import Error, Null, command, wait_for
 
 SLOTS = 16384
-PEERS = [kind for kind in ("redis", "valkey") if commands_of(kind)]
+PEERS = ["redis", "valkey"]
 
 
 class Pair:

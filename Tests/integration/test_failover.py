@@ -5,10 +5,10 @@ import time
 
 import pytest
 
-from nodes import SLOTS, commands_of, join, slot_owners, wait_for_cluster
+from nodes import SLOTS, join, slot_owners, wait_for_cluster
 from wire import Error, command, wait_for
 
-PEERS = [kind for kind in ("redis", "valkey") if commands_of(kind)]
+PEERS = ["redis", "valkey"]
 #: The kinds of a primary and its replica.
 SHARDS = [("apus", "apus"), *[(kind, kind) for kind in PEERS], *[("apus", kind) for kind in PEERS], *[(kind, "apus") for kind in PEERS]]
 

@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from nodes import APUS
+from nodes import APUS, require
 
 BENCH = pathlib.Path(__file__).resolve().parents[1] / "bench"
 sys.path.insert(0, str(BENCH))
@@ -19,10 +19,12 @@ import instructions
 
 THRESHOLDS = json.loads((BENCH / "thresholds.json").read_text())
 
-pytestmark = [
-    pytest.mark.apus_only,
-    pytest.mark.skipif(not instructions.is_possible(), reason="valgrind or strip is not installed"),
-]
+pytestmark = pytest.mark.apus_only
+
+
+@pytest.fixture(scope="module", autouse=True)
+def tools():
+    require("valgrind or binutils", instructions.is_possible())
 
 
 @pytest.fixture(scope="module")

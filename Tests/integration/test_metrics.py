@@ -10,7 +10,7 @@ import urllib.request
 
 import pytest
 
-from nodes import ROOT, free_port, join
+from nodes import ROOT, free_port, join, require
 from wire import command, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
@@ -21,8 +21,7 @@ RULE_TESTS = ROOT / "Tests/integration/alerts_test.yml"
 
 
 def tool(name):
-    if not (TOOLS / name).exists():
-        pytest.skip(f"{name} is missing; ./test integration unpacks it")
+    require(name, (TOOLS / name).exists())
     return TOOLS / name
 
 

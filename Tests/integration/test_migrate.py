@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from nodes import IS_APUS, commands_of, free_port
+from nodes import IS_APUS, free_port
 from wire import Error, command
 
-KINDS = [kind for kind in ("apus", "redis", "valkey") if commands_of(kind)]
+KINDS = ["apus", "redis", "valkey"]
 IOERR_WRITING = Error("IOERR error or timeout writing to target instance")
 BUSY = Error("ERR Target instance replied with error: BUSYKEY Target key name already exists.")
 

@@ -12,13 +12,13 @@ import redis
 
 from cluster_load import Load
 from networks import Network
-from nodes import commands_of, join, wait_for_cluster
+from nodes import join, wait_for_cluster
 from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
 
 SLOTS = 16384
-KINDS = [kind for kind in ("apus", "redis", "valkey") if commands_of(kind)]
+KINDS = ["apus", "redis", "valkey"]
 PAIRS = [pair for pair in itertools.product(KINDS, KINDS) if pair != ("valkey", "redis")]
 MIXED = ["apus", "redis", "valkey", "apus", "redis", "valkey", "apus"]
 WITHOUT_APUS = ["redis", "valkey", "redis", "valkey", "redis", "valkey", "redis"]

@@ -9,7 +9,7 @@ import re
 import pytest
 
 import tool
-from nodes import commands_of, join, wait_for_cluster
+from nodes import join, wait_for_cluster
 from test_atomic_migration import migrate, migrations, wait_for_end
 from test_redis_migration import OPTIONS, add_replica, begin, form, wait_for_task
 from wire import command, wait_for, wait_for_value
@@ -23,8 +23,6 @@ CACHE = ["--maxmemory-policy", "allkeys-lru"]
 
 
 def pair(start, source, target, *options, workers=None):
-    if not (commands_of(source) and commands_of(target)):
-        pytest.skip("the other server is not installed")
     return form(start, [source, target], *options, workers=workers)
 
 

@@ -4,11 +4,11 @@ import time
 
 import pytest
 
-from nodes import commands_of, free_port
+from nodes import free_port
 from replicas import connected_nodes, contents, info, wait_for_replica, write
 from wire import Error, command, wait_for
 
-PEERS = [kind for kind in ("redis", "valkey") if commands_of(kind)]
+PEERS = ["redis", "valkey"]
 PAIRS = [("apus", "apus")] + [(kind, "apus") for kind in PEERS] + [("apus", kind) for kind in PEERS]
 
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from nodes import REDIS_8, free_port, wait_for_cluster
+from nodes import free_port, sentinel_program, wait_for_cluster
 from replicas import connected_nodes, info
 from shards import KEY_COUNT, fill, form, is_primary, size, wait_for_promotion
 from wire import Error, command, wait_for, wait_for_value
@@ -230,7 +230,6 @@ class TestTheNextCommandSeesTheEffect:
             wire.close()
 
 
-@pytest.mark.skipif(not REDIS_8.exists(), reason="Redis 8 is not installed")
 def test_a_failover_of_sentinel_survives_a_restart(start, workers, tmp_path):
     def with_file(text):
         node = start("apus", workers=workers, start=False)
@@ -244,7 +243,7 @@ def test_a_failover_of_sentinel_survives_a_restart(start, workers, tmp_path):
     settings = [f"port {free_port()}", "bind 127.0.0.1", f"sentinel monitor shop 127.0.0.1 {old.port} 1"]
     (tmp_path / "sentinel.conf").write_text("\n".join([*settings, "sentinel down-after-milliseconds shop 4000\n"]))
     with open(tmp_path / "log", "wb") as log:
-        sentinel = subprocess.Popen([REDIS_8.with_name("redis-sentinel"), "sentinel.conf"], cwd=tmp_path, stdout=log)
+        sentinel = subprocess.Popen([sentinel_program(), "sentinel.conf"], cwd=tmp_path, stdout=log)
     try:
         wait_for(lambda: "+slave " in (tmp_path / "log").read_text(), 20, what="Sentinel knows the replica")
         old.kill()

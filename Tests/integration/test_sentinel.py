@@ -9,7 +9,7 @@ import pytest
 import redis
 
 from certificates import Authority, secure_wire
-from nodes import REDIS_8, SLOTS, free_port
+from nodes import SLOTS, free_port, sentinel_program
 from single_shard import CROSS_SLOT, form
 from wire import Error, Map, command, wait_for, wait_for_value
 
@@ -49,7 +49,7 @@ def real_sentinel(start, tmp_path):
                 f"port {sentinel.port}\nbind 127.0.0.1\nsentinel monitor mymaster 127.0.0.1 {primary.port} 2\n"
             )
             log = stack.enter_context(sentinel.output.open("w"))
-            sentinel.process = subprocess.Popen([REDIS_8.with_name("redis-sentinel"), path], cwd=tmp_path, stdout=log)
+            sentinel.process = subprocess.Popen([sentinel_program(), path], cwd=tmp_path, stdout=log)
         sentinel.wait_for_log("+slave ")
         sentinel.wait_for_log("+sentinel ")
         yield sentinel

@@ -9,7 +9,7 @@ import pytest
 
 from boxed import KINDS
 from differential import SEED
-from nodes import REDIS_8
+from nodes import REDIS_8, require
 from replicas import wait_for_replica
 from wire import Error, wait_for
 
@@ -259,6 +259,7 @@ def test_a_client_writes_every_type_while_the_primary_moves_to_apus_and_back(sta
 
 def test_the_stock_configuration_of_redis_starts(start):
     names = start("redis8").call("CONFIG", "GET", "*")[::2]
+    require("redis8", REDIS_8.exists())
     stock = (REDIS_8.parents[1] / "etc/redis.conf").read_text()
     node = start("apus", "--bind", "127.0.0.1", start=False)
     # The package has filled in its own folders.
