@@ -6,6 +6,7 @@ the tests that use the fixture `workers` with 4 workers; several numbers are sep
 """
 
 import collections
+import gc
 import os
 import shutil
 
@@ -13,6 +14,7 @@ import pytest
 
 from differential import Pair
 from nodes import IS_APUS, ClusterNode, Node
+from shares import Case, sample
 
 #: Tests that use the fixture `workers` run once with each of these numbers. A module may define its own WORKERS.
 WORKERS = [1, 2]
@@ -20,11 +22,24 @@ WORKERS = [1, 2]
 
 def pytest_addoption(parser):
     parser.addoption("--quick", action="store_true", help="runs only one case of each test that is marked as slow")
+    parser.addoption("--share", choices=["sample", "rest"], help="runs a quick sample of the tests, or all others")
 
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "slow: with --quick, only one case runs: the first with the most workers")
     config.addinivalue_line("markers", "apus_only: tests a feature that only Apus has")
+    config.addinivalue_line("markers", "not_in_sample: takes long or needs root, so --share sample does not choose it")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Keeps the garbage collector from scanning the thousands of cases again and again. They live until the end."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 #: The slowest files come first, so that no process of pytest runs one of them alone at the end.
@@ -41,11 +56,26 @@ def further_slow_cases(items):
     return {item for found in by_workers for item in found[1:]}
 
 
+def case_of(item):
+    workers = item.callspec.params.get("workers") if hasattr(item, "callspec") else None
+    lines = {line for _, _, line in item.function.__code__.co_lines()}
+    labels = frozenset([*item.fixturenames, *(marker.name for marker in item.iter_markers())])
+    return Case(item.path.name, item.nodeid, len(lines), workers or 0, labels)
+
+
+def other_share(items, share):
+    """Returns the cases that --share leaves out."""
+    cases = {item: case_of(item) for item in items}
+    chosen = sample(cases.values())
+    return {item for item, case in cases.items() if (case in chosen) != (share == "sample")}
+
+
 def pytest_collection_modifyitems(config, items):
-    if config.getoption("quick"):
-        left_out = further_slow_cases(items)
-        config.hook.pytest_deselected(items=list(left_out))
-        items[:] = [item for item in items if item not in left_out]
+    left_out = further_slow_cases(items) if config.getoption("quick") else set()
+    if share := config.getoption("share"):
+        left_out |= other_share(items, share)
+    config.hook.pytest_deselected(items=list(left_out))
+    items[:] = [item for item in items if item not in left_out]
     items.sort(key=lambda item: item.path.stem not in LONGEST)
     if not IS_APUS:
         for item in items:

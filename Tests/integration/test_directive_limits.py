@@ -7,7 +7,7 @@ import pytest
 
 from wire import Closed, wait_for
 
-pytestmark = pytest.mark.apus_only
+pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 
 LOWEST, HIGHEST = -(2**63), 2**63 - 1
 #: The test needs these to reach the server.

@@ -19,7 +19,7 @@ import instructions
 
 THRESHOLDS = json.loads((BENCH / "thresholds.json").read_text())
 
-pytestmark = pytest.mark.apus_only
+pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -187,6 +187,7 @@ def test_one_peer_cannot_occupy_all_threads(node):
         assert [future.result() for future in waiting] == [["queue", "x"]] * 16
 
 
+@pytest.mark.not_in_sample
 def test_protected_mode_applies_to_the_address_of_the_peer(start):
     network = Network()
     try:

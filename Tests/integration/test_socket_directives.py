@@ -56,6 +56,7 @@ def test_the_server_does_not_start_with_an_unknown_group(start):
     assert "Failed opening Unix socket: group no-such-group" in node.log()
 
 
+@pytest.mark.not_in_sample
 def test_listening_sockets_get_the_mark(start):
     with socket.socket() as probe:
         try:

@@ -299,6 +299,7 @@ def test_an_empty_replica_refuses_clients_and_then_saves_the_new_data(start):
     assert replica.restart(signal.SIGKILL).call("DBSIZE") == KEYS
 
 
+@pytest.mark.not_in_sample
 def test_the_old_data_are_removed_first_if_memory_is_short(start, tmp_path):
     (tmp_path / "meminfo").write_text("MemTotal: 4000000 kB\nMemAvailable: 1000 kB\n")
     prefix = ["unshare", "--mount", "sh", "-c", f'mount --bind {tmp_path}/meminfo /proc/meminfo && exec "$@"', "-"]
