@@ -11,6 +11,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import time
 
 import redis
 
@@ -255,8 +256,8 @@ class Node:
 
     def cpu_seconds(self):
         """Returns the user and system time of all threads so far."""
-        fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        # This is the clock that clock_getcpuclockid(3) returns on Linux. /proc counts only hundredths of a second.
+        return time.clock_gettime(~self.process.pid << 3 | 2)
 
 
 class ClusterNode(Node):

@@ -1,5 +1,6 @@
 """The append-only file: recovery after a kill, rewrites, full disks, and compatibility with Redis and Valkey."""
 
+import contextlib
 import os
 import random
 import re
@@ -28,6 +29,15 @@ def wait_for_rewrite(node):
     assert persistence(node)["aof_last_bgrewrite_status"] == "ok"
 
 
+def wait_until_written(node, word):
+    """Waits until the file has a command with this argument. Without `always`, the reply comes before the write."""
+    def is_written():
+        with contextlib.suppress(FileNotFoundError):  # A rewrite removes the former parts.
+            return any(f"\n{word}\r\n".encode() in part.read_bytes() for part in node.folder.glob("appendonlydir/*.incr.aof"))
+
+    wait_for(is_written, what=f"the append-only file has {word}")
+
+
 @pytest.mark.parametrize("policy", ["always", "everysec", "no"])
 def test_data_survive_a_kill(start, workers, policy):
     node = start("apus", "--appendonly", "yes", "--appendfsync", policy, workers=workers)
@@ -40,7 +50,7 @@ def test_data_survive_a_kill(start, workers, policy):
     with node.wire() as wire:
         wire.pipeline([("SELECT", 3), ("SET", "other", 1), ("MULTI",), ("INCR", "other"), ("LPUSH", "pushed", 1, 2), ("EXEC",)])
     before = contents(node)
-    time.sleep(0.1)  # Without `always`, changes are written within some milliseconds.
+    wait_until_written(node, "pushed")
     node.kill()
     node.start()
 
@@ -95,7 +105,7 @@ def test_files_are_exchangeable(start, writer, reader, preamble):
     source.call("DEL", "words")
     source.call("RPUSH", "list", "last")
     expected = contents(source)
-    time.sleep(0.1)
+    wait_until_written(source, "last")
     source.kill()
     target = start(reader, *options, start=False)
     shutil.copytree(source.folder / "appendonlydir", target.folder / "appendonlydir")
@@ -107,9 +117,9 @@ def test_files_are_exchangeable(start, writer, reader, preamble):
 def test_an_incomplete_last_command_is_truncated(start):
     node = start("apus", "--appendonly", "yes")
     node.call("SET", "first", 1)
-    time.sleep(0.1)
+    wait_until_written(node, "first")
     node.call("SET", "second", 2)
-    time.sleep(0.1)
+    wait_until_written(node, "second")
     node.kill()
     file = next((node.folder / "appendonlydir").glob("*.incr.aof"))
     data = file.read_bytes()
@@ -118,7 +128,7 @@ def test_an_incomplete_last_command_is_truncated(start):
 
     assert (node.call("GET", "first"), node.call("EXISTS", "second")) == (b"1", 0)
     node.call("SET", "third", 3)
-    time.sleep(0.1)
+    wait_until_written(node, "third")
     node.kill()
     node.start()
     assert node.call("GET", "third") == b"3"
@@ -131,7 +141,7 @@ def test_the_aof_can_be_switched_on_and_off(start, workers):
     wait_for(lambda: persistence(node)["aof_rewrites"] == 1, what="the first rewrite has ended")
     node.call("SET", "after", 1)
     before = contents(node)
-    time.sleep(0.1)
+    wait_until_written(node, "after")
     node.kill()
     node.options += ["--appendonly", "yes"]
     node.start()
@@ -221,7 +231,7 @@ def test_outdated_aof_files_are_not_replayed(start):
         wait_for(lambda: persistence(node)["aof_rewrites"] > round_, what="the first rewrite has ended")
         wait_for_rewrite(node)
         node.call("SET", f"round{round_}", 1)
-        time.sleep(0.1)
+        wait_until_written(node, f"round{round_}")
         if round_ < 2:
             node.call("CONFIG", "SET", "appendonly", "no")
     before = contents(node)
@@ -260,8 +270,8 @@ def test_writes_are_refused_while_the_aof_cannot_be_written(start, workers, poli
         resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
         wait_for(lambda: wire.call("SET", "a", 1) == "OK", what="writes are allowed again")
         assert wire.call("EXISTS", *(f"key{index}" for index in range(count))) == count
+        assert wire.call("WAITAOF", 1, 0, 0) == [1, 0]
     before = contents(node)
-    time.sleep(0.1)
     node.kill()
     node.start()
 

@@ -59,6 +59,7 @@ class TestAThousandNodes:
             return node
         return begin
 
+    @pytest.mark.not_in_sample
     def test_topology_replies_take_less_than_five_milliseconds(self, known, workers):
         kinds = ("apus", "redis", "valkey") if workers == 1 else ("apus",)
         figures = {kind: measure(known(kind), self.VIEWS) for kind in kinds}

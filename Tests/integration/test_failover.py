@@ -230,10 +230,11 @@ class TestTheLease:
                 other.process.send_signal(signal.SIGSTOP)
             began = time.monotonic()
             try:
+                sent = began
                 while wire.call("SET", "b", "v") == "OK":
-                    assert time.monotonic() - began < 2.2
+                    assert sent - began < 2.0, "a write that was sent after the node timeout was accepted"
                     time.sleep(0.001)
-                assert time.monotonic() - began < 2.0
+                    sent = time.monotonic()
                 assert wire.call("GET", "b") == Error("CLUSTERDOWN The cluster is down")
                 wait_for(lambda: alone.info()["cluster_state"] == "fail", 1, what="the cluster thread reports the same")
             finally:

@@ -67,10 +67,14 @@ def test_a_write_quorum_does_not_wait_for_the_sync_of_everysec(start, workers):
     primary, _ = connected_nodes(start, workers, "--replica-write-quorum", 1, "--appendonly", "yes")
     wait_for(lambda: primary.call("SET", "counter", 0) == "OK", what="writes are accepted")
 
-    began = time.monotonic()
-    assert [primary.call("INCR", "counter") for _ in range(5)] == [1, 2, 3, 4, 5]
+    syncs = []
+    with primary.wire() as wire:
+        for count in range(1, 6):
+            assert wire.call("INCR", "counter") == count
+            # In a transaction, WAITAOF does not wait. It tells whether the primary and the replica have synced.
+            syncs += wire.pipeline([("MULTI",), ("WAITAOF", 0, 0, 0), ("EXEC",)])[-1]
 
-    assert time.monotonic() - began < 3
+    assert syncs.count([0, 0]) >= 2, syncs
 
 
 def lose_quorum(node):

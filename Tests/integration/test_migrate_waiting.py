@@ -18,19 +18,34 @@ class TestWhileItWaits:
     """Commands that use the key wait, as do FLUSHALL and SWAPDB. In Redis and Valkey, all clients wait."""
 
     @pytest.fixture
-    def pending(self, server, target):
-        """A MIGRATE of {t}key whose target answers after 0.6 seconds. Returns the connection."""
-        other = target(answers(b"+OK\r\n", after=0.6))
+    def may_answer(self):
+        return threading.Event()
+
+    @pytest.fixture
+    def pending(self, held, may_answer):
+        """Like `held`, but the target answers after 0.6 seconds."""
+        threading.Timer(0.6, may_answer.set).start()
+        return held
+
+    @pytest.fixture
+    def held(self, server, target, may_answer):
+        """A MIGRATE of {t}key whose target answers when `may_answer` is set. Returns the connection."""
+        def answer_late(target, connection):
+            target.receive(connection)
+            may_answer.wait()
+            connection.sendall(b"+OK\r\n")
+
+        other = target(answer_late)
         server.call("SET", "{t}key", "old")
         server.call("SET", "{t}other", "v")
         wire = server.wire()
-        wire.send(command("MIGRATE", "127.0.0.1", other.port, "{t}key", 0, 5000, "REPLACE"))
+        wire.send(command("MIGRATE", "127.0.0.1", other.port, "{t}key", 0, 30_000, "REPLACE"))
         wait_for(lambda: other.received.endswith(b"REPLACE\r\n"), what="the key was sent")
         yield wire
+        may_answer.set()
         wire.close()
 
-    def test_other_clients_are_served(self, server, pending):
-        before = time.monotonic()
+    def test_other_clients_are_served(self, server, held, may_answer):
         with server.wire() as wire:
             for _ in range(100):
                 assert wire.call("GET", "{t}other") == b"v"
@@ -38,8 +53,8 @@ class TestWhileItWaits:
                 assert wire.call("DBSIZE") in (2, 3)
             assert sorted(wire.call("KEYS", "*")) == [b"{t}key", b"{t}other", b"{t}third"]
 
-        assert time.monotonic() - before < 0.5
-        assert pending.read() == "OK"
+        may_answer.set()
+        assert held.read() == "OK"
 
     WAITING = [
         ("GET", "{t}key"), ("SET", "{t}key", "new"), ("APPEND", "{t}key", "new"), ("MGET", "{t}other", "{t}key"),
@@ -48,15 +63,16 @@ class TestWhileItWaits:
     AFTERWARDS = [Null("null bulk"), "OK", 3, [b"v", Null("null bulk")], 0, "OK", "OK", "OK"]
 
     @pytest.mark.parametrize("arguments, expected", list(zip(WAITING, AFTERWARDS)), ids=[" ".join(call) for call in WAITING])
-    def test_a_client_that_uses_the_key_waits_until_it_is_gone(self, server, pending, arguments, expected):
+    def test_a_client_that_uses_the_key_waits_until_it_is_gone(self, server, held, may_answer, arguments, expected):
         with server.wire() as wire:
             wire.send(command(*arguments))
             assert wire.is_quiet(0.2)
 
-            assert pending.read() == "OK"
+            may_answer.set()
+            assert held.read() == "OK"
             assert wire.read() == expected
 
-    def test_exec_waits_for_the_key_but_queueing_does_not(self, server, pending):
+    def test_exec_waits_for_the_key_but_queueing_does_not(self, server, held, may_answer):
         with server.wire() as wire:
             assert wire.call("MULTI") == "OK"
             assert wire.call("INCR", "{t}counter") == "QUEUED"
@@ -64,7 +80,8 @@ class TestWhileItWaits:
             wire.send(command("EXEC"))
             assert wire.is_quiet(0.2)
 
-            assert pending.read() == "OK"
+            may_answer.set()
+            assert held.read() == "OK"
             assert wire.read() == [1, 1]
 
     def test_a_watched_key_that_is_moved_cancels_the_transaction(self, server, start):
@@ -95,7 +112,7 @@ class TestWhileItWaits:
         with server.wire() as wire:
             assert wire.call("GET", "{t}key") == Null("null bulk")
 
-    def test_the_key_is_moved_even_if_the_client_is_killed(self, server, pending):
+    def test_the_key_is_moved_even_if_the_client_is_killed(self, server, held, may_answer):
         with server.wire() as wire:
             own = wire.call("CLIENT", "ID")
             for line in wire.call("CLIENT", "LIST").decode().splitlines():
@@ -103,9 +120,10 @@ class TestWhileItWaits:
                     identifier = re.search(r"id=(\d+)", line)[1]
                     assert int(identifier) != own
                     assert wire.call("CLIENT", "KILL", "ID", identifier) == 1
+            may_answer.set()
             assert wire.call("GET", "{t}key") == Null("null bulk")
         with pytest.raises(Closed):
-            pending.read()
+            held.read()
 
     def test_waiting_clients_can_disconnect(self, server, pending):
         for _ in range(20):

@@ -105,8 +105,7 @@ def test_a_blocked_client_claims_entries_only_after_the_pause(server, paused):
 def test_a_long_command_changes_nothing_during_a_pause(server, paused):
     server.call("RPUSH", "l", *(number * 7919 % 300_007 for number in range(300_000)))
     with server.wire() as writer, server.wire() as reader:
-        writer.send(b"SORT l ALPHA STORE sorted\r\n")
-        time.sleep(0.005)
+        writer.begin("SORT", "l", "ALPHA", "STORE", "sorted")
 
         paused()
 

@@ -114,7 +114,8 @@ def test_the_primary_decides_when_a_key_expires(start, workers):
 @pytest.mark.apus_only
 def test_a_restarted_replica_still_has_expired_keys(start, workers):
     """The replica's clock may be ahead of the primary's, and only the primary decides when a key expires."""
-    primary, replica = connected_nodes(start, workers)
+    primary, replica = connected_nodes(start, workers, "--enable-debug-command", "yes")
+    assert primary.call("DEBUG", "SET-ACTIVE-EXPIRE", 0) == "OK"
     primary.call("SET", "short", "v", "PX", 500)
     wait_for_replica(replica, primary)
     assert replica.call("SAVE") == "OK"

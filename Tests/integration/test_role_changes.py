@@ -1,11 +1,9 @@
 """A primary becomes a replica by a planned failover, which waits for long commands."""
 
-import time
-
 import pytest
 
 from nodes import join, wait_for_cluster
-from wire import command, wait_for
+from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
 
@@ -36,8 +34,7 @@ def test_failover_waits_for_a_long_command(start, workers):
     wait_for(lambda: "state=online" in primary.call("INFO", "replication").decode(), 30, what="the replica is online")
 
     with primary.wire(timeout=60) as wire:
-        wire.send(command(*UNION))
-        time.sleep(0.05)
+        wire.begin(*UNION)
         assert primary.call("FAILOVER") == "OK"
         assert wire.read() == 2 * ELEMENTS
 
@@ -63,7 +60,7 @@ def test_failovers_can_follow_each_other_without_a_write_between_them(start, wor
 
 
 def test_a_failover_in_a_cluster_waits_for_a_long_command(start, workers):
-    options = ["--repl-diskless-sync-delay", "0"]
+    options = ["--repl-diskless-sync-delay", "0", "--cluster-manual-failover-timeout", "60000"]
     voters = [start("apus", cluster=True) for _ in range(2)]
     primary, replica = [start("apus", *options, cluster=True, workers=workers) for _ in range(2)]
     join([*voters, primary])
@@ -74,8 +71,7 @@ def test_a_failover_in_a_cluster_waits_for_a_long_command(start, workers):
     replica.wait_for_link()
 
     with primary.wire(timeout=60) as wire:
-        wire.send(command(*UNION))
-        time.sleep(0.05)
+        wire.begin(*UNION)
         assert replica.call("CLUSTER", "FAILOVER") == "OK"
         assert wire.read() == 2 * ELEMENTS
 
@@ -95,8 +91,7 @@ def test_a_primary_that_becomes_a_replica_during_a_long_command_has_the_same_dat
     assert other.call("REPLICAOF", "NO", "ONE") == "OK"
 
     with former.wire(timeout=60) as wire:
-        wire.send(command(*UNION))
-        time.sleep(0.05)
+        wire.begin(*UNION)
         assert former.call("REPLICAOF", "127.0.0.1", other.port) == "OK"
         wire.read()
 

@@ -117,4 +117,4 @@ def test_os_clock_returns_the_cpu_seconds_of_the_process(server):
 
     seconds = float(server.call("EVAL", script, 0))
 
-    assert before + 0.1 <= seconds <= server.cpu_seconds() + 0.05  # The kernel reports whole ticks.
+    assert before + 0.1 <= seconds <= server.cpu_seconds() + 0.05

@@ -101,8 +101,7 @@ def sortable(start, workers):
 
 def test_a_command_that_waits_for_a_long_one_runs_after_its_client_has_stopped_sending(sortable):
     with sortable.wire(timeout=60) as sorter, sortable.wire(timeout=60) as writer:
-        sorter.send(command("SORT", "list", "ALPHA", "STORE", "sorted"))
-        time.sleep(0.01)
+        sorter.begin("SORT", "list", "ALPHA", "STORE", "sorted")
         writer.send(command("RPUSH", "list", "new") + command("SET", "other", 1))
         writer.finish()
 

@@ -266,12 +266,13 @@ def test_a_refused_command_ends_client_caching(server):
 @pytest.mark.apus_only
 def test_a_full_tracking_table_does_not_become_slower(start):
     seconds = []
-    with start("apus", "--tracking-table-max-keys", "190000", workers=1).wire() as wire:
+    node = start("apus", "--tracking-table-max-keys", "190000", workers=1)
+    with node.wire() as wire:
         wire.call("CLIENT", "TRACKING", "ON")
         for batch in range(32):
-            begin = time.monotonic()
+            begin = node.cpu_seconds()
             wire.call("EXISTS", *(f"{batch}:{number}" for number in range(10_000)))
-            seconds.append(time.monotonic() - begin)
+            seconds.append(node.cpu_seconds() - begin)
 
     assert min(seconds[-4:]) < 3 * max(seconds[19:21])
 

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from wire import Null, wait_for_value
+from wire import Null, wait_for, wait_for_value
 
 WORKERS = [1, 2, 4]
 
@@ -21,14 +21,20 @@ def wire(server):
         wire.call("DEBUG", "SET-ACTIVE-EXPIRE", 1)
 
 
+def watch_expiring_key(wire):
+    """Watches a key that expires in 30 ms. Tries again if the key has expired before WATCH, as on a busy machine."""
+    steps = [("UNWATCH",), ("SET", "k", "x", "PX", 30), ("WATCH", "k"), ("EXISTS", "k")]
+    wait_for(lambda: wire.pipeline(steps)[-1], what="the key is watched before it expires")
+
+
 @pytest.mark.parametrize("seen_by", [None, ("EXISTS", "k"), ("DEL", "k"), ("FLUSHALL",)], ids=["nobody", "EXISTS", "DEL", "FLUSHALL"])
 @pytest.mark.parametrize("when, reply", [("after WATCH", ABORTED), ("before WATCH", DONE)])
 def test_a_watched_key_that_expires_cancels_the_transaction_only_if_it_existed(server, wire, when, reply, seen_by):
-    wire.call("SET", "k", "x", "PX", 30)
     if when == "after WATCH":
-        wire.call("WATCH", "k")
+        watch_expiring_key(wire)
         time.sleep(0.05)
     else:
+        wire.call("SET", "k", "x", "PX", 30)
         time.sleep(0.05)
         wire.call("WATCH", "k")
     if seen_by:
@@ -38,8 +44,8 @@ def test_a_watched_key_that_expires_cancels_the_transaction_only_if_it_existed(s
 
 
 def test_a_watched_key_that_expires_while_commands_are_queued_cancels_the_transaction(wire):
-    wire.call("SET", "k", "x", "PX", 50)
-    wire.pipeline([("WATCH", "k"), ("MULTI",), ("PING",)])
+    watch_expiring_key(wire)
+    wire.pipeline([("MULTI",), ("PING",)])
     time.sleep(0.07)
 
     assert wire.call("EXEC") == ABORTED

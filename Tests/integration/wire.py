@@ -95,6 +95,11 @@ class Wire:
         self.send(command(*arguments))
         return self.read()
 
+    def begin(self, *arguments):
+        """Sends a long command, and returns when the server has read it. `read` then returns its reply."""
+        self.send(command("PING") + command(*arguments))
+        assert self.read() == "PONG"
+
     def pipeline(self, commands):
         """Sends all commands at once, and returns the replies."""
         self.send(b"".join(command(*words) for words in commands))
@@ -166,6 +171,7 @@ class Wire:
         """Whether the connection stays open and has no unread bytes during this time."""
         if self.buffer:
             return False
+        timeout = self.socket.gettimeout()
         self.socket.settimeout(seconds)
         try:
             self._receive()
@@ -173,7 +179,7 @@ class Wire:
         except TimeoutError:
             return True
         finally:
-            self.socket.settimeout(10)
+            self.socket.settimeout(timeout)
 
     def _receive(self):
         try:
