@@ -62,7 +62,12 @@ class TestAThousandNodes:
     @pytest.mark.not_in_sample
     def test_topology_replies_take_less_than_five_milliseconds(self, known, workers):
         kinds = ("apus", "redis", "valkey") if workers == 1 else ("apus",)
-        figures = {kind: measure(known(kind), self.VIEWS) for kind in kinds}
+        figures = {}
+        for kind in kinds:
+            node = known(kind)
+            # The figures of the peers are only shown, so one round is enough.
+            figures[kind] = measure(node, self.VIEWS, 15 if kind == "apus" else 1)
+            node.kill()  # It would go on connecting to a thousand nodes.
 
         for kind, times in figures.items():
             print(f"\n{kind:7}", *(f"{name} {time:8.1f} us" for name, time in sorted(times.items())), end="")

@@ -68,7 +68,7 @@ class Wire:
         self.socket.connect(address)
         if family != socket.AF_UNIX:
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.buffer = b""
+        self.buffer = bytearray()  # Unlike bytes, it grows and loses its first bytes without a copy of the others.
 
     def __enter__(self):
         return self
@@ -145,15 +145,14 @@ class Wire:
         """Returns all bytes until the server closes the connection."""
         while self._receive():
             pass
-        data, self.buffer = self.buffer, b""
-        return data
+        return self._exactly(len(self.buffer))
 
     def until(self, marker):
         """Returns all bytes before `marker`, or until the server closes the connection."""
         while marker not in self.buffer and self._receive():
             pass
         data, _, self.buffer = self.buffer.partition(marker)
-        return data
+        return bytes(data)
 
     def descriptor(self):
         """Returns the server's file descriptor for this connection."""
@@ -190,17 +189,19 @@ class Wire:
         return bool(data)
 
     def _line(self):
-        while b"\r\n" not in self.buffer:
+        while (end := self.buffer.find(b"\r\n")) < 0:
             if not self._receive():
-                raise Closed(self.buffer)
-        line, _, self.buffer = self.buffer.partition(b"\r\n")
+                raise Closed(bytes(self.buffer))
+        line = bytes(self.buffer[:end])
+        del self.buffer[:end + 2]
         return line
 
     def _exactly(self, count):
         while len(self.buffer) < count:
             if not self._receive():
-                raise Closed(self.buffer)
-        data, self.buffer = self.buffer[:count], self.buffer[count:]
+                raise Closed(bytes(self.buffer))
+        data = bytes(self.buffer[:count])
+        del self.buffer[:count]
         return data
 
 
