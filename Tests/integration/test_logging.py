@@ -112,7 +112,7 @@ def test_the_watchdog_shows_where_a_worker_is_stuck(start, workers):
 
     with node.wire() as wire:
         wire.send(b"DEBUG SLEEP 100\r\n")
-        node.wait_for_log("DebugCommands")
+        node.wait_for_log("O5sleep")  # DebugCommands.sleep, as Swift mangles it
 
     assert "WATCHDOG TIMER EXPIRED" in node.log() and node.process.poll() is None
 
