@@ -4,13 +4,10 @@ import random
 
 from wire import wait_for
 
+#: The command that reads a value of each type, without the key.
 READERS = {
-    b"string": lambda wire, key: wire.call("GET", key),
-    b"list": lambda wire, key: wire.call("LRANGE", key, 0, -1),
-    b"set": lambda wire, key: sorted(wire.call("SMEMBERS", key)),
-    b"zset": lambda wire, key: wire.call("ZRANGE", key, 0, -1, "WITHSCORES"),
-    b"hash": lambda wire, key: sorted(zip(*[iter(wire.call("HGETALL", key))] * 2)),
-    b"stream": lambda wire, key: (wire.call("XRANGE", key, "-", "+"), wire.call("XINFO", "GROUPS", key)[0:1]),
+    "string": ("GET",), "list": ("LRANGE", 0, -1), "set": ("SMEMBERS",), "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+    "hash": ("HGETALL",), "stream": ("XRANGE", "-", "+"),
 }
 
 
@@ -20,9 +17,19 @@ def contents(node):
     with node.wire() as wire:
         for database in (0, 3):
             wire.call("SELECT", database)
-            for key in sorted(wire.call("KEYS", "*")):
-                kind = wire.call("TYPE", key)
-                found[database, key] = (READERS[str(kind).encode()](wire, key), wire.call("PEXPIRETIME", key))
+            keys = sorted(wire.call("KEYS", "*"))
+            kinds = [str(kind) for kind in wire.pipeline([("TYPE", key) for key in keys])]
+            values = wire.pipeline([(READERS[kind][0], key, *READERS[kind][1:]) for key, kind in zip(keys, kinds)])
+            expiries = wire.pipeline([("PEXPIRETIME", key) for key in keys])
+            for key, kind, value, expiry in zip(keys, kinds, values, expiries):
+                match kind:
+                    case "set":
+                        value = sorted(value)
+                    case "hash":
+                        value = sorted(zip(value[::2], value[1::2]))
+                    case "stream":
+                        value = value, wire.call("XINFO", "GROUPS", key)[0:1]
+                found[database, key] = value, expiry
     return found
 
 

@@ -77,13 +77,15 @@ def test_a_script_has_the_reply_of_redis(pair, script):
 
 def test_random_formats_have_the_result_of_redis(pair):
     draw = random.Random(51)
+    scripts = []
     for _ in range(3000):
         head = "".join(draw.choices("-+ #0.19", k=draw.randrange(5)))
         value = draw.choice(["0", "-1.5", "0.125", "1e300", "-2^63", "2^63", "1/0", "'12'", "'text'", "300"])
-        script = f"return string.format('<%{head}{draw.choice('cdiouxXeEfgGqs%z')}>', {value})"
+        scripts.append(f"return string.format('<%{head}{draw.choice('cdiouxXeEfgGqs%z')}>', {value})")
 
-        ours, theirs = (wire.call("EVAL", script, 0) for wire in pair)
+    replies = (wire.pipeline([("EVAL", script, 0) for script in scripts]) for wire in pair)
 
+    for script, ours, theirs in zip(scripts, *replies, strict=True):
         assert ours == theirs, script
 
 
@@ -91,11 +93,11 @@ def test_random_sources_compile_if_they_do_in_redis(pair):
     draw, valid = random.Random(15), 0
     pieces = "return ;error;unpack;string.rep;(;);(1);{...};{;};...;function(...) ; end ;"
     pieces += "arg;'a';[[b]];1e3;..;.;:sub;,;--c\n;[;]"
-    for _ in range(20_000):
-        source = "return " + "".join(draw.choices(pieces.split(";"), k=draw.randrange(1, 7)))
+    sources = ["return " + "".join(draw.choices(pieces.split(";"), k=draw.randrange(1, 7))) for _ in range(20_000)]
 
-        ours, theirs = (wire.call("SCRIPT", "LOAD", source) for wire in pair)
+    replies = (wire.pipeline([("SCRIPT", "LOAD", source) for source in sources]) for wire in pair)
 
+    for source, ours, theirs in zip(sources, *replies, strict=True):
         assert isinstance(ours, bytes) == isinstance(theirs, bytes), source
         valid += isinstance(ours, bytes)
     assert valid > 1000

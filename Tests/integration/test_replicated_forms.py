@@ -151,8 +151,7 @@ def test_a_replica_and_a_reader_of_the_file_get_the_same_data(start, workers, wr
 
     with primary.wire() as wire:
         for _ in range(differential.ROUNDS * 2):
-            for _ in range(differential.BATCH):
-                wire.call(*generator.command())
+            wire.pipeline([generator.command() for _ in range(differential.BATCH)])
             assert wire.call("WAIT", 1, 5000) == 1, (seed, failed_changes(replica))
             assert contents(replica) == contents(primary), seed
     assert not failed_changes(replica), seed

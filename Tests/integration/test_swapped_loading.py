@@ -69,8 +69,10 @@ def pair(start, workers):
 def test_clients_read_the_old_data_until_the_new_ones_are_complete(pair):
     primary, replica = pair
     before = contents(replica)
+    assert replica.call("CONFIG", "SET", "key-load-delay", 10_000) == "OK"  # The loading lasts until `finish`.
     disconnect(replica, primary, [("DEL", "key:1"), ("SET", "key:2", "new"), ("SELECT", 3), ("SET", "other", 1)])
     wait_for(lambda: is_staging(replica), what="the replica is loading")
+    wait_for(lambda: replica.client().info("persistence")["loading_loaded_bytes"], 30, what="some keys are loaded")
 
     assert contents(replica) == before
     fields = replica.client().info()
