@@ -110,6 +110,7 @@ class TestAThousandNodes:
 
 
 @pytest.mark.apus_only
+@pytest.mark.not_in_sample
 class TestSlots:
     """Commands for a slot with ten keys take about the same time with and without many keys in other slots."""
 
