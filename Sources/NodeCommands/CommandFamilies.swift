@@ -19,6 +19,7 @@ package enum CommandFamilies {
         StreamCommands.all,
         KeyCommands.all,
         SortCommands.all,
+        SessionCommands.all,
         ConnectionCommands.all,
         ClientCommands.all,
         UserCommands.all,

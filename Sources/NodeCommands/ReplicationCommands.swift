@@ -178,7 +178,8 @@ enum ReplicationCommands {
     private static func catchUp(_ call: Call) -> String {
         guard let replica = call.client?.replica, replica.knownEpoch != nil else { return "" }
         let isPrimary = call.node.replication.primary == nil
-        replica.catchUpOffset = isPrimary ? call.node.storage.changeLog.endOffset : Resynchronization.validOffsets.upperBound
+        replica.catchUpOffset =
+            isPrimary ? call.node.storage.changeLog.endOffset : Resynchronization.validOffsets.upperBound
         return " \(replica.catchUpOffset)"
     }
 
