@@ -54,3 +54,10 @@ def test_a_command_over_existing_keys_allocates_nothing(measured, command):
 def test_a_command_needs_no_more_reference_counting_than_before(measured, command):
     # Each wakeup of the event loop needs some retains and releases, which are divided among its 32 commands.
     assert measured[command].references <= THRESHOLDS[command]["references"]
+
+
+def test_a_write_stays_cheap_while_keys_are_observed():
+    setup = (["CONFIG", "SET", "notify-keyspace-events", "KEA"],)
+    observed = instructions.Command("SET", instructions.COMMANDS[0].words, 1, setup)
+
+    assert instructions.measure(APUS, [observed])["SET"].instructions <= 1400

@@ -87,9 +87,9 @@ extension Call {
 
     @inline(never)
     private func tellWrite(of key: Key, _ event: KeyEvent, isNew: Bool, isGone: Bool) {
-        tellWrite(of: key, database: database)
+        tell(.written, of: key, database: database)
         if isNew { tellEvent(.new, of: key, database: database) }
-        tellEvent(event, of: key, database: database)
+        host.report(.event(event), of: key, database: database)
         if isGone { tellEvent(.deleted, of: key, database: database) }
     }
 
@@ -98,6 +98,7 @@ extension Call {
         host.report(.event(event), of: key, database: database)
     }
 
+    @inline(__always)
     private func tell(_ kind: KeyChange.Kind, of key: Key, database: Int) {
         noteEffect()
         withKeyspace(of: key) { $0.noteChange(of: key, in: database) }

@@ -59,11 +59,26 @@ extension Executor: CallHost {
     }
 
     public func report(_ kind: KeyChange.Kind, of key: Key, database: Int) {
-        // A call is also observed if its changes are only recorded.
-        guard observers(of: key).areNeeded || adopted.isBroadcasting || adopted.isWritableReplica else { return }
-        report(.key(key, database: database, kind), in: core.partitions.partition(ofSlot: key.slot))
+        let observers = observers(of: key)
+        // Each write reports these two kinds. The way through the keyspace would double the instructions of a SET.
+        switch kind {
+        case .written where !observers.hasFeatures: didWrite(key, database: database, observers)
+        case .event(let event) where !observers.hasFeatures:
+            if !observers.events.isEmpty { publish(event, of: key.bytes, database: database, observers.events) }
+        default: report(.key(key, database: database, kind), in: observers.partition)
+        }
     }
 
+    /// Tells the clients that watch the key, wait for it, or have cached it.
+    @inline(__always)
+    func didWrite(_ key: Key, database: Int, _ observers: KeyObservers) {
+        if !observers.watches.isEmpty { observers.watches.keyDidChange(key.bytes, database: database) }
+        observers.mayServe(key, database: database)
+        if adopted.isBroadcasting || !observers.tracked.isEmpty { trackChange(of: key, observers) }
+        noteLocalChange(of: key, database: database)
+    }
+
+    @inline(never)
     private func report(_ change: KeyChange, in partition: Int) {
         core.observers[partition].executor = self
         call.hold.withKeyspace(ofSlot: partition) { $0.report(change) }

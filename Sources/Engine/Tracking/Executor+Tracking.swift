@@ -98,7 +98,6 @@ extension Executor {
 
     /// Tells clients that `key` has changed. Its partition is locked.
     func trackChange(of key: Key, _ observers: KeyObservers) {
-        guard adopted.isBroadcasting || !observers.tracked.isEmpty else { return }
         let changer = trackers.retryingSessionID ?? session?.id
         if !observers.tracked.isEmpty { invalidate(HashableBytes(key.bytes), observers, changer: changer) }
         if adopted.isBroadcasting { frame.changedKeys.note(key.bytes.array, changer: changer) }

@@ -52,11 +52,7 @@ final class KeyObservers: @unchecked Sendable {
 
     private func react(to kind: KeyChange.Kind, of key: Key, database: Int, _ core: Core) {
         switch kind {
-        case .written, .deleted, .renamed:
-            watches.keyDidChange(key.bytes, database: database)
-            mayServe(key, database: database)
-            executor?.trackChange(of: key, self)
-            executor?.noteLocalChange(of: key, database: database)
+        case .written, .deleted, .renamed: executor?.didWrite(key, database: database, self)
         case .amended(let mayUnblock): if mayUnblock { mayServe(key, database: database) }
         case .loaded: break
         case .expired:
@@ -88,7 +84,7 @@ final class KeyObservers: @unchecked Sendable {
     }
 
     /// Notes that `key` may serve waiting clients before the partition is unlocked.
-    private func mayServe(_ key: Key, database: Int) {
+    func mayServe(_ key: Key, database: Int) {
         if !waits.isEmpty, waits.note(key, database: database) { executor?.call.mustHandleWaits = true }
     }
 
