@@ -148,6 +148,8 @@ package final class MigrationThread: @unchecked Sendable {
     /// Sends waiting bytes, and ends the transfer when the target has answered everything.
     private func continueTransfer(_ connection: TargetConnection) {
         connection.send()
+        // The target may have told why it has closed the connection.
+        if connection.link.isClosed { _ = connection.receive() }
         guard let job = connection.job, job.conversation.isDone else {
             if connection.link.isClosed { fail(connection, .writing, isTimeout: false) }
             return

@@ -87,6 +87,7 @@ final class RedisSourceRelay {
                 if message == "SNAPSHOT-EOF" { (self.snapshot, phase) = (nil, .catchesUp(since: now)) }
             }
         if count == 0, snapshot.isClosed { throw .lostSource }
+        if self.snapshot == nil { snapshot.close() }
         return count
     }
 
