@@ -1,5 +1,6 @@
 // The fields of an X.509 certificate that INFO and the authentication of clients need.
 
+internal import ApusProtocol
 internal import CApusOpenSSL
 internal import Glibc
 
@@ -15,8 +16,7 @@ package struct Certificate: Sendable {
     /// Copies the fields from an OpenSSL `X509`. Returns nil if `handle` is nil.
     init?(_ handle: OpaquePointer?) {
         guard let handle = unsafe handle else { return nil }
-        let digits = unsafe Self.bytes(X509_get0_serialNumber(handle)).flatMap { [$0 >> 4, $0 & 15] }
-        serial = digits.map { String($0, radix: 16, uppercase: true) }.joined()
+        serial = unsafe Self.bytes(X509_get0_serialNumber(handle)).hexText.uppercased()
         var time = unsafe tm()
         expiry = unsafe ASN1_TIME_to_tm(X509_get0_notAfter(handle), &time) == 1 ? timegm(&time) : 0
         commonName = unsafe Self.commonName(of: handle)
