@@ -13,6 +13,12 @@ let rules: [SwiftSetting] = [
     // Debug builds check it, and all unit tests run in them. The second flag lets the compiler inline functions of other
     // targets.
     .unsafeFlags(["-enforce-exclusivity=unchecked", "-cross-module-optimization"], .when(configuration: .release)),
+    // File by file, a debug build reads the declarations of a target again and again. Only with a number of threads
+    // does the compiler write the object files that the package manager expects.
+    .unsafeFlags(
+        ["-whole-module-optimization", "-num-threads", "2", "-no-emit-module-separately-wmo"],
+        .when(configuration: .debug)
+    ),
 ]
 
 /// Compresses the relocations, merges equal functions and exports no symbols, which saves a megabyte of resident memory.

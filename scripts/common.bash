@@ -34,12 +34,16 @@ need_libraries() {
     need_packages libjemalloc-dev libluajit-5.1-dev liblz4-dev libmicrohttpd-dev libre2-dev libssl-dev libxxhash-dev
 }
 
+# Runs `swift build`. The compiler spends much of its time waiting for memory, and needs a fifth less with jemalloc and
+# huge pages.
+swift_build() { LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,dirty_decay_ms:-1 swift build "$@"; }
+
 # Builds the release version, which ./run, ./bench and the tests use.
 build_release() {
     need_swift
     need_libraries
     if [ -x "$server" ]; then say "building"; else say "building; the first time, this takes some minutes"; fi
-    (cd "$root" && swift build -c release --product apus)
+    (cd "$root" && swift_build -c release --product apus)
 }
 
 # Sets $python to the interpreter of a virtual environment with the packages of scripts/requirements.txt.
@@ -56,15 +60,15 @@ need_python() {
     cp "$wanted" "$installed"
 }
 
-# need_peer FOLDER PROGRAM VERSION installs a server from conda-forge. Without micromamba, tests and measurements leave
-# that server out.
+# need_peer FOLDER PROGRAM VERSION installs a server from conda-forge. Without micromamba, measurements leave that
+# server out, and tests fail.
 need_peer() {
     [ ! -x "$cache/$1/bin/$2" ] || return 0
     if command -v micromamba >/dev/null; then
         say "installing $2 $3"
         micromamba create --quiet --yes --prefix "$cache/$1" --override-channels --channel conda-forge "$2=$3"
     else
-        say "$2 $3 is left out, because micromamba is missing (docs/install.md)"
+        say "$2 $3 is not installed, because micromamba is missing (docs/install.md)"
     fi
 }
 
