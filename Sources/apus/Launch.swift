@@ -49,15 +49,16 @@ enum Launch {
         }
         if configuration.directory.isEmpty { configuration.directory = Files.workingDirectory() ?? "." }
         do throws(Refusal) { try configuration.prepareForStart() } catch { fail(error.reason + "\n") }
-        if configuration.daemonizes, Supervisor(configuration.supervision).kind == .no { detach() }
-        if configuration.avoidsHugePages { apus_refuse_huge_pages() }
-        // jemalloc's background threads must start after `detach`, because `fork` does not copy threads.
-        apus_allocate_in_background(configuration.purgesInBackground)
         do throws(Refusal) { try configuration.checkLogFile() } catch {
             fail(LoadingError.contradiction(error.reason).text(product: product))
         }
+        let detaches = configuration.daemonizes && Supervisor(configuration.supervision).kind == .no
+        let daemon = detaches ? Daemon.detach() : nil
+        if configuration.avoidsHugePages { apus_refuse_huge_pages() }
+        // jemalloc's background threads must start after `detach`, because `fork` does not copy threads.
+        apus_allocate_in_background(configuration.purgesInBackground)
         unsafe apus_install_reports(product, configuration.logFile)
-        ServerProcess(configuration, path: path).run(configuration, warnings: warnings)
+        ServerProcess(configuration, path: path, daemon: daemon).run(configuration, warnings: warnings)
     }
 
     private static let product = "\(Product.name) \(Product.version)"
@@ -91,19 +92,5 @@ enum Launch {
         }
         let input = sources.readsStandardInput ? Files.readAll(STDIN_FILENO) ?? [] : []
         return sources.parts(file: file, standardInput: input)
-    }
-
-    /// Continues in a child process that has no terminal. Its standard input, output and error are /dev/null.
-    private static func detach() {
-        switch fork() {
-        case -1: fail("Can't daemonize: " + (unsafe String(cString: strerror(errno))) + "\n")
-        case 0: break
-        default: exit(0)
-        }
-        setsid()
-        let null = unsafe open("/dev/null", O_RDWR)
-        guard null >= 0 else { return }
-        for file in [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO] { dup2(null, file) }
-        if null > STDERR_FILENO { close(null) }
     }
 }

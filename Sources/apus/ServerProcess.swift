@@ -15,6 +15,7 @@ final class ServerProcess: Sendable {
     private let configurationPath: String?
     private let log = Log()
     private let supervisor: Supervisor
+    private let daemon: Daemon?
     private let oomScore: OOMScore
     private let stallReporter = StallReporter()
     private let title: ProcessTitle?
@@ -24,7 +25,8 @@ final class ServerProcess: Sendable {
     private let pidFilePath = Mutex<String?>(nil)
 
     /// Call this before any thread starts.
-    init(_ configuration: Configuration, path: String?) {
+    init(_ configuration: Configuration, path: String?, daemon: Daemon?) {
+        self.daemon = daemon
         configurationPath = path
         log.adopt(configuration)
         supervisor = Supervisor(configuration.supervision)
@@ -48,9 +50,11 @@ final class ServerProcess: Sendable {
             let console = try Console(node)
             try node.start(didListen: { writePIDFile(configuration) })
             try console?.start()
+            daemon?.report(.listening)
             handleSignals(&signals, for: node)
         } catch {
             if !error.isForTerminal || !configuration.logFile.isEmpty { log.warning(error.message) }
+            daemon?.report(failure: error.message)
             Launch.fail(error.isForTerminal ? error.message + "\n" : "")
         }
     }
@@ -164,11 +168,18 @@ extension ServerProcess: NodeHost {
 
     func roleDidChange(isReplica: Bool) { oomScore.setRole(isReplica: isReplica) }
     func workerDidStart(_ pulse: Pulse) { stallReporter.watchThisThread(pulse) }
-    func nodeIsReady() { supervisor.reportReadiness(log) }
+
+    func nodeIsReady() {
+        supervisor.reportReadiness(log)
+        daemon?.report(.loaded)
+    }
 
     /// Exits without `exit()`, which would destroy objects that other threads still use.
     func nodeDidEnd(failure: String?) {
-        guard failure == nil else { _exit(1) }
+        if let failure {
+            daemon?.report(failure: failure)
+            _exit(1)
+        }
         supervisor.reportEnd(log)
         // Another server may have been started with the same path since.
         if let path = pidFilePath.withLock({ $0 }), Files.read(path) == Array("\(getpid())\n".utf8) {

@@ -1,5 +1,6 @@
 """The server as a process: its command line, log, signals, sockets and limits."""
 
+import contextlib
 import os
 import pathlib
 import pty
@@ -11,7 +12,7 @@ import subprocess
 
 import pytest
 
-from nodes import IS_APUS, commands_of, free_port
+from nodes import IS_APUS, commands_of, free_port, preloading
 from wire import Closed, Error, Wire, command, wait_for
 
 #: `pid:role day month year time level text`
@@ -125,7 +126,7 @@ class TestCommandLine:
     @pytest.mark.apus_only
     def test_the_configuration_of_redis_is_accepted_with_warnings(self, start, tmp_path):
         stock = pathlib.Path("/etc/redis/redis.conf")
-        if not stock.exists() or not os.access(stock, os.R_OK):
+        if not os.access(stock, os.R_OK):
             pytest.skip("there is no stock redis.conf here")
         text = re.sub(r"(?m)^(daemonize|pidfile|logfile|dir|supervised|unixsocket)\b.*$", "", stock.read_text())
         (tmp_path / "redis.conf").write_text(text)
@@ -296,20 +297,6 @@ class TestEnd:
 
         assert (tmp_path / "server.pid").read_text() == f"{second.process.pid}\n"
 
-    def test_the_parent_of_a_daemon_ends_at_once(self, start):
-        node = start("apus", "--daemonize", "yes", "--pidfile", "server.pid", "--logfile", "log.txt", start=False)
-        node.launch()
-
-        assert node.wait(5) == 0
-        pid = int(wait_for(lambda: (node.folder / "server.pid").exists() and (node.folder / "server.pid").read_text()))
-        try:
-            wait_for(lambda: reachable(node), what="the daemon answers")
-            assert node.client().info("server")["process_id"] == pid != node.process.pid
-        finally:
-            os.kill(pid, signal.SIGTERM)
-        wait_for(lambda: not reachable(node), what="the daemon has ended")
-
-
     def test_the_title_follows_its_template(self, start, workers):
         node = start("apus", "--proc-title-template", "{{x}} {server-mode} {listen-addr} {unixsocket}", "--unixsocket", "s", workers=workers)
 
@@ -337,6 +324,65 @@ def reachable(node):
         return node.call("PING") == "PONG"
     except (OSError, Closed):  # A server that is about to end may accept a connection and close it without an answer.
         return False
+
+
+@pytest.mark.apus_only  # The parent of redis-server ends at once, and always with 0.
+class TestDaemon:
+    @pytest.fixture
+    def node(self, start):
+        node = start("apus", "--daemonize", "yes", "--pidfile", "server.pid", "--logfile", "log.txt", start=False)
+        yield node
+        with contextlib.suppress(OSError, Closed):
+            node.call("SHUTDOWN", "NOSAVE")
+
+    def test_the_parent_ends_when_all_ports_listen(self, node, tmp_path):
+        http_port = free_port()
+        node.options += ["--cluster-enabled", "yes", "--http-port", str(http_port), "--http-bind", node.host]
+        slow_listen = """
+            #include <sys/syscall.h>
+            #include <unistd.h>
+            int listen(int file, int backlog) { usleep(100000); return syscall(SYS_listen, file, backlog); }
+        """
+
+        assert node.launch(env=preloading(slow_listen, tmp_path)).wait() == 0
+
+        for port in (http_port, node.port + 10000, node.port):
+            socket.create_connection((node.host, port)).close()
+        pid = int((node.folder / "server.pid").read_text())
+        assert node.client().info("server")["process_id"] == pid != node.process.pid
+        os.kill(pid, signal.SIGTERM)
+        wait_for(lambda: not reachable(node), what="the daemon has ended")
+
+    def test_the_parent_does_not_wait_for_a_long_loading(self, node, start):
+        source = start("apus")
+        source.call("MSET", *range(2000))
+        source.call("SAVE")
+        (source.folder / "dump.rdb").rename(node.folder / "dump.rdb")
+        node.options += ["--key-load-delay", "100000"]
+
+        assert node.launch().wait() == 0
+
+        assert node.call("GET", 0).startswith("LOADING")
+
+    def test_the_parent_fails_if_the_port_is_taken(self, node):
+        with socket.create_server((node.host, node.port)):
+            assert node.launch().wait() == 1
+
+        assert f"Failed listening on port {node.port}" in node.log()
+
+    def test_the_parent_fails_if_the_data_is_unreadable(self, node):
+        (node.folder / "dump.rdb").write_text("This is not a snapshot.")
+
+        assert node.launch().wait() == 1
+
+        assert "The data cannot be loaded" in node.log()
+
+    def test_the_parent_fails_if_the_daemon_is_killed(self, node, tmp_path):
+        deadly_listen = "int raise(int); int listen(int file, int backlog) { return raise(9); }"
+
+        assert node.launch(env=preloading(deadly_listen, tmp_path)).wait() == 1
+
+        assert "The server ended during its start" in node.log()
 
 
 class TestSockets:
