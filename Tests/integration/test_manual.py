@@ -45,8 +45,9 @@ class Machine:
         self.environment = {"PATH": f"{folder}:{os.environ['PATH']}", "TERM": "dumb", "HOME": str(folder)}
         # The first process ends with its input. The kernel then ends all others.
         script = "ip link set lo up && echo ready && read -r _"
+        as_root = ["--map-root-user"] if os.geteuid() else []
         self.holder = subprocess.Popen(
-            ["unshare", "--net", "--pid", "--fork", "bash", "-c", script],
+            ["unshare", *as_root, "--net", "--pid", "--fork", "bash", "-c", script],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -58,6 +59,8 @@ class Machine:
         """Runs commands on a terminal, and returns the exit code of the first that fails, or 0, and their output."""
         spaces = f"/proc/{self.holder.pid}/ns"
         enter = ["nsenter", f"--net={spaces}/net", f"--pid={spaces}/pid_for_children"]
+        if os.geteuid():
+            enter += [f"--user={spaces}/user", "--preserve-credentials"]
         ours, theirs = pty.openpty()
         process = subprocess.Popen(
             [*enter, "timeout", str(PATIENCE_SECONDS), "bash", "-ec", script],
