@@ -1,7 +1,4 @@
 // Reads and writes the escapes in JSON strings.
-//
-// The grammar around the strings belongs to the callers, because Redis prescribes a dialect for each: `cjson` accepts
-// the numbers of C and names tokens in its errors, and a filter of VSIM accepts single quotes and an invalid end.
 
 /// An escape such as `\n` or `\u00e4`. A surrogate pair counts as one escape.
 public struct JSONEscape {

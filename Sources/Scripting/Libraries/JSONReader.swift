@@ -1,7 +1,6 @@
 // `cjson.decode`: reads JSON, and pushes it as a Lua value.
 
 internal import ApusProtocol
-internal import Glibc
 
 struct JSONReader {
     /// The raw values appear in error texts. Reading a string, a number, a boolean or null also pushes it.
@@ -27,9 +26,8 @@ struct JSONReader {
     private let machine: LuaMachine
     private let stack: LuaStack
     private let settings: JSONSettings
-    /// A Lua string, so a zero byte follows it.
-    private let text: Bytes
-    private var offset = 0
+    /// Its text is a Lua string, so a zero byte follows it.
+    private var scanner: JSONScanner
     /// The beginning of the last token, or the place of its error.
     private var tokenOffset = 0
 
@@ -39,7 +37,8 @@ struct JSONReader {
         if text.count >= 2, text[0] == 0 || text[1] == 0 {
             throw .text("JSON parser does not support UTF-16 or UTF-32")
         }
-        var reader = JSONReader(machine: machine, stack: stack, settings: stack[box: LuaStack.attachment], text: text)
+        let settings: JSONSettings = stack[box: LuaStack.attachment]
+        var reader = JSONReader(machine: machine, stack: stack, settings: settings, scanner: JSONScanner(text))
         try reader.completeValue(reader.next(), depth: 1)
         let last = try reader.next()
         guard case .end = last else { throw reader.mismatch(last, "the end") }
@@ -62,7 +61,7 @@ struct JSONReader {
     @inline(never)
     private mutating func readContainer(_ start: Token, depth: Int) throws(LuaError) {
         guard depth <= settings.decodingDepth, stack.hasRoom else {
-            throw .text("Found too many nested data structures (\(depth)) at character \(offset)")
+            throw .text("Found too many nested data structures (\(depth)) at character \(scanner.offset)")
         }
         if case .objectStart = start { try readObject(depth: depth) } else { try readArray(depth: depth) }
     }
@@ -104,108 +103,80 @@ struct JSONReader {
 
     // MARK: Tokens
 
-    /// The byte at a distance from the present offset; zero after the end.
-    private subscript(distance: Int) -> UInt8 { offset &+ distance < text.count ? text[offset &+ distance] : 0 }
-
     /// Like `next`, but faster for a comma or a colon.
     @inline(__always)
     private mutating func nextSeparator() throws(LuaError) -> Token {
-        tokenOffset = offset
-        return self[0] == "," ? skip(1, .comma) : self[0] == ":" ? skip(1, .colon) : try next()
+        tokenOffset = scanner.offset
+        return scanner[0] == "," ? finish(.comma) : scanner[0] == ":" ? finish(.colon) : try next()
     }
 
     private mutating func next() throws(LuaError) -> Token {
-        while self[0] == " " || self[0] == "\t" || self[0].isLineEnd { offset += 1 }
-        tokenOffset = offset
-        return self[0] == "\"" ? try readString() : readOtherToken()
+        let first = scanner.peek() ?? 0
+        tokenOffset = scanner.offset
+        return first == "\"" ? try readString() : readOtherToken(first)
     }
 
     @inline(never)
-    private mutating func readOtherToken() -> Token {
-        switch self[0] {
-        case "{": return skip(1, .objectStart)
-        case "}": return skip(1, .objectEnd)
-        case "[": return skip(1, .arrayStart)
-        case "]": return skip(1, .arrayEnd)
-        case ":": return skip(1, .colon)
-        case ",": return skip(1, .comma)
+    private mutating func readOtherToken(_ first: UInt8) -> Token {
+        switch first {
+        case "{": return finish(.objectStart)
+        case "}": return finish(.objectEnd)
+        case "[": return finish(.arrayStart)
+        case "]": return finish(.arrayEnd)
+        case ":": return finish(.colon)
+        case ",": return finish(.comma)
         case 0: return .end
-        case "t" where text.has("true", at: offset), "f" where text.has("false", at: offset):
-            stack.push(self[0] == "t")
-            return skip(self[0] == "t" ? 4 : 5, .boolean)
-        case "n" where text.has("null", at: offset):
-            stack.pushNullPointer()
-            return skip(4, .null)
         case let byte where byte.isDigit || byte == "-":
-            if case .off = settings.decodesInvalidNumbers, isAtForbiddenNumber { return .invalidNumber }
+            if case .off = settings.decodesInvalidNumbers, scanner.isAtForbiddenNumber { return .invalidNumber }
             return readNumber()
-        default: return settings.decodesInvalidNumbers == .on && isAtForbiddenNumber ? readNumber() : .invalid
+        default: break
+        }
+        switch scanner.literal() {
+        case .null:
+            stack.pushNullPointer()
+            return .null
+        case let literal?:
+            stack.push(literal == .true)
+            return .boolean
+        case nil: return settings.decodesInvalidNumbers == .on && scanner.isAtForbiddenNumber ? readNumber() : .invalid
         }
     }
 
-    private mutating func skip(_ count: Int, _ token: Token) -> Token {
-        offset += count
+    /// Passes the last byte of `token`.
+    private mutating func finish(_ token: Token) -> Token {
+        scanner.offset += 1
         return token
     }
 
-    /// Whether a number begins that C accepts and JSON forbids, such as +1, 01, 0x1, inf or nan.
-    private var isAtForbiddenNumber: Bool {
-        let start = self[0] == "-" ? 1 : 0
-        switch (self[start] | 0x20, self[start + 1] | 0x20, self[start + 2] | 0x20) {
-        case ("i", "n", "f"), ("n", "a", "n"): return true
-        case (_, let second, _): return self[0] == "+" || self[start] == "0" && (second == "x" || second.isDigit)
-        }
-    }
-
     private mutating func readNumber() -> Token {
-        var (integer, length) = (0, 0)
-        while self[length].isDigit, length < 15 {
-            integer = integer * 10 + Int(self[length] - UInt8(ascii: "0"))
-            length += 1
-        }
-        if self[length] == "," || self[length] == "}" || self[length] == "]" {
+        if let integer = scanner.shortInteger() {
             stack.push(integer)
-            return skip(length, .number)
+            return .number
         }
-        let start = unsafe (text.base + offset).assumingMemoryBound(to: CChar.self)
-        var end: UnsafeMutablePointer<CChar>?
-        stack.push(unsafe strtod(start, &end))
-        length = unsafe start.distance(to: end.unsafelyUnwrapped)
-        return length > 0 ? skip(length, .number) : .invalidNumber
+        guard let number = unsafe scanner.numberOfC() else { return .invalidNumber }
+        stack.push(number)
+        return .number
     }
 
     // MARK: Strings
 
     @inline(__always)
     private mutating func readString() throws(LuaError) -> Token {
-        offset += 1
-        let beginning = readPlainBytes()
-        guard self[0] == "\"" else { return try readEscapedString(after: beginning) }
+        scanner.offset += 1
+        let beginning = scanner.plainBytes()
+        guard scanner[0] == "\"" else { return try readEscapedString(after: beginning) }
         stack.push(beginning)
-        return skip(1, .string)
+        return finish(.string)
     }
 
     @inline(never)
     private mutating func readEscapedString(after beginning: Bytes) throws(LuaError) -> Token {
         try machine.pushString(on: stack) { output in
             output.append(beginning)
-            while let escape = JSONEscape(in: text, at: offset) {
-                for byte in escape.scalar.utf8 { output.append(byte: byte) }
-                offset += escape.byteCount
-                output.append(readPlainBytes())
-            }
+            scanner.unescape(into: output)
         }
-        if self[0] == "\"" { return skip(1, .string) }
-        tokenOffset = offset
-        return self[0] == 0 ? .unfinishedString : self[1] == "u" ? .invalidUnicode : .invalidEscape
-    }
-
-    @inline(__always)
-    private mutating func readPlainBytes() -> Bytes {
-        let (text, start) = (text, offset)
-        var end = start
-        while end < text.count, !(text[end] == "\"" || text[end] == "\\" || text[end] == 0) { end &+= 1 }
-        offset = end
-        return text[start..<end]
+        if scanner[0] == "\"" { return finish(.string) }
+        tokenOffset = scanner.offset
+        return scanner[0] == 0 ? .unfinishedString : scanner[1] == "u" ? .invalidUnicode : .invalidEscape
     }
 }

@@ -34,7 +34,7 @@ struct Filter {
             switch step {
             case .constant(let value): stack.append(value)
             case .member(let name):
-                guard var cursor = attributes.map(JSONCursor.init), let value = cursor.member(name) else {
+                guard var cursor = attributes.map(JSONScanner.init(forFilter:)), let value = cursor.member(name) else {
                     return false
                 }
                 stack.append(value)

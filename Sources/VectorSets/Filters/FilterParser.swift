@@ -11,7 +11,7 @@ enum FilterError: Error, Equatable {
 }
 
 struct FilterParser {
-    private var cursor: JSONCursor
+    private var cursor: JSONScanner
     private let text: Bytes
     private var steps: [Filter.Step] = []
     private var depth = 0
@@ -30,7 +30,7 @@ struct FilterParser {
     private static let not = Array("not".utf8)
 
     static func steps(of text: Bytes) throws(FilterError) -> [Filter.Step] {
-        var parser = FilterParser(cursor: JSONCursor(text), text: text)
+        var parser = FilterParser(cursor: JSONScanner(forFilter: text), text: text)
         try parser.expression(from: 0)
         guard parser.cursor.peek() == nil else { throw parser.failure }
         return parser.steps
@@ -72,7 +72,7 @@ struct FilterParser {
 
     /// A list has only numbers and strings, and may end with a comma.
     private func checkList(_ source: Bytes, at offset: Int) throws(FilterError) {
-        var list = JSONCursor(source)
+        var list = JSONScanner(forFilter: source)
         _ = list.take("[")
         while !list.take("]") {
             let start = offset + list.offset
@@ -97,4 +97,9 @@ struct FilterParser {
         let isUnknown = cursor.offset < text.count && "=&|".utf8.contains(text[cursor.offset])
         return .syntax(offset: isUnknown ? cursor.offset + 1 : 0)
     }
+}
+
+extension UInt8 {
+    var isDigit: Bool { self &- UInt8(ascii: "0") < 10 }
+    var isLetter: Bool { (self | 0x20) &- UInt8(ascii: "a") < 26 }
 }

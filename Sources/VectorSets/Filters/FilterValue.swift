@@ -28,7 +28,7 @@ enum FilterValue {
         switch self {
         case .number(let number): return number
         case .text(let text):
-            var cursor = JSONCursor(text)
+            var cursor = JSONScanner(forFilter: text)
             _ = cursor.peek()
             return parseDouble(text[cursor.offset..<text.count], isSaturating: true, allowsHexadecimal: true) ?? 0
         case .null, .list: return 0
@@ -50,7 +50,7 @@ enum FilterValue {
         case (.text(let part), .text(let whole)):
             return Self.withoutEscapes(part) { part in Self.withoutEscapes(whole) { $0.contains(part) } }
         case (_, .list(let source)):
-            var cursor = JSONCursor(source)
+            var cursor = JSONScanner(forFilter: source)
             guard cursor.take("[") else { return false }
             repeat {
                 guard let element = cursor.value() else { return false }
