@@ -1,5 +1,6 @@
 """MIGRATE with a target or a source that fails."""
 
+import random
 import threading
 import time
 
@@ -33,6 +34,16 @@ class TestTargetsThatFail:
         assert reply == expected or reply in expected
         assert server.call("GET", "key") == b"v"
         assert server.call("SET", "key", "w") == "OK"
+
+    @pytest.mark.apus_only
+    def test_the_last_error_of_a_target_that_hangs_up_during_a_value_is_reported(self, server, start):
+        other = start("redis", "--proto-max-bulk-len", "1mb")
+        server.call("SET", "key", random.Random(1).randbytes(32 << 20))  # Too large for the buffers of the sockets
+
+        reply = server.call("MIGRATE", "127.0.0.1", other.port, "key", 0, 20_000)
+
+        assert reply == Error("ERR Target instance replied with error: ERR Protocol error: invalid bulk length")
+        assert server.call("STRLEN", "key") == 32 << 20
 
     def test_confirmed_keys_are_removed_even_if_the_connection_ends(self, server, target):
         def confirms_two(target, connection):

@@ -239,7 +239,9 @@ private final class TargetConnection {
     /// When the target must have answered, or when an idle connection is closed; monotonic milliseconds.
     var deadline: Int64 = .max
     /// The blocks that the link has yet to get. It gets them in portions, so that it holds no copy of a large value.
-    private var unqueued: [ArraySlice<UInt8>] = []
+    private var unqueued: [[UInt8]] = []
+    /// The link has got the first of these blocks up to here.
+    private var queuedOffset = 0
 
     init(token: Poller.Token, link: Link, target: TransferTarget) {
         (self.token, self.link, self.target) = (token, link, target)
@@ -252,11 +254,13 @@ private final class TargetConnection {
 
     /// Writes until everything is sent, the socket is full, or the connection is broken.
     func send() {
-        unqueued += job?.conversation.takeOutput().map { $0[...] } ?? []
+        unqueued += job?.conversation.takeOutput() ?? []
         link.flush()
         while let block = unqueued.first, link.unsentByteCount == 0, !link.isClosed {
-            link.queue(Array(block.prefix(Link.portion)))
-            if block.count > Link.portion { unqueued[0].removeFirst(Link.portion) } else { unqueued.removeFirst() }
+            let end = min(block.count, queuedOffset + Link.portion)
+            block.withBytes { link.queue($0[queuedOffset..<end]) }
+            queuedOffset = end < block.count ? end : 0
+            if end == block.count { unqueued.removeFirst() }
             link.flush()
         }
     }
