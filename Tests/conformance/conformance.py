@@ -151,7 +151,7 @@ TLS_FILE = "unit/tls"
 # the second expects that a node announces the port 0, and the suite would skip the third.
 PLAIN_FILES = ["unit/limits", "unit/cluster/announced-endpoints", "unit/cluster"]
 
-# The files for --quick, which ./test uses when it has no arguments.
+# The files for --quick, which `./test rest` uses.
 QUICK = [
     "unit/acl", "unit/acl-v2", "unit/multi", "unit/expire", "unit/keyspace", "unit/scan", "unit/sort", "unit/bitops", "unit/bitfield",
     "unit/type/string", "unit/type/incr", "unit/type/list", "unit/type/set", "unit/type/hash", "unit/type/stream",
