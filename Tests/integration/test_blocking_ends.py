@@ -12,6 +12,7 @@ import pytest
 
 from clients import KEYS, ClientPool, node, pool, valkey
 from nodes import give_out_slots, wait_for_cluster
+from stopwatch import Stopwatch
 from wire import Error, Null, command, wait_for, wait_for_value
 
 
@@ -53,11 +54,11 @@ def test_an_unblocked_command_is_counted(node, pool):
 ])
 def test_a_timeout_returns_null_at_the_right_time(node, pool, words, version, null):
     client = pool.client(version)
-    began = time.monotonic()
 
-    assert client.call(*words) == Null(null)
+    with Stopwatch(node) as watch:
+        assert client.call(*words) == Null(null)
 
-    assert 0.045 < time.monotonic() - began < 1
+    assert watch.wall > 0.045 and watch.own < 1
     assert client.call("PING") == "PONG"
 
 
@@ -185,14 +186,18 @@ def test_a_waiting_command_is_counted_once_when_it_ends(node, pool):
     node.call("CONFIG", "RESETSTAT")
     node.call("CONFIG", "SET", "slowlog-log-slower-than", 0)
     node.call("SLOWLOG", "RESET")
-    waiting = pool.waiting("BRPOP", "a", 0)
-    assert "cmdstat_brpop" not in node.client().info("commandstats")
+    with Stopwatch(node) as blocking:
+        waiting = pool.waiting("BRPOP", "a", 0)
+        assert "cmdstat_brpop" not in node.client().info("commandstats")
+    time.sleep(0.1)
 
-    node.call("RPUSH", "a", 1)
-    waiting.read()
+    with Stopwatch(node) as serving:
+        node.call("RPUSH", "a", 1)
+        waiting.read()
 
     stats = node.client().info("commandstats")["cmdstat_brpop"]
-    assert (stats["calls"], stats["failed_calls"]) == (1, 0) and stats["usec"] < 100_000
+    assert (stats["calls"], stats["failed_calls"]) == (1, 0)
+    assert stats["usec"] / 1e6 < blocking.wall + serving.wall, "the wait does not count"
     logged = [entry[3] for entry in node.call("SLOWLOG", "GET", -1)]
     assert logged.count([b"BRPOP", b"a", b"0"]) == 1
     node.call("CONFIG", "SET", "slowlog-log-slower-than", 10_000)

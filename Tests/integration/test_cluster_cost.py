@@ -6,6 +6,7 @@ prints them.
 
 import random
 import re
+import statistics
 
 import pytest
 
@@ -15,10 +16,13 @@ SLOTS = 16384
 NODES = 1000
 
 
-def measure(node, calls, rounds=15):
-    """Returns the microseconds per call of each command, by its name in INFO: the best of three measurements."""
-    best = {}
-    for _ in range(3):
+def measure(node, calls, rounds=1, samples=45):
+    """Returns the microseconds per call of each command, by its name in INFO.
+
+    This is the median of samples that are much shorter than a time slice, so it is CPU time even on a busy machine.
+    """
+    times = {}
+    for _ in range(samples):
         node.call("CONFIG", "RESETSTAT")
         with node.wire(timeout=60) as wire:
             for _ in range(rounds):
@@ -27,8 +31,8 @@ def measure(node, calls, rounds=15):
                     assert not str(reply).startswith("ERR"), reply
         stats = node.call("INFO", "commandstats").decode()
         for name, time in re.findall(r"cmdstat_(cluster\|[a-z]+):.*usec_per_call=([0-9.]+)", stats):
-            best[name] = min(best.get(name, 1e9), float(time))
-    return best
+            times.setdefault(name, []).append(float(time))
+    return {name: statistics.median(values) for name, values in times.items()}
 
 
 def configuration(kind):
@@ -65,8 +69,8 @@ class TestAThousandNodes:
         figures = {}
         for kind in kinds:
             node = known(kind)
-            # The figures of the peers are only shown, so one round is enough.
-            figures[kind] = measure(node, self.VIEWS, 15 if kind == "apus" else 1)
+            # The figures of the peers are only shown, so three samples are enough.
+            figures[kind] = measure(node, self.VIEWS, samples=45 if kind == "apus" else 3)
             node.kill()  # It would go on connecting to a thousand nodes.
 
         for kind, times in figures.items():
@@ -135,7 +139,7 @@ class TestSlots:
         many = node.call("CLUSTER", "KEYSLOT", "{many}")
         self.fill(node, "{{few}}:{}", self.FEW)
         listing = [("CLUSTER", "COUNTKEYSINSLOT", few), ("CLUSTER", "GETKEYSINSLOT", few, SLOTS)]
-        alone = measure(node, listing, 500)
+        alone = measure(node, listing, 30)
 
         self.fill(node, "key:{}", self.REST)
         for slot in (few, many):
@@ -143,10 +147,10 @@ class TestSlots:
         rest = node.call("DBSIZE")
         self.fill(node, "{{few}}:{}", self.FEW)
         self.fill(node, "{{many}}:{}", self.MANY)
-        among = measure(node, listing, 500)
+        among = measure(node, listing, 30)
         # Measured separately, because a long reply displaces the data of the next command from the caches.
-        large = measure(node, [("CLUSTER", "COUNTKEYSINSLOT", many)], 500)
-        large |= measure(node, [("CLUSTER", "GETKEYSINSLOT", many, self.MANY)], 5)
+        large = measure(node, [("CLUSTER", "COUNTKEYSINSLOT", many)], 30)
+        large |= measure(node, [("CLUSTER", "GETKEYSINSLOT", many, self.MANY)], samples=15)
         removals = []
         for _ in range(9):  # A single interruption takes longer than this command.
             self.fill(node, "{{few}}:{}", self.FEW)

@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from stopwatch import Stopwatch
 from wire import command, wait_for
 
 #: How many MB the server's peak memory may grow during a test. The output limit is 1 MB, and the data are small.
@@ -94,13 +95,13 @@ def test_a_client_that_exceeds_the_soft_limit_is_closed_after_its_seconds(start,
     node.call("SET", "big", b"x" * (1 << 20))
     with node.wire() as slow:
         slow.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
-        began = time.monotonic()
-        slow.send(command("GET", "big") * 40)
 
-        node.wait_for_log(CLOSED)
+        with Stopwatch(node) as watch:
+            slow.send(command("GET", "big") * 40)
+            node.wait_for_log(CLOSED)
 
         # Redis counts whole seconds, and checks each client once a second.
-        assert 1.9 < time.monotonic() - began < 6
+        assert watch.wall > 1.9 and watch.own < 6
 
 
 @pytest.mark.apus_only

@@ -6,6 +6,7 @@ import pytest
 
 from nodes import free_port
 from replicas import connected_nodes, contents, info, wait_for_replica, write
+from stopwatch import Stopwatch
 from wire import Error, command, wait_for
 
 PEERS = ["redis", "valkey"]
@@ -89,9 +90,9 @@ def test_wait_counts_the_replicas_that_have_all_changes(start, workers):
         assert wire.call("SET", "k", "v") == "OK"
         assert wire.call("WAIT", 1, 5000) == 1
         assert replica.call("GET", "k") == b"v"
-        before = time.monotonic()
-        assert wire.call("WAIT", 2, 300) == 1
-        assert 0.25 < time.monotonic() - before < 2
+        with Stopwatch(primary) as watch:
+            assert wire.call("WAIT", 2, 300) == 1
+        assert watch.wall > 0.25 and watch.own < 2
 
 
 @pytest.mark.apus_only

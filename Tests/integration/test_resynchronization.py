@@ -1,11 +1,11 @@
 """Full resynchronization while the primary serves clients: with ten replicas at once, and with a stopped replica."""
 
 import threading
-import time
 
 import pytest
 
 from replicas import info, wait_for_replica
+from stopwatch import Stopwatch
 from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -25,9 +25,9 @@ class Writer(threading.Thread):
     def run(self):
         with self.node.wire(timeout=30) as wire:
             while not self.must_stop.is_set():
-                began = time.monotonic()
-                wire.call("SET", f"key:{self.count % 1000}", self.count)
-                self.longest = max(self.longest, time.monotonic() - began)
+                with Stopwatch(self.node) as watch:
+                    wire.call("SET", f"key:{self.count % 1000}", self.count)
+                self.longest = max(self.longest, watch.own)
                 self.count += 1
 
     def stop(self):

@@ -9,6 +9,7 @@ import time
 import pytest
 
 from nodes import join
+from stopwatch import Stopwatch
 from wire import Error, wait_for
 
 #: Commands that create values of each type, small and large.
@@ -268,12 +269,12 @@ def test_long_commands_and_flushall_do_not_hold_up_each_other(start, workers):
     for thread in threads:
         thread.start()
     assert node.call("FLUSHALL") == "OK"
-    flushed = time.monotonic()
-    for thread in threads:
-        thread.join()
-    fill_sets(node, "a", "b")
-    assert node.call("SINTERCARD", 2, "a", "b") == 100_000
-    assert time.monotonic() - flushed < 4
+    with Stopwatch(node) as watch:
+        for thread in threads:
+            thread.join()
+        fill_sets(node, "a", "b")
+        assert node.call("SINTERCARD", 2, "a", "b") == 100_000
+    assert watch.own < 4
 
 
 def test_long_commands_do_not_hold_up_a_save(start, workers):
@@ -371,9 +372,9 @@ def test_commands_change_huge_values_during_a_save(start, workers, reader):
         assert node.call("BGSAVE") == "Background saving started"
         while node.client().info("persistence")["rdb_bgsave_in_progress"]:
             for _ in range(20):
-                begin = time.monotonic()
-                replies = wire.pipeline(step(done))
-                slowest = max(slowest, time.monotonic() - begin)
+                with Stopwatch(node) as watch:
+                    replies = wire.pipeline(step(done))
+                slowest = max(slowest, watch.own)
                 assert not isinstance(replies[-1], Error), replies[-1]
                 assert not any(isinstance(reply, Error) for reply in replies[-1]), replies[-1]
                 done += 1
@@ -433,11 +434,11 @@ def test_a_snapshot_is_given_up_if_its_copies_exceed_the_limit(start, workers):
     node = start("apus", "--snapshot-memory-limit", "1mb", "--rdb-key-save-delay", "1000000", "--save", "3600 1", workers=workers)
     with node.wire() as wire:
         wire.pipeline([("SET", f"key{number}", "x" * 1000) for number in range(5000)])
-        begin = time.monotonic()
-        assert wire.call("BGSAVE") == "Background saving started"
-        replies = [wire.call("SET", f"key{number}", "changed") for number in range(5000)]
+        with Stopwatch(node) as watch:
+            assert wire.call("BGSAVE") == "Background saving started"
+            replies = [wire.call("SET", f"key{number}", "changed") for number in range(5000)]
     assert replies == ["OK"] * 5000
-    assert time.monotonic() - begin < 20
+    assert watch.own < 20
     wait_for(lambda: node.client().info("persistence")["snapshots_given_up"] == 1, what="the snapshot is given up")
     wait_for(lambda: node.client().info("persistence")["rdb_bgsave_in_progress"] == 0, what="the save ends")
     assert "The snapshot was given up" in node.log()

@@ -1,12 +1,12 @@
 """A slow command does not delay clients with other keys, not even those of its own worker."""
 
-import threading
-import time
+import select
 
 import pytest
 from redis.crc import key_slot
 
 from nodes import SLOTS
+from stopwatch import Stopwatch
 from wire import command, wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.apus_only
 HUGE = "{huge}"
 ELEMENTS = 1_200_000
 CLIENTS = 8
-#: The limit for a client's 99th percentile latency, in seconds. The test's own threads cause most of the latency.
+#: The limit for a client's 99th percentile latency, in seconds, without waits for a CPU.
 LIMIT = 0.02
 
 SLOW = {
@@ -45,50 +45,24 @@ def test_other_clients_are_served_during_a_slow_command(start, count_of_workers,
     add, element, slow_command = SLOW[slow]
     with node.wire(timeout=60) as wire:
         fill(wire, add, element)
-        others = [Client(node, key) for key in distant_keys(CLIENTS)]
+        others = {key: node.wire(timeout=60) for key in distant_keys(CLIENTS)}
+        latencies = {key: [] for key in others}
         waiting = [node.wire(timeout=60) for _ in range(rivals)]
 
-        began = time.monotonic()
-        wire.send(command(*slow_command))
+        wire.begin(*slow_command)
         for rival in waiting:
             rival.send(command("EXISTS", HUGE))
-        for client in others:
-            client.start()
+        while not wire.buffer and not select.select([wire.socket], [], [], 0.001)[0]:
+            for key, other in others.items():
+                with Stopwatch(node) as watch:
+                    other.call("GET", key)
+                latencies[key].append(watch.own)
+
         assert wire.read() == ELEMENTS
-        took = time.monotonic() - began
-        for client in others:
-            client.stop()
-
         assert [rival.read() for rival in waiting] == [1] * rivals
-    assert took > 3 * LIMIT, f"{slow} took only {took:.3f} s: the value is too small for this test"
-    usual = sorted(sorted(client.waits)[len(client.waits) * 99 // 100] for client in others)
-    assert usual[-1] < LIMIT, f"{slow} took {took:.3f} s; the 99th percentile of each client: {usual}"
-
-
-class Client:
-    """A thread that repeatedly reads one key, and records each latency in seconds."""
-
-    def __init__(self, node, key):
-        self.key = key
-        self.wire = node.wire(timeout=60)
-        self.waits = []
-        self.is_stopping = False
-        self.thread = threading.Thread(target=self.run)
-
-    def start(self):
-        self.thread.start()
-
-    def run(self):
-        while not self.is_stopping:
-            start = time.perf_counter()
-            self.wire.call("GET", self.key)
-            self.waits.append(time.perf_counter() - start)
-            time.sleep(0.001)
-
-    def stop(self):
-        self.is_stopping = True
-        self.thread.join()
-        self.wire.close()
+    for times in latencies.values():
+        assert len(times) >= 5, f"each client gets replies before {slow} ends"
+        assert sorted(times)[len(times) * 99 // 100] < LIMIT
 
 
 @pytest.fixture

@@ -4,6 +4,7 @@ import time
 
 import pytest
 
+from stopwatch import Stopwatch
 from wire import Error, Null, command, wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -28,6 +29,11 @@ def waiting(node, wire, *words):
     wait_for(lambda: blocked(node) == before + 1, what=f"{words!r} waits")
 
 
+def milliseconds_since(began):
+    """Returns an upper bound, because the server rounds its times."""
+    return (time.monotonic() - began) * 1000 + 2
+
+
 def hand_out(node, key, *ids):
     """Adds entries, and delivers them to a consumer."""
     for entry in ids:
@@ -37,6 +43,7 @@ def hand_out(node, key, *ids):
 
 @pytest.mark.parametrize("version", [2, 3])
 def test_the_reply_contains_idle_times_and_delivery_counts(node, version):
+    began = time.monotonic()
     hand_out(node, "a", "1-0")
     time.sleep(0.05)
     node.call("XADD", "a", "2-0", "f", "w")
@@ -48,28 +55,26 @@ def test_the_reply_contains_idle_times_and_delivery_counts(node, version):
     entries = dict(reply)[b"a"]
     idle = entries[0][2]
     assert entries == [[b"1-0", [b"f", b"v"], idle, 1], [b"2-0", [b"f", b"w"], 0, 0]]
-    assert 40 <= idle < 5000
+    assert 40 <= idle <= milliseconds_since(began)
     assert [(entry[0], entry[1], entry[3]) for entry in node.call("XPENDING", "a", "g", "-", "+", 9)] == [(b"1-0", b"d", 2), (b"2-0", b"d", 1)]
 
 
 def test_a_wait_ends_when_an_entry_has_been_idle_long_enough(node):
-    hand_out(node, "a", "1-0", "2-0")
-    start = time.monotonic()
-    with node.wire() as wire:
-        waiting(node, wire, "d", "BLOCK", 0, "CLAIM", 400, "STREAMS", "a", "b", ">", ">")
-        reply = wire.read()
+    began = time.monotonic()
+    with Stopwatch(node) as watch, node.wire() as wire:
+        hand_out(node, "a", "1-0", "2-0")
+        reply = wire.call("XREADGROUP", "GROUP", "g", "d", "BLOCK", 0, "CLAIM", 400, "STREAMS", "a", "b", ">", ">")
 
-    assert 0.3 < time.monotonic() - start < 5
+    assert watch.wall > 0.39 and watch.own < 5
     assert [entry[0] for entry in reply[0][1]] == [b"1-0", b"2-0"]
-    assert all(400 <= entry[2] < 5000 and entry[3] == 1 for entry in reply[0][1])
+    assert all(400 <= entry[2] <= milliseconds_since(began) and entry[3] == 1 for entry in reply[0][1])
 
 
 def test_a_wait_ends_with_null_at_its_timeout(node):
     hand_out(node, "a", "1-0")
-    with node.wire() as wire:
-        start = time.monotonic()
+    with node.wire() as wire, Stopwatch(node) as watch:
         assert wire.call("XREADGROUP", "GROUP", "g", "d", "BLOCK", 150, "CLAIM", 100_000, "STREAMS", "a", ">") == Null("null array")
-        assert 0.1 < time.monotonic() - start < 5
+    assert watch.wall > 0.1 and watch.own < 5
 
 
 def test_a_new_entry_ends_a_wait(node):

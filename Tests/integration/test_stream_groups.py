@@ -3,13 +3,13 @@
 import contextlib
 import random
 import re
-import time
 
 import pytest
 
 import differential
 from clients import ClientPool, pool
 from differential import Stream, assert_same_replies
+from stopwatch import Stopwatch
 from streams import comparable, same
 from wire import Error, Map, Null, command, wait_for
 
@@ -393,11 +393,11 @@ def test_a_timeout_returns_null_at_the_right_time(node, pool, words, version, nu
     for key in "sa":
         node.call("XGROUP", "CREATE", key, "g", "$", "MKSTREAM")
     client = pool.client(version)
-    began = time.monotonic()
 
-    assert client.call(*words.split()) == Null(null)
+    with Stopwatch(node) as watch:
+        assert client.call(*words.split()) == Null(null)
 
-    assert 0.025 < time.monotonic() - began < 1
+    assert watch.wall > 0.025 and watch.own < 1
 
 
 def test_commands_do_not_wait_in_a_transaction(node, pool):

@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from stopwatch import Stopwatch
 from wire import command, wait_for
 
 SECONDS = 4
@@ -158,10 +159,10 @@ def test_a_monitor_gets_commands_without_keys_at_once(start):
     delays = []
     for _ in range(20):
         time.sleep(0.005)
-        begin = time.monotonic()
-        other.call("PING")
-        assert "PING" in monitor.read()
-        delays.append(time.monotonic() - begin)
+        with Stopwatch(node) as watch:
+            other.call("PING")
+            assert "PING" in monitor.read()
+        delays.append(watch.own)
     assert sorted(delays)[10] < 0.02, delays
 
 
