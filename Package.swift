@@ -73,7 +73,7 @@ let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: 
 let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
 let features = ["Arrays", "VectorSets"]
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
-let belowServer = belowEngine + ["Coordination", "Engine", "System", "Link", "Storage"]
+let belowServer = belowEngine + ["Coordination", "Engine", "System", "Link", "Storage", "Gateway"]
 
 let package = Package(
     name: "apus",
@@ -107,7 +107,8 @@ let package = Package(
         floor("Features", on: belowFeatures + features + ["COpenSSL"]),
         floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
         floor("Link", on: ["Protocol", "Cluster", "System"]),
-        floor("Storage", on: belowEngine + ["Engine", "System", "Link"]),
+        floor("Storage", on: belowEngine + ["Coordination", "Engine", "System", "Link"]),
+        floor("Gateway", on: ["Protocol", "Cluster", "Configuration", "Commands", "Engine", "System", "Link"]),
         floor("Server", on: belowServer),
         floor("Metrics", on: belowServer + ["Server"]),
         floor("NodeCommands", on: belowServer + ["Features", "Server", "Metrics"], settings: small),

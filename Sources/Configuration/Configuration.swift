@@ -165,6 +165,7 @@ public struct Configuration: Sendable {
     public var clusterSecret: [UInt8] = []
     public var autopilot = AutopilotOptions()
     public var singleShard = SingleShardOptions()
+    public var gateway = GatewaySettings()
     public var clusterSecretFile = ""
     /// The lines of `clusterSecretFile`, which the server reads.
     public var clusterSecretFileContent = SecretFile()

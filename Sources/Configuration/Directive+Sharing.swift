@@ -3,7 +3,7 @@
 extension Directive {
     private static let namesOfOneNode: Set<String> = [
         "port", "bind", "bind-source-addr", "http-hosts", "availability-zone", "import-mode", "replica-priority",
-        "replica-announced", "cluster-replica-no-failover",
+        "replica-announced", "cluster-replica-no-failover", "gateway-port", "gateway-tls-port",
     ]
     private static let prefixesOfOneNode = ["cluster-announce-", "replica-announce-", "rdma-"]
 

@@ -144,7 +144,7 @@ extension Directive {
     package static let groups: [(title: String, directives: [Directive])] = [
         ("Network", network), ("Process", process), ("Limits", limits), ("Keys and values", keyspace),
         ("Observation", observation), ("Cluster", cluster), ("Autopilot", autopilot), ("One shard", singleShard),
-        ("Replication", replication),
+        ("Gateway", gateway), ("Replication", replication),
         ("Persistence", persistence),
         ("Access", access), ("TLS", transportSecurity), ("HTTP", http), ("Of Redis 8", ofRedis8),
         ("For tests", internals),

@@ -19,6 +19,7 @@ public struct TLSSettings: Equatable, Sendable {
     }
 
     public var port = 0
+    public var gatewayPort = 0
     public var encryptsCluster = false
     public var encryptsReplication = false
     public var httpEncryption = HTTPSettings.Encryption.auto
@@ -43,8 +44,10 @@ public struct TLSSettings: Equatable, Sendable {
 
     package init() {}
 
+    public var servesClients: Bool { port != 0 || gatewayPort != 0 }
+
     /// Whether TLS is on for clients, the cluster, replication or the HTTP port.
-    public var isUsed: Bool { port != 0 || encryptsCluster || encryptsReplication || encryptsHTTP }
+    public var isUsed: Bool { servesClients || encryptsCluster || encryptsReplication || encryptsHTTP }
 }
 
 extension Configuration {

@@ -14,6 +14,8 @@ package final class Link: @unchecked Sendable {
     package static let longestLine = 64 << 10
 
     package let transport: Transport
+    /// The queued bytes. The owner may append to it.
+    package let output = ReplyBuffer(capacity: 1024)
     /// Whether the peer has yet to accept the connection. The queued bytes wait meanwhile.
     package private(set) var isConnecting = false
     /// Why the connection has ended. The bytes that came before the end can still be taken.
@@ -21,7 +23,6 @@ package final class Link: @unchecked Sendable {
 
     private var ownsDescriptor = true
     private let input = InputBuffer()
-    private let output = ReplyBuffer(capacity: 1024)
     private var replies = ReplyParser()
     private lazy var commands = RequestBatch()
     private var partialCommand = PartialRequest()
@@ -101,16 +102,20 @@ package final class Link: @unchecked Sendable {
     package var unread: Bytes { input.bytes }
 
     /// Reads from the socket, and returns the number of bytes. If it is less than `portion`, the socket is empty.
-    package func read() -> Int {
+    ///
+    /// - Parameter findsEnd: false saves a system call, if the poller has not reported the end of the connection.
+    package func read(findsEnd: Bool = true) -> Int {
         var total = 0
         while !isConnecting, !isClosed, total < Self.portion {
             var code: Int32 = 0
-            let count = unsafe input.fill(atMost: min(max(16 << 10, total), 64 << 10)) { room, capacity in
+            let wanted = min(max(16 << 10, total), 64 << 10)
+            let count = unsafe input.fill(atMost: wanted) { room, capacity in
                 defer { code = errno }
                 return unsafe transport.receive(into: room, capacity: capacity)
             }
             if count > 0 {
                 total += count
+                if count < wanted, !findsEnd, !transport.isEncrypted { break }
             } else if count == 0 {
                 end(transport.tls?.error.map(LinkError.tls) ?? .closed)
             } else if code == EAGAIN {

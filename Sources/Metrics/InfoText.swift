@@ -32,6 +32,8 @@ package struct InfoText {
         }
     }
 
+    package var string: String { withExtendedLifetime(text) { text.unsent.text } }
+
     package func write(to reply: ReplyBuffer) {
         reply.verbatim(text.unsent, format: Array("txt".utf8))
         extendLifetime(text)

@@ -31,7 +31,8 @@ package final class MetricSection: Sendable {
     /// In the order of INFO.
     package static let all: [MetricSection] = [
         Metric.server, Metric.tls, Metric.clients, Metric.memory, Metric.persistence, Metric.stats, Metric.replication,
-        Metric.cpu, Metric.modules, Metric.commands, Metric.errors, Metric.latencies, Metric.cluster, Metric.hotKeys,
+        Metric.cpu, Metric.modules, Metric.commands, Metric.errors, Metric.latencies, Metric.cluster, Metric.gateway,
+        Metric.hotKeys,
         Metric.keyspace, Metric.keySizes,
     ]
     /// The sections of METRICS and of `INFO all`.

@@ -2,6 +2,7 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusProtocol
 package import ApusServer
 internal import ApusSystem
@@ -25,6 +26,7 @@ package final class WorkerReport: Sendable {
     let maintenanceSlices: LatencyHistogram
     let counters: ConnectionCounters
     let rates: Rates
+    let gateway: GatewayFigures
     let processorTime: ProcessorTime
     let defragmentationEffort: Int
     let currentDefragmentation: Int64
@@ -46,7 +48,7 @@ package final class WorkerReport: Sendable {
             needs.contains(.histograms)
             ? (0..<executor.core.table.indexCount).map { executor.statistics.histogram($0)?.copy } : []
         maintenanceSlices = executor.maintenanceSlices
-        (counters, rates) = (worker.counters, worker.rates)
+        (counters, rates, gateway) = (worker.counters, worker.rates, worker.gatewayFigures)
         defragmentationEffort = worker.housekeeping.defragmenter.effortShown(at: clock)
         currentDefragmentation = worker.housekeeping.defragmenter.currentNanoseconds(at: clock)
         totalDefragmentation = worker.housekeeping.defragmenter.totalNanoseconds(at: clock)

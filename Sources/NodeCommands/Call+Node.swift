@@ -18,7 +18,11 @@ extension Call {
     var configuration: Configuration { worker.configuration }
 
     /// An offset in the change log at or after the end of the client's last change.
-    var changeOffset: Int64 { executor.hasRecordedInRun ? node.storage.changeLog.endOffset : client?.changeOffset ?? 0 }
+    var changeOffset: Int64 {
+        // A client of the gateway may have written through several guests, or before a slot has moved here.
+        guard !executor.isForGateway else { return node.storage.changeLog.lastChangeOffset }
+        return executor.hasRecordedInRun ? node.storage.changeLog.endOffset : client?.changeOffset ?? 0
+    }
 
     /// Lends the lists of names that the session has prepared with HIMPORT to `body`.
     func withFieldsets<Result>(_ body: (inout Fieldsets) -> Result) throws(CommandError) -> Result {

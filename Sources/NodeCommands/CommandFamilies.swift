@@ -50,8 +50,19 @@ package enum CommandFamilies {
     static let standardTable = CommandTable(families: all, features: Feature.all)
 
     static func table(for configuration: Configuration) -> CommandTable {
-        let renamings = configuration.renamedCommands.map { ($0.from, $0.to) }
-        return renamings.isEmpty
-            ? standardTable : CommandTable(families: all, features: Feature.all, renamings: renamings)
+        configuration.renamedCommands.isEmpty ? standardTable : table(of: all, configuration)
+    }
+
+    /// The ordinary table must exist already.
+    static func gatewayTable(for configuration: Configuration) -> CommandTable {
+        table(of: all.map { $0.map(GatewayCommands.variant) }, configuration)
+    }
+
+    private static func table(of families: [[Command]], _ configuration: Configuration) -> CommandTable {
+        CommandTable(
+            families: families,
+            features: Feature.all,
+            renamings: configuration.renamedCommands.map { ($0.from, $0.to) }
+        )
     }
 }

@@ -199,7 +199,13 @@ extension Node {
                 do throws(ApplyError) { try new.readClusterSecretFile() } catch {
                     throw ApplyError(directive: name, reason: error.reason)
                 }
-            case "port", "tls-port", "bind", "tcp-backlog", "tls-cluster":
+            case "port", "tls-port", "bind", "tcp-backlog", "tls-cluster", "gateway-port", "gateway-tls-port":
+                let opensGateway =
+                    old.gateway.port == 0 && new.gateway.port != 0
+                    || old.tls.gatewayPort == 0 && new.tls.gatewayPort != 0
+                if opensGateway, let obstacle = core.conditions.current.slotMap?.gatewayObstacle {
+                    throw ApplyError(directive: name, reason: obstacle)
+                }
                 do throws(SystemError) {
                     if name != "tls-cluster" { try relisten(old, new) }
                     try relistenOnBus(old, new)
@@ -241,7 +247,9 @@ extension Node {
         }
         for doubt in new.doubts(aboutSecrets: changed) { log.warning(doubt) }
         if changed.contains("cluster-secret-file") { warnOfSecretFile(new) }
-        if let name = changed.first(where: { $0.hasPrefix("tls-") }), (try? encryption.configure(new.tls)) == nil {
+        if let name = changed.first(where: { $0.hasPrefix("tls-") || $0 == "gateway-tls-port" }),
+            (try? encryption.configure(new.tls)) == nil
+        {
             throw ApplyError(directive: name, reason: "Unable to update TLS configuration. Check server logs.")
         }
     }
@@ -277,6 +285,7 @@ extension Worker {
     fileprivate func resetStatistics() {
         executor.resetStatistics()
         traffic = TrafficMeter()
+        resetGatewayStatistics()
         housekeeping.defragmenter.resetStatistics(at: Clock.monotonicNanoseconds())
     }
 }

@@ -18,7 +18,15 @@ extension Node {
         host: any NodeHost
     ) throws(StartFailure) -> Node {
         let table = CommandFamilies.table(for: configuration)
-        let node = try Node(configuration: configuration, path: path, table: table, log: log, host: host)
+        let gatewayTable: @Sendable () -> CommandTable = { CommandFamilies.gatewayTable(for: configuration) }
+        let node = try Node(
+            configuration: configuration,
+            path: path,
+            table: table,
+            gatewayTable: gatewayTable,
+            log: log,
+            host: host
+        )
         node.sharedState.apply.withLock { [applier = SharedStateApplier()] in $0 = { applier.applyTable($0) } }
         return node
     }

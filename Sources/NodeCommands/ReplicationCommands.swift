@@ -110,6 +110,7 @@ enum ReplicationCommands {
         arity: .exactly(3),
         flags: .blocking,
         traits: .notInScriptsOfRedis70,
+        routing: .shards(.minimum),
         group: .generic,
         since: "3.0.0",
         categories: ["connection"],

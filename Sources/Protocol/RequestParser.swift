@@ -75,7 +75,7 @@ public struct PartialRequest: ~Copyable {
 
     public init() {}
 
-    var isUntouched: Bool { missing == nil && position == 0 }
+    public var isUntouched: Bool { missing == nil && position == 0 }
 
     /// Returns how many bytes to read next if `have` bytes of the request have arrived. This is `usual`, or the missing
     /// part of a large argument, up to 1 MiB. Reading more could move the argument to a larger buffer.

@@ -3,6 +3,7 @@
 package import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
+package import ApusProtocol
 package import ApusSystem
 package import Synchronization
 
@@ -20,6 +21,8 @@ package protocol StorageHost: AnyObject, Sendable {
     var slotImports: [String] { get }
     /// Gets all changes while a slot migration is running.
     func recordForMigrations(_ effects: Effects)
+    /// As in `ChangeRecorder`.
+    func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)?
     /// Returns a session without a connection, for the commands of the append-only file.
     func makeReplaySession() -> Session
     /// A command of the append-only file has failed. The error is still in the executor's reply.

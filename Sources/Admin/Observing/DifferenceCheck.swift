@@ -15,7 +15,8 @@ struct DifferenceCheck {
         "port", "bind", "dir", "pidfile", "logfile", "unixsocket", "dbfilename", "appendfilename", "appenddirname",
         "aclfile", "availability-zone", "cluster-announce-", "cluster-port", "cluster-config-file", "cluster-seeds",
         "cluster-secret-file", "replicaof", "slaveof", "replica-announce-", "slave-announce-", "replica-priority",
-        "slave-priority", "cluster-replica-no-failover", "cluster-slave-no-failover", "tls-port", "tls-cert-",
+        "slave-priority", "cluster-replica-no-failover", "cluster-slave-no-failover", "tls-port", "gateway-port",
+        "gateway-tls-port", "tls-cert-",
         "tls-key-",
         "tls-client-", "tls-ca-", "tls-dh-", "http-", "io-threads", "shards", "syslog-ident", "daemonize", "supervised",
     ]

@@ -16,6 +16,14 @@ public final class SlotMap: Sendable {
         case undecided
     }
 
+    /// A node that has completed its handshake.
+    public struct Member: Sendable {
+        public let index: NodeIndex
+        public let id: NodeID
+        public let host: String
+        public let busPort: Int
+    }
+
     @usableFromInline let dispositions: [UInt8]
     private let owners: [UInt16]
     private let migrating: [Int: UInt16]
@@ -40,6 +48,13 @@ public final class SlotMap: Sendable {
     public let singleShard: SingleShard
     /// Whether the members have removed this node. It then shows no data, because its users may be outdated.
     public let isForgotten: Bool
+    /// In the order of their indices, so this node is the first.
+    public let members: [Member]
+    /// The slots of this node; nil if it cannot serve all of them now.
+    public let servedSlots: SlotDigest?
+    public let ownsAllSlots: Bool
+    /// Why the gateway cannot work; nil if it can.
+    public let gatewayObstacle: String?
 
     init(_ state: ClusterState) {
         let places = Int(state.nodes.indices.max()?.rawValue ?? 0) + 1
@@ -59,6 +74,18 @@ public final class SlotMap: Sendable {
         migrating = state.core.slots.migrating.mapValues(\.rawValue)
         importing = state.core.slots.importing.mapValues(\.rawValue)
         (undecided, readable) = (state.handOver.offers.undecidedSlots(state.core), state.handOver.imports.readableSlots)
+        members = state.nodes.indices.sorted().filter { !state.nodes[$0].isInHandshake }.map { index in
+            Member(
+                index: index,
+                id: state.nodes[index].id,
+                host: state.nodes[index].ip,
+                busPort: Int(state.nodes[index].busPort)
+            )
+        }
+        let isServing = state.health == .ok && undecided.refused.isEmpty
+        servedSlots = isServing ? state.myself.slots.ranges.reduce(into: SlotDigest()) { $0.add($1) } : nil
+        ownsAllSlots = state.myself.slots.count == slotCount
+        gatewayObstacle = state.isForgotten ? "the cluster has forgotten this node" : state.foreignMemberObstacle
 
         var dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
         if state.health == .ok {
@@ -85,6 +112,9 @@ public final class SlotMap: Sendable {
         topologyHash = map.topologyHash
         singleShard = map.singleShard.withoutLease
         isForgotten = map.isForgotten
+        (members, servedSlots, ownsAllSlots, gatewayObstacle) = (
+            map.members, nil, map.ownsAllSlots, map.gatewayObstacle
+        )
         owners = map.owners
         migrating = map.migrating
         importing = map.importing
@@ -99,6 +129,7 @@ public final class SlotMap: Sendable {
         (isPrimary, primary, health) = (true, nil, .ok)
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
         (preferredEndpoint, topologyHash, isForgotten, singleShard) = (.ip, 0, false, SingleShard())
+        (members, servedSlots, ownsAllSlots, gatewayObstacle) = ([], nil, false, nil)
         (undecided, readable) = ((SlotSet(), SlotSet()), SlotSet())
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
@@ -138,6 +169,10 @@ public final class SlotMap: Sendable {
         Int(index.rawValue) < endpoints.count ? endpoints[Int(index.rawValue)] : nil
     }
 
+    public func member(_ index: NodeIndex) -> Member? {
+        members.prefix(Int(index.rawValue) + 1).last { $0.index == index }
+    }
+
     /// The id of this node. Nil in a map that only allows an import.
     public var ownID: NodeID? { endpoint(of: .myself)?.id }
 
@@ -154,6 +189,6 @@ public final class SlotMap: Sendable {
     /// One more than the greatest node index.
     var indexCount: Int { endpoints.count }
 
-    func migrationTarget(of slot: Int) -> NodeIndex? { migrating[slot].map { NodeIndex(rawValue: $0) } }
-    func importSource(of slot: Int) -> NodeIndex? { importing[slot].map { NodeIndex(rawValue: $0) } }
+    public func migrationTarget(of slot: Int) -> NodeIndex? { migrating[slot].map { NodeIndex(rawValue: $0) } }
+    public func importSource(of slot: Int) -> NodeIndex? { importing[slot].map { NodeIndex(rawValue: $0) } }
 }

@@ -40,6 +40,11 @@ extension ClusterState {
         guard core.slots.migrating.isEmpty, core.slots.importing.isEmpty, handOver.offers.slots.isEmpty else {
             return "slots are moving to another shard"
         }
+        return foreignMemberObstacle
+    }
+
+    /// The reason against a feature that Redis and Valkey lack; nil if no member is one of these.
+    var foreignMemberObstacle: String? {
         guard let stranger = core.nodes.indices.first(where: { core.nodes[$0].lacksMajorityRules }) else { return nil }
         return "it needs members that are all Apus, and \(core.address(of: stranger)) is another server"
     }

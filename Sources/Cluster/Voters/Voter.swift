@@ -241,7 +241,9 @@ struct Voter: Sendable {
             core.nodes[index].rollMessage = nil
         }
         if core.nodes[index].handOverFlags != flags, index == core.myself.replicaOf { core.schedule(.election) }
-        if core.configuration.allowsCrossSlot, core.nodes[index].handOverFlags != flags { core.schedule(.slotMap) }
+        // The map lists the members, and tells whether all are Apus.
+        let isNews = core.configuration.allowsCrossSlot || core.nodes[index].handOverFlags?.isEmpty != flags.isEmpty
+        if isNews, core.nodes[index].handOverFlags != flags { core.schedule(.slotMap) }
         core.nodes[index].handOverFlags = flags
         if flags.contains(.yields) { core.nodes[index].yieldEpoch = header.configEpoch }
         if isCapable, !header.handOver.contains(.isCandidate) { noteEndOfCandidacy(header, of: index, &core) }

@@ -11,6 +11,7 @@ extension KeyCommands {
         "Returns all keys that match a pattern.",
         arity: .exactly(2),
         flags: .readonly,
+        routing: .shards(.concatenation),
         group: .generic,
         since: "1.0.0",
         complexity: "O(N) where N is the number of keys in the database",
@@ -37,6 +38,7 @@ extension KeyCommands {
         "Iterates over the keys of the database.",
         arity: .atLeast(2),
         flags: .readonly,
+        routing: .cursor,
         group: .generic,
         since: "2.8.0",
         history: ["6.0.0": "Takes `TYPE`."],
@@ -45,29 +47,42 @@ extension KeyCommands {
         scope: .cursor(at: 1) { ScanOptions.count(in: $0) },
         syntax: "<cursor:integer> [MATCH <pattern:pattern>] [COUNT <count:integer>] [TYPE <type@6.0.0>]"
     ) { call throws(CommandError) in
-        var cursor = try call.scanCursor(1)
+        let cursor = try call.scanCursor(1)
         let options = try ScanOptions(call, from: 2, of: .keys)
         let opening = call.reply.openArray()
         var found = 0
-        var left = options.count
-        var position: UInt64
-        repeat {
-            let keyspace = call.keyspace(ofSlot: cursor.partition(of: call.partitionCount))
-            position = keyspace.scan(in: call.database, from: cursor.number, count: left) { entry in
-                left -= 1
-                guard options.fits(entry) else { return }
-                call.reply.bulk(entry.key)
-                found += 1
-            }
-            cursor = cursor.next(position, of: call.partitionCount)
-        } while position == 0 && left > 0 && cursor.number != 0 && call.hold.covers(slot: Int(cursor.number))
+        let next = scan(from: cursor, count: options.count, call) { entry in
+            guard options.fits(entry) else { return }
+            call.reply.bulk(entry.key)
+            found += 1
+        }
         call.reply.closeArray(opening, count: found)
 
         // In the reply, the cursor comes before the keys, but it is only known after the scan.
         let mark = call.reply.mark
         call.reply.array(2)
-        withUnsignedText(cursor.number) { call.reply.bulk($0) }
+        withUnsignedText(next) { call.reply.bulk($0) }
         call.reply.moveForward(since: mark, to: opening)
+    }
+
+    /// Visits about `count` keys, and returns the next cursor.
+    private static func scan(from start: ScanCursor, count: Int, _ call: Call, _ visit: (Entry) -> Void) -> UInt64 {
+        guard !call.host.isForGateway else {
+            var cursor = PortableCursor(number: start.number)
+            cursor.advance(by: count, call, visit)
+            return cursor.number
+        }
+        var (cursor, left) = (start, count)
+        var position: UInt64
+        repeat {
+            let keyspace = call.keyspace(ofSlot: cursor.partition(of: call.partitionCount))
+            position = keyspace.scan(in: call.database, from: cursor.number, count: left) { entry in
+                left -= 1
+                visit(entry)
+            }
+            cursor = cursor.next(position, of: call.partitionCount)
+        } while position == 0 && left > 0 && cursor.number != 0 && call.hold.covers(slot: Int(cursor.number))
+        return cursor.number
     }
 
     static let randomkey = Command(
@@ -75,6 +90,7 @@ extension KeyCommands {
         "Returns a random key.",
         arity: .exactly(1),
         flags: .readonly,
+        routing: .shards(.random),
         group: .generic,
         since: "1.0.0",
         tips: ["request_policy:all_shards", "response_policy:special", "nondeterministic_output"],
@@ -110,6 +126,7 @@ extension KeyCommands {
         "Returns how many keys the database has.",
         arity: .exactly(1),
         flags: [.readonly, .fast],
+        routing: .shards(.sum),
         group: .server,
         since: "1.0.0",
         categories: ["keyspace"],
@@ -130,6 +147,7 @@ extension KeyCommands {
         "Deletes all keys of the current database.",
         arity: .atLeast(1),
         flags: .write,
+        routing: .shards(.agreement),
         group: .server,
         since: "1.0.0",
         history: ["4.0.0": "Takes `ASYNC`.", "6.2.0": "Takes `SYNC`."],
@@ -154,6 +172,7 @@ extension KeyCommands {
         arity: .atLeast(1),
         flags: .write,
         traits: .usesAllDatabases,
+        routing: .shards(.agreement),
         group: .server,
         since: "1.0.0",
         history: ["4.0.0": "Takes `ASYNC`.", "6.2.0": "Takes `SYNC`."],
@@ -186,6 +205,7 @@ extension KeyCommands {
         arity: .exactly(3),
         flags: [.write, .fast],
         traits: .namesOnlyDatabases,
+        routing: .together,
         group: .server,
         since: "4.0.0",
         complexity: "O(N) where N is the number of watched keys in both databases",

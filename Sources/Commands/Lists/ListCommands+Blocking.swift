@@ -11,6 +11,7 @@ extension ListCommands {
         keys: .allButLast(from: 1, [.readWrite, .access, .delete]),
         flags: [.write, .blocking],
         traits: .notInScriptsOfRedis70,
+        routing: .firstReady,
         group: .list,
         since: "2.0.0",
         history: ["6.0.0": "`timeout` may have a fraction."],
@@ -27,6 +28,7 @@ extension ListCommands {
         keys: .allButLast(from: 1, [.readWrite, .access, .delete]),
         flags: [.write, .blocking],
         traits: .notInScriptsOfRedis70,
+        routing: .firstReady,
         group: .list,
         since: "2.0.0",
         history: ["6.0.0": "`timeout` may have a fraction."],
@@ -56,6 +58,7 @@ extension ListCommands {
         arity: .atLeast(5),
         keys: .counted(at: 2, [.readWrite, .access, .delete]),
         flags: [.write, .blocking, .movableKeys],
+        routing: .firstReady,
         group: .list,
         since: "7.0.0",
         complexity: "O(N+M) where N is the number of keys and M the number of removed elements",
@@ -107,6 +110,7 @@ extension ListCommands {
     ) throws(CommandError) {
         let deadline = try call.deadline(seconds: index)
         if try move(call, from: source, to: target) {
+            guard !call.recordsMoveInHalves else { return }
             // As in Redis, BRPOPLPUSH is recorded as RPOPLPUSH, not as LMOVE.
             guard call.command.name != "brpoplpush" else {
                 return call.propagate("RPOPLPUSH", call.key(1), call.key(2))

@@ -50,6 +50,9 @@ extension ListCommands {
         list.pop(at: source) { element in
             call.reply.bulk(element)
             element.withBytes { destination.push($0, at: target) }
+            guard call.recordsMoveInHalves else { return }
+            call.propagate(source == .head ? "LPOP" : "RPOP", sourceKey)
+            call.propagate(target == .head ? "LPUSH" : "RPUSH", targetKey, element)
         }
         let isGone = call.removeIfEmpty(list, sourceKey)
         call.didChange(targetKey, target.pushEvent)

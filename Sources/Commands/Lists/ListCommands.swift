@@ -167,6 +167,7 @@ public enum ListCommands {
         arity: .atLeast(4),
         keys: .counted(at: 1, [.readWrite, .access, .delete]),
         flags: [.write, .movableKeys],
+        routing: .firstReady,
         group: .list,
         since: "7.0.0",
         complexity: "O(N+M) where N is the number of keys and M the number of removed elements",

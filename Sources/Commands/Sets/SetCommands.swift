@@ -74,6 +74,10 @@ public enum SetCommands {
         let other = try call.findOrMake(target, as: SetValue.self)
         other.prepare(for: 1, beginningWith: member)
         if other.insert(member) { call.didChange(target, .set("sadd")) }
+        if call.recordsMoveInHalves {
+            call.propagate("SREM", source, member)
+            call.propagate("SADD", target, member)
+        }
         call.reply.integer(1)
     }
 

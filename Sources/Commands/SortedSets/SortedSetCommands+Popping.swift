@@ -62,6 +62,7 @@ extension SortedSetCommands {
         arity: .atLeast(4),
         keys: .counted(at: 1, [.readWrite, .access, .delete]),
         flags: [.write, .movableKeys],
+        routing: .firstReady,
         group: .sortedSet,
         since: "7.0.0",
         complexity: "O(K) for K keys, and O(M*log(N)) for M popped members of N",

@@ -27,7 +27,12 @@ extension Call {
         }
         let options = try ScanOptions(self, from: 3, of: subject)
         let opening = reply.openArray()
-        let (next, count) = body(value, cursor.number, options)
+        var count = 0
+        let next = scanPortably(from: cursor.number) { position in
+            let step = body(value, position, options)
+            count = step.count
+            return step.next
+        }
         reply.closeArray(opening, count: count)
 
         // In the reply, the cursor comes before the elements, but it is only known after the scan.

@@ -120,6 +120,7 @@ public final class Command: Sendable {
     /// The position of the argument that names a field or member to prefetch in the first key's value; 0 for none.
     let element: Int
     public let flags: CommandFlags
+    public let routing: Routing
     public let group: Group
     public let since: String
     public let history: History
@@ -165,6 +166,7 @@ public final class Command: Sendable {
         element: Int = 0,
         flags: CommandFlags,
         traits: CommandTraits = [],
+        routing: Routing? = nil,
         group: Group,
         since: String,
         history: History = [:],
@@ -187,6 +189,7 @@ public final class Command: Sendable {
         self.arity = arity
         self.keys = keys
         self.element = element
+        self.routing = routing ?? (keys.isEmpty ? .local : .together)
         self.flags = flags
         traitBits = Atomic(traits.rawValue)
         self.group = group
@@ -238,7 +241,7 @@ public final class Command: Sendable {
         self.summary = summary
         arity = .atLeast(body == nil ? 2 : 1)
         keys = []
-        element = 0
+        (element, routing) = (0, .local)
         let flags = flags ?? (body == nil ? [] : [.loading, .stale])
         self.flags = flags
         traitBits = Atomic(traits.rawValue)
@@ -272,6 +275,34 @@ public final class Command: Sendable {
         prefetchedKey = 0
         isQuick = false
     }
+
+    /// Creates a command that takes the place of `original` in another table, with its name, rights and statistics.
+    /// `original` must be in a table already.
+    public init(
+        variantOf original: Command,
+        flags: CommandFlags? = nil,
+        routing: Routing? = nil,
+        scope: Scope? = nil,
+        subcommands: [Command]? = nil,
+        _ body: Body? = nil
+    ) {
+        (self.flags, self.routing, self.scope) = (
+            flags ?? original.flags, routing ?? original.routing, scope ?? original.scope
+        )
+        (self.subcommands, self.body) = (subcommands ?? original.subcommands, body ?? original.body)
+        (name, ownName, isHidden, summary) = (original.name, original.ownName, original.isHidden, original.summary)
+        (arity, keys, keyRange, element) = (original.arity, original.keys, original.keyRange, original.element)
+        (group, since, history, status) = (original.group, original.since, original.history, original.status)
+        (complexity, categories, tips) = (original.complexity, original.categories, original.tips)
+        (syntax, secrets, prefetchedKey) = (original.syntax, original.secrets, original.prefetchedKey)
+        (isQuick, usesOtherDatabases) = (original.isQuick, original.usesOtherDatabases)
+        usesData = if case .nothing = scope { false } else { original.usesData }
+        traitBits = Atomic(original.traits.rawValue)
+        index = original.index
+    }
+
+    /// Runs the body as a part of a variant's body.
+    public func runBody(_ call: Call) throws(CommandError) { try body(call) }
 
     /// The number under which workers count the command's calls. The first table that has it assigns it.
     public internal(set) var index: Int {

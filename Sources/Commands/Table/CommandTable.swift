@@ -88,7 +88,7 @@ public final class CommandTable: @unchecked Sendable {
     /// Numbers the commands that no table has had yet. Returns the highest number of `commands`, plus one.
     private static func number(_ commands: [Command]) -> Int {
         numbered.withLock { numbered in
-            for command in commands where numbered[ObjectIdentifier(command)] == nil {
+            for command in commands where command.index < 0 {
                 for each in [command] + command.subcommands.filter(\.isHidden) { each.index = numbered.count }
                 numbered[ObjectIdentifier(command)] = command
             }

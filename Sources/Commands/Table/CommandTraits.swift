@@ -40,6 +40,8 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let hasCursorAsKey = CommandTraits(rawValue: 1 << 11)
     /// It looks at its keys without using them, so HOTKEYS does not count them.
     public static let inspectsKeys = CommandTraits(rawValue: 1 << 12)
+    /// NX or XX after its keys is a condition on all of them, so the gateway cannot split such a call.
+    public static let hasConditionAfterKeys = CommandTraits(rawValue: 1 << 20)
 
     // MARK: Rights to databases and channels
 

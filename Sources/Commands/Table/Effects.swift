@@ -34,6 +34,8 @@ public final class Effects {
     private var effects: [Effect] = []
     /// The number of effects that remove an expired or evicted key or field.
     private var removalCount = 0
+    /// The effects of the last command that has ended.
+    private var lastCommand = 0..<0
     /// The number of words written for the current command.
     private var wordCount = 0
     /// Whether the running command has changed the data.
@@ -70,7 +72,12 @@ public final class Effects {
         }
     }
 
+    public func forEachOfLastCommand(_ body: (_ database: Int, _ command: Bytes) -> Void) {
+        for effect in effects[lastCommand] { body(effect.database, text.bytes(since: 0)[effect.bytes]) }
+    }
+
     public func removeAll() {
+        lastCommand = 0..<0
         effects.removeAll(keepingCapacity: true)
         text.clear()
         (isChanged, areRecorded, removalCount) = (false, false, 0)
@@ -83,6 +90,13 @@ public final class Effects {
         let start = begin(name)
         repeat add(each words)
         end(start, in: database)
+    }
+
+    /// Adds a command that only moving slots get.
+    public func addForMoves<each Word: EffectWord>(_ name: StaticString, _ words: repeat each Word, in database: Int) {
+        let start = begin(name)
+        repeat add(each words)
+        end(start, in: database, for: [])
     }
 
     /// Adds the removal of an expired or evicted key, or of an expired field.
@@ -136,7 +150,7 @@ public final class Effects {
             for index in 0..<arguments.count { text.bulk(arguments[index]) }
             effects.append(Effect(database: database, bytes: start..<text.mark, readers: readers))
         }
-        (isChanged, areRecorded) = (false, false)
+        (isChanged, areRecorded, lastCommand) = (false, false, lastCommand.upperBound..<effects.count)
     }
 }
 
@@ -175,6 +189,10 @@ extension Call {
         guard let effects = effectsToRecord() else { return body(EffectWriter(effects: nil)) }
         effects.add(name, key, in: database) { body(EffectWriter(effects: effects)) }
     }
+
+    /// Whether a move from the first key to the second must be recorded as two commands, because their slots may move
+    /// apart. Otherwise such a move would get both collections again.
+    var recordsMoveInHalves: Bool { isRecorded && isClusterEnabled && key(1).slot != key(2).slot }
 
     /// Prevents the arguments of the running command from being recorded as its effect.
     public func propagateNothingElse() { _ = effectsToRecord() }

@@ -35,8 +35,10 @@ extension Executor {
 
     public var mayReadAllKeys: Bool {
         guard let session, isRestricted(session), let user = session.user else { return true }
-        return user.selectors.contains {
-            $0.keys.allowReadingAll && $0.denial(of: call.command, call.arguments, database: call.database) == nil
+        return [user, session.gateway.entryUser ?? user].allSatisfy { user in
+            user.selectors.contains {
+                $0.keys.allowReadingAll && $0.denial(of: call.command, call.arguments, database: call.database) == nil
+            }
         }
     }
 
@@ -107,7 +109,9 @@ extension Executor {
     }
 
     private func denial(of command: Command, _ arguments: Arguments, _ session: Session, database: Int) -> Denial? {
-        isRestricted(session) ? session.user?.denial(of: command, arguments, database: database) : nil
+        guard isRestricted(session), !session.isForwardingTransaction(with: command) else { return nil }
+        return session.user?.denial(of: command, arguments, database: database)
+            ?? session.gateway.entryUser?.denial(of: command, arguments, database: database)
     }
 
     /// Whether the session's commands must be checked. Replayed commands, such as those of a slot import, were checked
@@ -121,6 +125,6 @@ extension Session {
         (self.user, self.isAuthenticated) = (user, isAuthenticated)
         obstacles.subtract([.unauthenticated, .restricted])
         if isAuthenticated || user.isOpen { hasHadAccess = true } else { obstacles.insert(.unauthenticated) }
-        if !user.selectors.contains(where: \.allowsEverything) { obstacles.insert(.restricted) }
+        if user.isRestricted || gateway.entryUser != nil { obstacles.insert(.restricted) }
     }
 }

@@ -33,6 +33,14 @@ public struct User: Sendable {
         payloadFlag = context.followsRedis70 ? nil : "sanitize-payload"
     }
 
+    /// Creates a user that only has rights. Nil if the rules are invalid on this node.
+    ///
+    /// - Parameter rights: the line of `rightRules`.
+    public init?(name: [UInt8], rights: Rule, _ context: RuleContext) {
+        guard let user = try? User(name: name, context).applying(rights.words, context) else { return nil }
+        self = user
+    }
+
     /// The default user, unless rules define it. It has all rights, and the password of `requirepass`.
     static func standard(_ context: RuleContext) -> User {
         var user = User(name: defaultName, context)
@@ -45,6 +53,8 @@ public struct User: Sendable {
 
     /// If this is true for the default user, new connections need no AUTH.
     public var isOpen: Bool { isEnabled && acceptsAnyPassword }
+
+    public var isRestricted: Bool { !selectors.contains(where: \.allowsEverything) }
 
     public func accepts(_ password: [UInt8]) -> Bool {
         isEnabled && (acceptsAnyPassword || passwords.contains(PasswordHash(of: password)))
@@ -75,7 +85,12 @@ public struct User: Sendable {
     public var declaration: [Rule] {
         var words = [name] + flags.map { Rule(word: $0) }
         words += passwords.map { Rule(word: "#") + $0.digits }
-        words += selectors[0].rules
+        return words + rightRules
+    }
+
+    /// The words of the rules about commands, keys, channels and databases.
+    public var rightRules: [Rule] {
+        var words = selectors[0].rules
         for selector in selectors.dropFirst() {
             words += (Rule(word: "(") + selector.rules.line + Rule(word: ")")).words
         }

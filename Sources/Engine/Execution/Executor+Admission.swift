@@ -34,6 +34,8 @@ extension Executor {
         }
 
         let isQueued = obstacles.contains(.transaction) && !command.flags.contains(.transactional)
+        // The node that runs the transaction makes the other checks at EXEC.
+        if isQueued, session.gateway.role != .none { return queue(command, arguments, session, replyMark: mark) }
         if isQueued {
             if let slotMap, let refusal = redirection(of: command, arguments, session, by: slotMap)?.text {
                 noteReplyWithoutData(to: command)
@@ -45,42 +47,31 @@ extension Executor {
             switch take(command, arguments, firstKey, session) {
             case .taken: break
             case .busy: return .postponed(.busy)
+            case .elsewhere: return .elsewhere
             case .refused: return endRefusedCommand(session, replyMark: mark)
             }
         }
+        if asksForScript(command, session) { return .elsewhere }
         if isShortOfMemory {
             guard makeRoom(for: command, session) else { return refuseForMemory(command, session) }
             switch retake(command, arguments, session) {
             case .taken: break
             case .busy: return .postponed(.busy)
+            case .elsewhere: return .elsewhere
             case .refused: return endRefusedCommand(session, replyMark: mark)
             }
         }
         switch adopted.verdict(on: command, of: session, at: now, followsRedis70: followsRedis70) {
         case .run: break
-        case .refuse(let text): return refuse(command, session, text)
+        case .refuse(let text):
+            return defers(command, session, refusedWith: text) ? .elsewhere : refuse(command, session, text)
         case .postpone(let reason): return .postponed(reason)
         case .redirect(let text):
             redirect(command, session, text)
             return endRefusedCommand(session, replyMark: mark)
         }
         if self.obstacles.contains(.congested), waitsForSubscribers(command, session) { return .postponed(.busy) }
-        if isQueued {
-            noteRequest(command, arguments, session)
-            noteReplyWithoutData(to: command)
-            _ = countingForSlot(command, arguments, session) {
-                // An aborted transaction does not need the command, and must not be redirected because of its keys.
-                if session.transaction?.isAborted == false {
-                    let (flags, needed) = (session.flags(of: command), partitions(of: command, arguments, session))
-                    session.transaction?.append(command, arguments, flags, needed)
-                    if obstacles.contains(.restricted) { noteQueuedSelect(command, arguments, session) }
-                }
-                reply.append("+QUEUED\r\n")
-                return nil
-            }
-            mute(session, since: mark)
-            return nil
-        }
+        if isQueued { return queue(command, arguments, session, replyMark: mark) }
         if self.obstacles.contains(.inTransit), waitsForTransit(command, arguments, session) {
             core.workspaces.noteWaitingCommand()
             // A command that pauses long commands must renew the pause until it runs.
@@ -109,6 +100,27 @@ extension Executor {
         mute(session, since: command.repliesWithPushes && session.replyMode != .forbidden ? reply.mark : mark)
         if self.obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }
         return interruption
+    }
+
+    /// Adds a command to the session's transaction.
+    private func queue(_ command: Command, _ arguments: Arguments, _ session: Session, replyMark: Int) -> Interruption?
+    {
+        noteRequest(command, arguments, session)
+        noteReplyWithoutData(to: command)
+        _ = countingForSlot(command, arguments, session) {
+            // An aborted transaction does not need the command, and must not be redirected because of its keys.
+            if session.transaction?.isAborted == false {
+                let needed =
+                    isForGateway
+                    ? reachablePartitions(of: command, arguments, session) : partitions(of: command, arguments, session)
+                session.transaction?.append(command, arguments, session.flags(of: command), needed)
+                if session.obstacles.contains(.restricted) { noteQueuedSelect(command, arguments, session) }
+            }
+            reply.append("+QUEUED\r\n")
+            return nil
+        }
+        mute(session, since: replyMark)
+        return nil
     }
 
     private func refusal(of command: Command, _ session: Session, _ obstacles: Session.Obstacles) -> String? {
@@ -148,15 +160,8 @@ extension Executor {
     /// comes later, this function is called again then.
     func mute(_ session: Session, since mark: Int) {
         guard session.suspension == nil else { return }
-        switch session.replyMode {
-        case .on, .skipNext: break  // SKIP applies to the next command.
-        case .off: reply.rewind(to: mark)
-        case .skipping:
-            reply.rewind(to: mark)
-            session.replyMode = .on
-            session.obstacles.remove(.repliesOff)
-        case .forbidden: if reply.mark > mark { disconnectReplica(session) }
-        }
+        if session.omitsReply() { reply.rewind(to: mark) }
+        if session.replyMode == .forbidden, reply.mark > mark { disconnectReplica(session) }
     }
 
     /// The reply stays in the buffer. When the worker finds it there, it discards it and closes the connection.
@@ -224,7 +229,9 @@ extension Executor {
     /// recorded name.
     func refuseUnknown(_ arguments: Arguments, _ session: Session) -> Interruption? {
         if !session.obstacles.isDisjoint(with: [.killed, .closing]) { return .closes }
-        if isReplaying, let command = core.table.command(recordedAs: arguments), command.arity.allows(arguments.count) {
+        if isReplaying || session.gateway.role == .guest, let command = core.table.command(recordedAs: arguments),
+            isReplaying || session.isForwardingTransaction(with: command), command.arity.allows(arguments.count)
+        {
             return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))
         }
         if arguments[0].isWord("POST") || arguments[0].isWord("Host:") {
@@ -257,5 +264,16 @@ extension Command {
     @inline(__always)
     func lacksSubcommand(for arguments: Arguments) -> Bool {
         arguments.count > 1 && !subcommands.isEmpty && subcommands.contains { !$0.isHidden }
+    }
+}
+
+extension Session {
+    /// Returns whether the client does not want the reply to its last command, and ends the effect of a SKIP.
+    func omitsReply() -> Bool {
+        // SKIP applies to the command after it.
+        guard replyMode == .skipping else { return replyMode == .off }
+        replyMode = .on
+        obstacles.remove(.repliesOff)
+        return true
     }
 }

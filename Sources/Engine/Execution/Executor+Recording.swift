@@ -2,6 +2,7 @@
 
 public import ApusCommands
 internal import ApusKeyspace
+public import ApusProtocol
 
 /// Receives all changes of the data as commands. The server's recorder is `ChangeLog`.
 public protocol ChangeRecorder: AnyObject, Sendable {
@@ -15,10 +16,16 @@ public protocol ChangeRecorder: AnyObject, Sendable {
     /// The workers that send changes to replicas, as bits. They are woken when partitions are unlocked after changes.
     /// Bit 0 also stands for worker 64, and so on.
     var readingWorkers: UInt64 { get }
+
+    var isMovingSlots: Bool { get }
+    /// If a recorded command names keys of several slots, returns those that it changes in moving slots.
+    func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)?
 }
 
 extension ChangeRecorder {
     public var readingWorkers: UInt64 { 0 }
+    public var isMovingSlots: Bool { false }
+    public func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)? { nil }
 }
 
 extension Executor {
@@ -45,6 +52,9 @@ extension Executor {
     @inline(never)
     func log() {
         call.concludeEffects()
+        if !call.command.keyRange.isSingle, let recorder, recorder.isMovingSlots, let effects = call.effects {
+            addResults(to: effects, for: recorder)
+        }
         if !isInTransaction { recordEffects() }
     }
 

@@ -14,6 +14,8 @@ enum Taking {
     case refused
     /// One of the partitions is locked for other work, or the slot is being handed over.
     case busy
+    /// As `Interruption.elsewhere`.
+    case elsewhere
 }
 
 extension Executor {
@@ -61,6 +63,9 @@ extension Executor {
         _ session: Session
     ) -> Taking {
         let slot = call.preparedKeys[firstKey]?.slot
+        guard session.gateway.role == .none else {
+            return takeForGateway(command, arguments, isPrepared: slot != nil, session)
+        }
         let needed: PartitionSet
         if let slot, command.keyRange.isSingle {
             needed = .only(core.partitions.partition(ofSlot: slot))
@@ -139,7 +144,7 @@ extension Executor {
     // MARK: Locking
 
     /// Locks `needed`. Returns false if one of them is busy, so that the session's command must be tried again.
-    private func tryLock(_ needed: PartitionSet, for session: Session) -> Bool {
+    func tryLock(_ needed: PartitionSet, for session: Session) -> Bool {
         if call.hold.set.isSuperset(of: needed) { return true }
         let isLoading = !obstacles.isDisjoint(with: [.loading, .staging])
         let mode = gate.waitMode(for: session, partitionCount: needed.count, isLoading: isLoading, isStalled: isStalled)
@@ -297,11 +302,13 @@ struct Redirection {
 extension Executor {
     /// Whether a command may use keys of several slots. Those of a file or of the primary always may, because they can
     /// have run with `cluster-allow-cross-slot`.
-    var allowsCrossSlot: Bool { slotMap?.singleShard.allowsCrossSlot ?? true }
+    var allowsCrossSlot: Bool { slotMap?.singleShard.allowsCrossSlot != false || isForGateway }
 
     /// The directive may have been set after the command, or its transaction, has chosen its partitions.
     public var mayUseAnySlot: Bool {
-        !isClusterEnabled || allowsCrossSlot && call.hold.set.isSuperset(of: core.partitions.all)
+        guard isClusterEnabled else { return true }
+        let hasAllKeys = isForGateway ? slotMap?.ownsAllSlots == true : allowsCrossSlot
+        return hasAllKeys && call.hold.set.isSuperset(of: core.partitions.all)
     }
 
     /// Returns the redirection or error for a command whose keys this node does not serve. Returns nil if it serves
@@ -316,7 +323,9 @@ extension Executor {
         let keys = routedKeys(of: command, arguments, session)
         guard let slot = keys.first?.key.slot else { return nil }
         if keys.allSatisfy({ $0.key.slot == slot }) { return redirection(of: command, on: keys, session, by: map) }
-        guard map.singleShard.allowsCrossSlot else { return Redirection(route: nil, text: SlotMap.crossSlotError) }
+        guard map.singleShard.allowsCrossSlot || session.gateway.role != .none else {
+            return Redirection(route: nil, text: SlotMap.crossSlotError)
+        }
         for key in keys {
             if let redirection = redirection(of: command, on: [key], session, by: map) { return redirection }
         }
@@ -324,7 +333,7 @@ extension Executor {
     }
 
     /// - Parameter keys: at least one, all in the same slot.
-    private func redirection(of command: Command, on keys: [RoutedKey], _ session: Session, by map: SlotMap)
+    func redirection(of command: Command, on keys: [RoutedKey], _ session: Session, by map: SlotMap)
         -> Redirection?
     {
         let slot = keys[0].key.slot
@@ -333,7 +342,9 @@ extension Executor {
         if flags.contains(.write) { traits.insert(.write) }
         if session.isReadOnly { traits.insert(.readOnlyClient) }
         if flags.contains(.pubsub) { traits.insert(.shardPubSub) }
-        if session.obstacles.contains(.asking) || command.flags.contains(.asking) { traits.insert(.asking) }
+        if session.obstacles.contains(.asking) || session.gateway.options.isAsking || command.flags.contains(.asking) {
+            traits.insert(.asking)
+        }
         if command.traits.contains(.migratesKeys) { traits.insert(.migrate) }
         // Queued commands may create and delete keys before EXEC, which checks all of them.
         let isQueued = session.transaction != nil && !command.flags.contains(.transactional)

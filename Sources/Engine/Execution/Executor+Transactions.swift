@@ -162,6 +162,7 @@ extension Executor {
         for watch in session.watches { unlist(.watch(watch)) }
         session.watches = []
         session.watchedKeys = []
+        session.gateway.watchesElsewhere = false
     }
 }
 
@@ -208,8 +209,12 @@ extension Executor {
     public func removeEndedRegistrations() {
         guard waitingRoom.hasEndedRegistrations else { return }
         let registrations = waitingRoom.takeEndedRegistrations()
-        for registration in registrations where !tryWithPartitions(registration.partitions, { unlist(registration) }) {
-            waitingRoom.deferRemoval(of: registration)
+        for registration in registrations {
+            let isRemoved = tryWithPartitions(registration.partitions) {
+                unlist(registration)
+                if case .wait(let wait) = registration { passOnSignal(of: wait) }
+            }
+            if !isRemoved { waitingRoom.deferRemoval(of: registration) }
         }
     }
 }

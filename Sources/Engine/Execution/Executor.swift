@@ -25,6 +25,8 @@ public enum Interruption {
     case postponed(Postponement)
     /// The last command has begun, and its reply comes later.
     case suspended
+    /// The next command of the gateway cannot run on this node (`Executor+Gateway`).
+    case elsewhere
     /// The connection must be closed.
     case closes
 }
@@ -182,7 +184,7 @@ public final class Executor {
             let isLarge = end &- offset > settings.largeRequestByteCount
             if isLarge != incidents.isBatchLarge { setBatchLarge(isLarge) }
             defer { call.locatedKeys.removeAll() }
-            prepared.prepare(requests, by: core.table, call.preparedKeys)
+            prepared.prepare(requests, by: table(of: session), call.preparedKeys)
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
             if settings.notesUseOfData { noteBatch() }
             readCounter()
@@ -191,7 +193,7 @@ public final class Executor {
                 switch interruption {
                 case .closes: return (input.count, interruption)
                 case .suspended: return (requests.endOffset(of: index), interruption)
-                case .postponed, .mustSendReplies:
+                case .postponed, .mustSendReplies, .elsewhere:
                     return (index > 0 ? requests.endOffset(of: index - 1) : offset, interruption)
                 }
             }
@@ -222,7 +224,7 @@ public final class Executor {
     }
 
     @inline(__always)
-    func requestLimits(of session: Session) -> RequestLimits {
+    public func requestLimits(of session: Session) -> RequestLimits {
         RequestLimits(
             // A primary may have a higher limit. Files and moving slots have a whole boxed value in one argument.
             bulkByteCount: isReplaying ? .max : settings.bulkByteCount,
@@ -307,6 +309,7 @@ public final class Executor {
                 }
             case .refused: return nil
             case .busy: return .postponed(.busy)
+            case .elsewhere: return .elsewhere
             }
         }
         if isShortOfMemory {

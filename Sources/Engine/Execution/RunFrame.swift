@@ -37,6 +37,7 @@ struct RunFrame {
     mutating func enterSession(_ session: Session) { self.session = session }
     mutating func leaveSession() { session = nil }
 
+    mutating func forgetRun() { (hasRecorded, dataUse) = (false, .none) }
     mutating func noteRecording() { hasRecorded = true }
 
     // MARK: Transactions and scripts
@@ -83,6 +84,9 @@ extension Executor {
     public var isInScript: Bool { frame.isInScript }
     /// Whether changes were recorded in the present run.
     public var hasRecordedInRun: Bool { frame.hasRecorded }
+
+    /// Lets a run without commands take the place of the last one, so that the worker does not act on that again.
+    public func forgetLastRun() { frame.forgetRun() }
 
     public var origin: CommandOrigin {
         get { frame.origin }

@@ -70,7 +70,10 @@ extension Executor {
             for (kind, key) in long.changes { report(kind, of: key, database: long.database) }
             call.addChanges(long.call.changeCount)
             // The keys of a lost slot are gone, and replicas or an AOF replay must not create them again.
-            if let recorder, let effects = long.call.effects, !effects.isEmpty, !isSlotLost { recorder.record(effects) }
+            if let recorder, let effects = long.call.effects, !effects.isEmpty, !isSlotLost {
+                if recorder.isMovingSlots { addResults(to: effects, for: recorder) }
+                recorder.record(effects)
+            }
             core.workspaces.giveBack(long.workspace, at: now)
             endTransit(of: long.keysInTransit)
             resumeDeferred()

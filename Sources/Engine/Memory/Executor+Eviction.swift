@@ -82,6 +82,7 @@ extension Executor {
         case .taken: break
         case .refused: return nil
         case .busy: return .postponed(.busy)
+        case .elsewhere: return .elsewhere
         }
         // Meanwhile, a pause may have begun, or the command's keys may be in transit.
         guard obstacles.isEmpty else {

@@ -41,6 +41,8 @@ public final class ChannelRegistry: Sendable {
         let cost: Int
         /// The size of the message and its channel.
         let byteCount: Int
+        /// Whether the message has begun on another node. The clients of the gateway get it from there.
+        let isCopy: Bool
     }
 
     enum Content: Sendable {
@@ -132,6 +134,7 @@ public final class ChannelRegistry: Sendable {
         _ message: Bytes,
         to channel: Bytes,
         sharded: Bool,
+        isCopy: Bool = false,
         _ post: (Delivery, _ worker: Int) -> Void
     ) -> Int {
         guard !isEmpty else { return 0 }
@@ -161,7 +164,14 @@ public final class ChannelRegistry: Sendable {
                 let cost = count * (1 + byteCount / 128)
                 backlog.add(cost, ordering: .relaxed)
                 post(
-                    Delivery(list: list, content: content, number: number, cost: cost, byteCount: byteCount),
+                    Delivery(
+                        list: list,
+                        content: content,
+                        number: number,
+                        cost: cost,
+                        byteCount: byteCount,
+                        isCopy: isCopy
+                    ),
                     list.worker
                 )
             }

@@ -35,7 +35,9 @@ extension Executor {
     /// Publishes a message on this node only. Returns the number of receivers.
     @discardableResult
     func deliver(_ message: Bytes, to channel: Bytes, sharded: Bool = false) -> Int {
-        let count = core.channels.publish(message, to: channel, sharded: sharded) { post(.publish($0), to: $1) }
+        let count = core.channels.publish(message, to: channel, sharded: sharded, isCopy: isReplaying) {
+            post(.publish($0), to: $1)
+        }
         if count > 0, core.channels.isCongested { workerObstacles.setCongested(true) }
         return count
     }
@@ -63,6 +65,7 @@ extension Executor {
         guard !delivery.list.subscriptions.isEmpty else { return }
         let frame = delivery.content.frame()
         for subscription in delivery.list.subscriptions where subscription.start < delivery.number {
+            guard !delivery.isCopy || subscription.session.gateway.role == .none else { continue }
             if view == nil || view == subscription.session.view { host.push(frame, to: subscription.session) }
         }
     }
@@ -105,7 +108,7 @@ extension Executor {
             guard let channel = list.subscriptions.first?.channel else { continue }
             let name = channel.name.bytes
             guard !name.withBytes({ map.isMine(hashSlot(of: $0)) }) else { continue }
-            for subscription in list.subscriptions {
+            for subscription in list.subscriptions where subscription.session.gateway.role == .none {
                 let session = subscription.session
                 name.withBytes { unsubscribe(session, from: $0, .sharded) }
                 let notice = ReplyBuffer(capacity: 128)
@@ -128,7 +131,9 @@ extension Core {
             // The other node may have another version or configuration, which lets its clients use any channel.
             guard !reserves(channel) else { return }
             publication.message.withBytes { message in
-                _ = channels.publish(message, to: channel, sharded: sharded) { post(.publish($0), to: $1) }
+                _ = channels.publish(message, to: channel, sharded: sharded, isCopy: true) {
+                    post(.publish($0), to: $1)
+                }
             }
         }
         return true
@@ -139,7 +144,7 @@ extension Core {
         for view in [false, true].flatMap({ tls in [false, true].map { ClientView(usesTLS: tls, isIPv6: $0) } }) {
             Array(channel.utf8).withBytes { channel in
                 Array(message(view).utf8).withBytes { message in
-                    _ = channels.publish(message, to: channel, sharded: false) { delivery, worker in
+                    _ = channels.publish(message, to: channel, sharded: false, isCopy: true) { delivery, worker in
                         post(.performWithoutKeys { $0.deliver(delivery, for: view) }, to: worker)
                     }
                 }

@@ -52,13 +52,14 @@ extension Executor {
         switch executeWhileStalled(requests[0], session) {
         case nil: return (consumed, consumed < input.count ? .mustSendReplies : nil)
         case .postponed(let reason): return (0, .postponed(reason))
+        case .elsewhere: return (0, .elsewhere)
         case .closes: return (input.count, .closes)
         case let other: return (consumed, other)
         }
     }
 
     private func executeWhileStalled(_ arguments: Arguments, _ session: Session) -> Interruption? {
-        guard let command = core.table.command(for: arguments) else { return refuseUnknown(arguments, session) }
+        guard let command = table(of: session).command(for: arguments) else { return refuseUnknown(arguments, session) }
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
         if command.usesData { frame.dataUse = adopted.isWithoutSlots ? .withoutSlots : .certain }
         return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))

@@ -25,6 +25,8 @@ public final class ScriptRegistry: Sendable {
         var evictionCount = 0
     }
 
+    static let missingText = "NOSCRIPT No matching script. Please use EVAL."
+
     private let state = Mutex(State())
     private let changeCount = Atomic<Int>(0)
     /// The number of scripts that keep their partitions for long, because they are slow or wait for another thread.
@@ -66,7 +68,7 @@ public final class ScriptRegistry: Sendable {
             return Script(try Program(script: argument), isNew: true)
         case .digest:
             guard let program = program(digest: argument) else {
-                throw ScriptError(text: "NOSCRIPT No matching script. Please use EVAL.")
+                throw ScriptError(text: Self.missingText)
             }
             return Script(program)
         case .function:
@@ -108,6 +110,8 @@ public final class ScriptRegistry: Sendable {
 
     /// The source of each library, for files.
     public var librarySources: [[UInt8]] { libraries.all.map(\.source) }
+
+    public var libraryNames: [String] { libraries.all.map(\.name) }
 
     /// Changes whenever the libraries do.
     public var libraryVersion: Int { state.withLock { $0.libraryVersion } }

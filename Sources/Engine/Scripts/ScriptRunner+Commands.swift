@@ -42,7 +42,9 @@ extension ScriptRunner: ScriptHost {
     private var session: Session { executor.call.session }
 
     private func command(for arguments: Arguments) -> Command? {
-        guard let command = table.command(for: arguments), !command.lacksSubcommand(for: arguments) else { return nil }
+        guard let command = executor.table(of: session).command(for: arguments),
+            !command.lacksSubcommand(for: arguments)
+        else { return nil }
         return command
     }
 
@@ -102,6 +104,9 @@ extension ScriptRunner: ScriptHost {
     /// otherwise. Outside a cluster, the script has all partitions.
     private func take(_ command: Command, _ arguments: Arguments, _ present: Run) -> String? {
         guard executor.isClusterEnabled else { return transitRefusal(of: command, arguments) }
+        if command.needsAllShards, executor.isForGateway, executor.slotMap?.ownsAllSlots == false {
+            return "ERR \(command.name.uppercased()) needs all shards, and the gateway runs a script on one"
+        }
         var (slot, isOneSlot): (Int?, Bool) = (nil, true)
         command.forEachKey(in: arguments) { index in
             let next = hashSlot(of: arguments[index])
@@ -119,7 +124,7 @@ extension ScriptRunner: ScriptHost {
             isOwnSlot && (map.servesHere(slot) || !map.isMine(slot) || mustFinish)
             || mustFinish && executor.allowsCrossSlot
         if !isAdmitted, let redirection = executor.redirection(of: command, arguments, session, by: map) {
-            return Self.refusal(for: redirection)
+            return refusal(for: redirection)
         }
         if present.slot == nil { run?.slot = slot }
         guard present.flags?.contains(.allowCrossSlotKeys) == false, slot != run?.slot, !executor.allowsCrossSlot else {
@@ -128,11 +133,13 @@ extension ScriptRunner: ScriptHost {
         return "ERR Script attempted to access keys that do not hash to the same slot"
     }
 
-    private static func refusal(for redirection: Redirection) -> String {
+    private func refusal(for redirection: Redirection) -> String {
         switch redirection.route {
         case .down?: "ERR Script attempted to execute a command while the cluster is down"
         case .downForWrites?: "ERR Script attempted to execute a write command while the cluster is down and readonly"
         case .readOnly?: redirection.text
+        case _ where executor.isForGateway:
+            "ERR Script attempted to access a key of another shard. Give all its keys the same hash tag, and pass one in KEYS"
         default: "ERR Script attempted to access a non local key in a cluster node"
         }
     }

@@ -29,7 +29,6 @@ final class ScriptRunner {
     }
 
     @safe unowned(unsafe) let executor: Executor
-    let table: CommandTable
     var run: Run?
     private(set) var script: Script?
     /// The running script, once it has exceeded `busy-reply-threshold`.
@@ -57,7 +56,7 @@ final class ScriptRunner {
     private let longTicks: UInt64
 
     init(_ executor: Executor) {
-        (self.executor, table) = (executor, executor.core.table)
+        self.executor = executor
         longTicks = executor.core.ticks.ticks(microseconds: Self.longMilliseconds * 1000)
     }
 

@@ -15,23 +15,28 @@ open class Session {
     /// How addresses of nodes are shown to the client.
     public final let view: ClientView
 
-    public final var database = 0
+    public final var database = 0 { didSet { profileDidChange() } }
     /// The client's version of RESP: 2 or 3.
-    public final var version: UInt8 = 2 { didSet { subscriptionsDidChange() } }
+    public final var version: UInt8 = 2 {
+        didSet {
+            subscriptionsDidChange()
+            profileDidChange()
+        }
+    }
     public final var obstacles: Obstacles = []
     /// Received bytes that have not run yet.
     public final let input = InputBuffer()
     public final var partial = PartialRequest()
-    public final var name: [UInt8] = []
+    public final var name: [UInt8] = [] { didSet { profileDidChange() } }
     public internal(set) final var isAuthenticated = false
     /// Whether the client could run commands at some time. RESET does not change this.
     public internal(set) final var hasHadAccess: Bool
     /// A copy of the client's user; nil for the primary and for files, which have all rights.
-    public internal(set) final var user: User?
+    public internal(set) final var user: User? { didSet { profileDidChange() } }
     /// Whether the client sent READONLY.
     public final var isReadOnly = false
     /// Whether the client's commands do not count as accesses (CLIENT NO-TOUCH).
-    public final var isNoTouch = false
+    public final var isNoTouch = false { didSet { profileDidChange() } }
     /// Whether the client has sent CLIENT CAPA redirect.
     public final var followsRedirections = false
     public final var replyMode = ReplyMode.on
@@ -46,7 +51,7 @@ open class Session {
     /// Whether the client is subscribed to a channel or a pattern.
     public internal(set) final var isSubscriber = false
     /// Whether the client must not be closed for its memory (CLIENT NO-EVICT).
-    public final var isNoEvict = false
+    public final var isNoEvict = false { didSet { profileDidChange() } }
     /// The options of CLIENT TRACKING; nil if it is off.
     public final var tracking: Tracking? {
         didSet {
@@ -72,6 +77,11 @@ open class Session {
     /// Kept alive by the command table.
     @safe public final unowned(unsafe) var lastCommand: Command?
     public final var commandCount: Int64 = 0
+    /// The commands of this session, if they are not those of the node. The node keeps the table alive.
+    @safe public final unowned(unsafe) var ownTable: CommandTable?
+    public final var gateway = GatewayState()
+    /// Changes with each setting that the guests of a client share.
+    public private(set) final var profileVersion = 0
 
     public enum ReplyMode: Sendable {
         case on, off
@@ -150,6 +160,8 @@ open class Session {
         if !isAuthenticated { obstacles.insert(.unauthenticated) }
     }
 
+    public final func profileDidChange() { profileVersion &+= 1 }
+
     /// The client's address, for the slow log and for monitors.
     open var address: String { "" }
 
@@ -168,7 +180,7 @@ open class Session {
     public final var awaitsReply: Bool {
         switch suspension {
         case nil, .postponed: false
-        case .keys, .parts, .longCommand, .stalled: true
+        case .keys, .parts, .longCommand, .stalled, .forwarded: true
         }
     }
 

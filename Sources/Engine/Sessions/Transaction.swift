@@ -21,7 +21,7 @@ public final class Transaction {
     /// The memory of a queued command besides its arguments.
     private static let ownByteCount = 96
     /// Whether a command was refused while queueing, which makes EXEC fail.
-    var isAborted = false
+    public internal(set) var isAborted = false
     /// The database of the last valid SELECT in the queue. It is only recorded for users with limited rights.
     var selectedDatabase: Int?
 

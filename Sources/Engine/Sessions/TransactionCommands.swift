@@ -23,11 +23,12 @@ public enum TransactionCommands {
         call.reply.ok()
     }
 
-    static let exec = Command(
+    public static let exec = Command(
         "exec",
         "Runs the queued commands without interruption.",
         arity: .exactly(1),
         flags: [.noscript, .loading, .stale, .skipSlowlog, .transactional],
+        routing: .transaction,
         group: .transactions,
         since: "1.2.0",
         complexity: "Depends on commands in the transaction",
@@ -57,6 +58,7 @@ public enum TransactionCommands {
         arity: .atLeast(2),
         keys: .all(from: 1, [.readOnly]),
         flags: [.noscript, .loading, .stale, .fast, .allowBusy, .transactional],
+        routing: .watch,
         group: .transactions,
         since: "2.2.0",
         complexity: "O(1) for every key.",

@@ -19,6 +19,8 @@ public enum Suspension {
     case longCommand(LongCommand)
     /// Its command is still on the worker's stack, while the worker serves others (`Executor+Stalls`).
     case stalled
+    /// The gateway has passed its commands on.
+    case forwarded
 }
 
 /// Why a command cannot begin yet.
@@ -39,7 +41,7 @@ extension Executor {
         switch suspension {
         case .postponed(let reason): waitingRoom.postpone(session, for: reason)
         case .keys(let wait): register(wait)
-        case .parts, .longCommand, .stalled: break  // The work that the session waits for refers to it.
+        case .parts, .longCommand, .stalled, .forwarded: break  // The work that the session waits for refers to it.
         }
     }
 
@@ -82,8 +84,10 @@ extension Executor {
         case .postponed(let reason): waitingRoom.remove(session, postponedFor: reason)
         case .keys(let wait):
             waitingRoom.remove(wait)
-            if wait.tryEnd() { unlist(.wait(wait)) }
-        case .parts, .longCommand, .stalled, nil: break  // The work goes on, and its reply is dropped.
+            guard wait.tryEnd() else { break }
+            // The removal of a guest's wait may signal others, which no running command must do.
+            if wait.onlySignals { waitingRoom.deferRemoval(of: .wait(wait)) } else { unlist(.wait(wait)) }
+        case .parts, .longCommand, .stalled, .forwarded, nil: break  // The work goes on, and its reply is dropped.
         }
         session.transaction = nil
         unwatch(session)

@@ -22,11 +22,12 @@ extension Executor {
     func attend(_ session: Session, since mark: Int, ticks: UInt64) -> Bool {
         if let request = call.waitRequest {
             call.waitRequest = nil
-            if let slotMap, slotMap.health == .fail {
+            if let slotMap, slotMap.health == .fail, session.gateway.role == .none {
                 // `cluster-allow-reads-when-down` allows the read, but the awaited write may never come.
                 slotMap.errorText(.down, slot: 0, for: session.view).map { reply.error($0) }
             } else {
                 let wait = Wait(request, call.command, call.arguments, session, ticks: ticks, on: self)
+                if wait.onlySignals { announce(request) }
                 suspend(session, for: .keys(wait))
             }
         }
@@ -88,10 +89,12 @@ extension Executor {
             let key = core.partitions.key(bytes)
             let keyspace = call.keyspace(of: key)
             let type = { keyspace.lookUp(key, in: item.key.database, touching: false)?.type }
-            var (index, present) = (0, type())
+            var (index, present, guestCount) = (0, type(), 0)
             while let wait = core.observers[partition].waits.wait(at: index, for: item.key, isGone: present == nil) {
                 if present == wait.type || wait.alsoOnDeletion,
-                    tryAgain(wait, item, in: partition, isGone: present != wait.type)
+                    wait.onlySignals
+                        ? signal(wait, earlierCount: &guestCount)
+                        : tryAgain(wait, item, in: partition, isGone: present != wait.type)
                 {
                     present = type()
                 } else {
@@ -212,7 +215,7 @@ extension Executor {
     }
 
     /// Makes a wait of this worker run again at `time`.
-    private func setRetryTime(_ time: Int64?, of wait: Wait) {
+    func setRetryTime(_ time: Int64?, of wait: Wait) {
         guard time != wait.retryTime, isWaiting(wait) else { return }
         waitingRoom.setRetryTime(time, of: wait)
     }
@@ -233,7 +236,7 @@ extension Executor {
     /// Ends a session's blocked write command with an error, because this node has become a replica. A client that
     /// follows redirections is sent to the primary, as for a new command.
     public func endWrite(of session: Session) {
-        guard case .keys(let wait) = session.suspension else { return }
+        guard case .keys(let wait) = session.suspension, !wait.onlySignals else { return }
         confirmConditions()
         if let redirection = adopted.redirectionToPrimary(of: wait.command, session) {
             _ = unblock(session) { $0.error(redirection) }
@@ -249,6 +252,7 @@ extension Executor {
     /// Ends the wait of a session for keys that this node does not serve any more.
     public func redirectWait(of session: Session) {
         guard let slotMap, case .keys(let wait) = session.suspension, let first = wait.items.first else { return }
+        guard !wait.onlySignals else { return signalIfMoved(wait, by: slotMap) }
         let slot = first.bytes.withBytes { hashSlot(of: $0) }
         guard !slotMap.waitsForHandOver(slot) else { return }
         guard allowsCrossSlot || Self.hasOnlyKeys(of: slot, wait.command, wait.arguments) else {

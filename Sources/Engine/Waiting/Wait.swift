@@ -49,6 +49,8 @@ public final class Wait: Timed, @unchecked Sendable {
     let version: UInt8
     let notesAccess: Bool
     let tracksKeys: Bool
+    /// Whether it belongs to a guest, which is signalled instead of served. Its entry node has the deadline.
+    let onlySignals: Bool
 
     /// When the command must run again even if no key has changed; nil for never.
     var retryTime: Int64?
@@ -88,7 +90,9 @@ public final class Wait: Timed, @unchecked Sendable {
         self.partitions = needed
         type = request.type
         alsoOnDeletion = request.alsoOnDeletion
-        (end, retryTime) = (request.deadline.map(executor.steadyTime), request.retryTime.map(executor.steadyTime))
+        onlySignals = session.gateway.role == .guest
+        end = onlySignals ? nil : request.deadline.map(executor.steadyTime)
+        retryTime = request.retryTime.map(executor.steadyTime)
         self.ticks = ticks
         (database, version, notesAccess) = (session.database, session.version, !session.isNoTouch)
         tracksKeys = session.tracking?.remembersKeys == true && command.flags.contains(.readonly)
@@ -104,6 +108,8 @@ public final class Wait: Timed, @unchecked Sendable {
     }
 
     // MARK: Claiming
+
+    var hasEnded: Bool { state.load(ordering: .acquiring) == .ended }
 
     /// Claims the wait for a thread that has locked the partitions. Returns false if the wait has ended.
     func beginTrying() -> Bool {

@@ -294,8 +294,7 @@ enum ClientCommands {
             return call.reply.integer(1)
         }
         call.askWorkers(pausesTransaction: true) { worker in
-            guard let client = worker.clients[id] else { return false }
-            return worker.executor.unblock(client) { if let error { $0.error(error) } else { $0.nullArray() } }
+            worker.clients[id].map { worker.unblock($0, error: error) } ?? false
         } _: { wereWaiting, reply in
             reply.integer(wereWaiting.contains(true) ? 1 : 0)
         }
@@ -373,9 +372,11 @@ enum ClientCommands {
         // handled this command yet, and be killed again.
         let (caller, newest) = (call.session.id, call.node.newestClientID)
         guard call.arguments.count > 3 else {
-            let address = call.arguments[2].text
+            let (address, isGateway) = (call.arguments[2].text, call.executor.isForGateway)
             return call.askWorkers(pausesTransaction: true) { worker in
-                kill(on: worker, by: caller) { $0.id <= newest && $0.address == address }
+                kill(on: worker, by: caller) {
+                    $0.id <= newest && $0.address == address && (!isGateway || $0.guest == nil)
+                }
             } _: { counts, reply in
                 if counts.contains(where: { $0 > 0 }) { reply.ok() } else { reply.error("ERR No such client") }
             }

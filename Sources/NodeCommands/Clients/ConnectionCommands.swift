@@ -33,7 +33,9 @@ enum ConnectionCommands {
                 """
             )
         }
-        if call.arguments.count == 3, call.arguments[1].array.elementsEqual(InternalSecret.userName.utf8) {
+        if call.arguments.count == 3, !call.executor.isForGateway,
+            call.arguments[1].array.elementsEqual(InternalSecret.userName.utf8)
+        {
             return try MigrationTaskCommands.authenticateRedis(call, secret: call.arguments[2])
         }
         let user = call.arguments.count == 3 ? call.arguments[1].array : User.defaultName
@@ -114,7 +116,8 @@ enum ConnectionCommands {
         let reply = call.reply
         let zone = call.configuration.availabilityZone
         // The field `topology` exists only in Apus. With this hash, a client can check whether its slot map is current.
-        let topology = call.executor.slotMap?.topologyText
+        let isGateway = call.executor.isForGateway
+        let topology = isGateway ? nil : call.executor.slotMap?.topologyText
         reply.map(7 + (zone.isEmpty ? 0 : 1) + (topology == nil ? 0 : 1))
         reply.bulk("server")
         reply.bulk("redis")
@@ -125,9 +128,9 @@ enum ConnectionCommands {
         reply.bulk("id")
         reply.integer(call.session.id)
         reply.bulk("mode")
-        reply.bulk(call.isClusterEnabled ? "cluster" : "standalone")
+        reply.bulk(call.isClusterEnabled && !isGateway ? "cluster" : "standalone")
         reply.bulk("role")
-        reply.bulk(call.node.replication.primary == nil ? "master" : "replica")
+        reply.bulk(call.node.replication.primary == nil || isGateway ? "master" : "replica")
         reply.bulk("modules")
         ModuleCommands.replyModules(call)
         if !zone.isEmpty {

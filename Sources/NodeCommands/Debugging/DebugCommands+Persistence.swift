@@ -22,6 +22,7 @@ extension DebugCommands {
         "Saves all data to the RDB file and loads them again.",
         arity: .atLeast(2),
         flags: loadingFlags,
+        routing: .shards(.agreement),
         group: .server,
         since: "1.0.0",
         scope: .allValues,
@@ -54,6 +55,7 @@ extension DebugCommands {
         "Loads all data again from the append-only file.",
         arity: .exactly(2),
         flags: loadingFlags,
+        routing: .shards(.agreement),
         group: .server,
         since: "1.0.0",
         scope: .allValues

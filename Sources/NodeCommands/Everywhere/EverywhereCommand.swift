@@ -37,18 +37,27 @@ enum EverywhereCommand {
             return call.reply.error(refusal)
         }
         do throws(SharedChange.Invalid) {
-            let change = try SharedChange(command, inner)
-            let caller = Caller(
-                id: call.session.id,
-                ticket: call.leaveGap(),
-                version: call.reply.version,
-                node: call.node
-            )
-            // This command may run beside a stalled script, and a library must not be compiled then.
-            call.node.core.post(.perform { compile(change, for: caller, $0) }, to: call.worker.index)
+            share(try SharedChange(command, inner, call.executor), for: call) { write($1, to: $2) }
         } catch {
             call.reply.error(error.text)
         }
+    }
+
+    /// Writes the reply for a change that has succeeded here.
+    typealias Writer = @Sendable (SharedChange, SharingReport, ReplyBuffer) -> Void
+
+    /// Applies a change to all members. The reply comes later.
+    static func share(_ change: SharedChange, for call: Call, _ write: @escaping Writer) {
+        let ticket = call.leaveGap(pausesTransaction: true)
+        let caller = Caller(
+            id: call.session.id,
+            ticket: ticket,
+            version: call.reply.version,
+            node: call.node,
+            write: write
+        )
+        // This command may run beside a stalled script, and a library must not be compiled then.
+        call.node.core.post(.perform { compile(change, for: caller, $0) }, to: call.worker.index)
     }
 
     /// The client that waits for the reply.
@@ -57,6 +66,7 @@ enum EverywhereCommand {
         let ticket: Ticket
         let version: UInt8
         let node: Node
+        let write: Writer
 
         func answer(_ write: (ReplyBuffer) -> Void) {
             node.sharedState.caller.withLock { if $0 == id { $0 = nil } }
@@ -84,6 +94,7 @@ enum EverywhereCommand {
         } catch {
             return caller.answer { $0.error(error.text) }
         }
+        guard !values.isEmpty else { return caller.answer { caller.write(change, SharingReport(), $0) } }
         // A message above the limit would close each link on which it is sent, again and again.
         let limit = caller.node.configuration.current.clusterLinkSendBufferLimit
         guard limit == 0 || values.values.reduce(0, { $0 + ($1?.count ?? 0) }) <= limit / 2 else {
@@ -92,7 +103,7 @@ enum EverywhereCommand {
             }
         }
         do throws(SharingRefusal) {
-            try context.share(values) { report in caller.answer { write(report, to: $0) } }
+            try context.share(values) { report in caller.answer { caller.write(change, report, $0) } }
             if values.keys.contains(where: { $0.kind == .user }) {
                 caller.node.sharedState.caller.withLock { $0 = caller.id }
             }

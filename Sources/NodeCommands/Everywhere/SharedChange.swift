@@ -5,6 +5,7 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusEngine
+internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
@@ -25,12 +26,14 @@ enum SharedChange: Sendable {
     /// The name is empty until `compiled(by:)` has found it.
     case library(name: String, source: [UInt8], replaces: Bool)
     case libraryDeletion([UInt8])
+    /// FUNCTION FLUSH or RESTORE on the gateway. Each of the changes is a `library`.
+    case libraries([SharedChange], removesOthers: Bool)
 
     static let usage = "CLUSTER EVERYWHERE takes CONFIG SET, ACL SETUSER, ACL DELUSER, FUNCTION LOAD or FUNCTION DELETE"
     static let commandNames = ["config|set", "acl|setuser", "acl|deluser", "function|load", "function|delete"]
 
-    /// - Parameter command: one of `commandNames`, whose arity allows `arguments`.
-    init(_ command: Command, _ arguments: Arguments) throws(Invalid) {
+    /// - Parameter command: one of `commandNames`, or FUNCTION FLUSH or RESTORE. Its arity allows `arguments`.
+    init(_ command: Command, _ arguments: Arguments, _ executor: Executor) throws(Invalid) {
         guard (2..<arguments.count).reduce(0, { $0 + arguments[$1].count }) <= SharedTable.changeByteLimit else {
             throw Invalid("A shared change may have at most \(SharedTable.changeByteLimit) bytes.")
         }
@@ -46,12 +49,39 @@ enum SharedChange: Sendable {
                 throw Invalid("Unknown option given: \(option.text)")
             }
             self = .library(name: "", source: words[words.count - 1], replaces: words.count > 1)
+        case "function|flush":
+            guard words.count <= 1, words.allSatisfy({ ["sync", "async"].contains($0.text.lowercased()) }) else {
+                throw Invalid("FUNCTION FLUSH only supports SYNC|ASYNC option")
+            }
+            self = .libraries([], removesOthers: true)
+        case "function|restore": self = try Self.restoring(words, executor)
         default: self = .libraryDeletion(words[0])
         }
     }
 
+    private static func restoring(_ words: [[UInt8]], _ executor: Executor) throws(Invalid) -> SharedChange {
+        let policy = words.count > 1 ? words[1].text.lowercased() : "append"
+        guard words.count <= 2, ["append", "replace", "flush"].contains(policy) else {
+            throw Invalid("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
+        }
+        guard let sources = try? words[0].withBytes({ try DumpPayload.decodeLibraries($0, executor.payloadRules) })
+        else {
+            throw Invalid("DUMP payload version or checksum are wrong")
+        }
+        return .libraries(
+            sources.map { .library(name: "", source: $0, replaces: policy != "append") },
+            removesOthers: policy == "flush"
+        )
+    }
+
     /// Checks the source of a library. Thread: a worker's, between commands.
     func compiled(by executor: Executor) throws(Invalid) -> SharedChange {
+        if case .libraries(let changes, let removesOthers) = self {
+            return .libraries(
+                try changes.map { change throws(Invalid) in try change.compiled(by: executor) },
+                removesOthers: removesOthers
+            )
+        }
         guard case .library(_, let source, let replaces) = self else { return self }
         switch executor.checkLibrary(source) {
         case .valid(let name): return .library(name: name, source: source, replaces: replaces)
@@ -93,6 +123,13 @@ enum SharedChange: Sendable {
             let key = SharedKey(.library, name)
             guard hasLibrary(key) else { throw Invalid("Library not found") }
             return [key: nil]
+        case .libraries(let changes, let removesOthers):
+            let known =
+                node.core.scripts.libraryNames.map { SharedKey(.library, Array($0.utf8)) } + table.entries.map(\.key)
+            var values: [SharedKey: [UInt8]?] = [:]
+            for key in known where removesOthers && key.kind == .library && hasLibrary(key) { values[key] = .some(nil) }
+            for change in changes { values.merge(try change.values(after: table, on: node)) { $1 } }
+            return values
         }
     }
 

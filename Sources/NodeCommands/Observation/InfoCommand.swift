@@ -19,6 +19,7 @@ enum InfoCommand {
         arity: .atLeast(1),
         flags: [.loading, .stale],
         traits: .runsBesideScripts,
+        routing: .information,
         group: .server,
         since: "1.0.0",
         history: ["7.0.0": "Takes several sections."],
@@ -28,7 +29,11 @@ enum InfoCommand {
         syntax: "[<section>...]"
     ) { call throws(CommandError) in
         let sections = MetricSection.selected(by: call.arguments.from(1).arrays.map { $0.text.lowercased() })
-        call.readNode(for: sections) { InfoText(sections, of: $0).write(to: $1) }
+        guard call.executor.isForGateway else {
+            return call.readNode(for: sections) { InfoText(sections, of: $0).write(to: $1) }
+        }
+        let standalone = StandaloneInfo(call.configuration)
+        call.readNode(for: sections) { $1.verbatim(standalone.rewrite(InfoText(sections, of: $0).string)) }
     }
 
     static let metrics = Command(

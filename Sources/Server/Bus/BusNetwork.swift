@@ -4,8 +4,10 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusSystem
 internal import Glibc
+internal import Synchronization
 
 /// Thread: the cluster's.
 final class BusNetwork: @unchecked Sendable {
@@ -21,7 +23,7 @@ final class BusNetwork: @unchecked Sendable {
     private let port: ClusterPort
     private let resolver: HostResolver
     private var configuration: Configuration
-    private var secrets: ClusterSecrets
+    private var secrets: ClusterSecrets { didSet { node.busSecrets.withLock { [secrets] in $0 = secrets } } }
     private var sockets: [LinkID: BusSocket] = [:] { didSet { port.linkCount = sockets.count } }
     /// The links whose host name is being looked up.
     private var unresolved: Set<LinkID> = []
@@ -245,10 +247,43 @@ final class BusNetwork: @unchecked Sendable {
             if count < 0, errno == EAGAIN { return }
             guard count > 0 else { return drop(link) }
             let packets = packets(in: received[..<count], on: link, socket)
+            if !packets.isEmpty, !exchange(&socket.hasPackets, with: true), socket.address == nil,
+                let hello = LinkHello(packets)
+            {
+                return passToGateway(link, socket, hello)
+            }
             if !packets.isEmpty { report(.received(packets, on: link)) }
             context.settle()
             if count > Self.heartbeatByteCount, node.core.isCongested { readCount = .max }
         }
+    }
+
+    /// Gives a worker the connection on which another member has asked for a link of the gateway.
+    private func passToGateway(_ link: LinkID, _ socket: BusSocket, _ hello: LinkHello) {
+        guard sockets[link] === socket, let proven = socket.provenSecrets else { return }
+        let transport = socket.transport
+        let refusal: String? =
+            if proven.isEmpty && !transport.isPeerCertified {
+                "it has neither cluster-secret nor tls-cluster"
+            } else if hello.owner != context.state.myself.id {
+                "another node has its address"
+            } else if context.state.nodes.index(of: hello.entry).map({ context.state.nodes[$0].isInHandshake }) != false
+            {
+                "it does not know this node as a member"
+            } else { nil }
+        if let refusal {
+            _ = socket.send(LinkHello.refusal(because: refusal))
+            close(link)
+        } else {
+            sockets[link] = nil
+            flow.forget(link)
+            port.poller.unwatch(transport.file)
+            node.core.post(
+                .performWithoutKeys { $0.worker.adoptGatewayLink(transport, from: hello.entry, secrets: proven) },
+                to: node.nextWorker()
+            )
+        }
+        report(.linkClosed(link))
     }
 
     func send(_ packet: [UInt8], on link: LinkID) {

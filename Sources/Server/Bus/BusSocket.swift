@@ -17,6 +17,8 @@ final class BusSocket {
     var session: SecretSession?
     /// The secrets that the other end has proved; nil until the link may carry packets.
     var provenSecrets: [[UInt8]]?
+    /// Whether bytes of packets have arrived. Only the first ones can ask for a link of the gateway.
+    var hasPackets = false
     /// Bytes that the socket did not take at once. The buffer exists only while it is needed.
     private var pending: ReplyBuffer?
 

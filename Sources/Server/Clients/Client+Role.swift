@@ -1,5 +1,7 @@
 // The role of the other end of a connection: an application, or another node.
 
+package import ApusGateway
+
 extension Client {
     package enum Role {
         case ordinary
@@ -11,10 +13,15 @@ extension Client {
         case importSource(SlotImport)
         /// The client will ask for slots. When its reply is sent, another thread takes over the connection.
         case exportTarget
+        /// An application on `gateway-port`.
+        case gateway(Forwarder)
+        /// It stands for such an application on the owner of its keys, and has no socket.
+        case guest(Guest)
     }
 
     package var replica: Replica? { if case .replica(let replica) = role { replica } else { nil } }
     package var slotImport: SlotImport? { if case .importSource(let slotImport) = role { slotImport } else { nil } }
+    package var guest: Guest? { if case .guest(let guest) = role { guest } else { nil } }
 
     package var isReplica: Bool { if case .replica = role { true } else { false } }
     package var isPrimary: Bool { if case .primary = role { true } else { false } }
@@ -26,7 +33,7 @@ extension Client {
         @inline(__always) get {
             switch role {
             case .primary, .importSource: true
-            case .ordinary, .replica, .exportTarget: false
+            case .ordinary, .replica, .exportTarget, .gateway, .guest: false
             }
         }
     }

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusCommands
 package import ApusEngine
+internal import ApusGateway
 internal import ApusProtocol
 package import ApusSystem
 internal import Glibc
@@ -12,8 +13,9 @@ internal import Glibc
 /// Thread: its worker's, which is always the same.
 package final class Client: Session {
     let transport: Transport
-    /// Whether `transport` has TLS. Plain connections test only this flag, which needs no reference counting.
     let isEncrypted: Bool
+    /// Whether the client has a socket without TLS. Most test only this flag, which needs no reference counting.
+    let isPlain: Bool
     package let peer: SocketAddress
     package let local: SocketAddress
     package let isUnixSocket: Bool
@@ -47,7 +49,7 @@ package final class Client: Session {
     package var libraryName: [UInt8] = []
     package var libraryVersion: [UInt8] = []
     /// The lists of names that HIMPORT has prepared.
-    package var fieldsets = Fieldsets()
+    package var fieldsets = Fieldsets() { didSet { profileDidChange() } }
     var isMonitor = false
     /// An offset in the change log after the client's last change.
     package var changeOffset: Int64 = 0
@@ -72,7 +74,7 @@ package final class Client: Session {
         isAuthenticated: Bool
     ) {
         self.transport = transport
-        isEncrypted = transport.tls != nil
+        (isEncrypted, isPlain) = (transport.tls != nil, transport.tls == nil)
         self.peer = peer
         self.local = local
         self.isUnixSocket = isUnixSocket
@@ -86,13 +88,20 @@ package final class Client: Session {
         )
     }
 
+    /// Creates a guest, which has the addresses of the entry node's client.
+    init(id: Int64, worker: Int, _ guest: Guest, _ profile: ClientProfile, now: Int64) {
+        (transport, isEncrypted, isPlain, isUnixSocket) = (Transport(file: -1), false, false, false)
+        (peer, local, role, lastInteraction) = (profile.peer, profile.local, .guest(guest), now)
+        super.init(id: id, worker: worker, now: now)
+    }
+
     package override var address: String { isUnixSocket ? "\(local.host):0" : peer.description }
     package override var monitorAddress: String { isUnixSocket ? "unix:\(local.host)" : address }
     package override var mayDebug: Bool { isDebugger }
     package override func summary(now: Int64) -> String { line(now: now) }
     var localAddress: String { isUnixSocket ? "\(local.host):0" : local.description }
     /// Whether the client connected over the Unix socket or from a loopback address.
-    package var isLocal: Bool { isUnixSocket || peer.isLoopback }
+    package var isLocal: Bool { (isUnixSocket || peer.isLoopback) && guest?.isOfLocalNode != false }
 
     package var hasOutput: Bool { pending != nil || !pushes.isEmpty }
     var pendingByteCount: Int { (pending?.count ?? 0) + pushes.byteCount + (deferredPushes?.count ?? 0) }
@@ -107,6 +116,7 @@ package final class Client: Session {
         switch suspension {
         case .keys, .postponed(.conditions), .postponed(.pause): true
         case .parts: waitsForConfirmation
+        case .forwarded: waitsElsewhere
         case .postponed(.busy), .longCommand, .stalled, nil: false
         }
     }
@@ -122,9 +132,13 @@ package final class Client: Session {
         switch suspension {
         case .keys, .postponed(.pause), nil: held == nil
         case .parts: waitsForConfirmation
+        case .forwarded: waitsElsewhere && held == nil
         case .postponed(.busy), .postponed(.conditions), .longCommand, .stalled: false
         }
     }
+
+    /// Whether a forwarded command waits for keys or replicas.
+    private var waitsElsewhere: Bool { if case .gateway(let forwarder) = role { forwarder.isBlocked } else { false } }
 
     /// Whether the client waits in WAIT, WAITAOF or SHUTDOWN.
     var waitsForConfirmation: Bool {
@@ -137,12 +151,15 @@ package final class Client: Session {
 
     @inline(__always)
     func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
-        unsafe isEncrypted ? transport.receive(into: room, capacity: capacity) : recv(file, room, capacity, 0)
+        guard !isPlain else { return unsafe recv(file, room, capacity, 0) }
+        return unsafe guest?.receive(into: room, capacity: capacity)
+            ?? transport.receive(into: room, capacity: capacity)
     }
 
     @inline(__always)
     func send(_ bytes: Bytes) -> Int {
-        unsafe isEncrypted ? transport.send(bytes) : Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL))
+        guard !isPlain else { return unsafe Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL)) }
+        return guest?.send(bytes) ?? transport.send(bytes)
     }
 
     /// Adds the bytes of `reply` to `pending`. If nothing is pending, a large reply is moved instead of copied.

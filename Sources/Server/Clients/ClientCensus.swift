@@ -13,12 +13,15 @@ package struct ClientCensus {
         package var blocked = 0
         package var subscribers = 0
         package var watchers = 0
+        /// The guests that wait for keys. No other count includes guests, because their entry nodes count the clients.
+        var waitingGuests = 0
 
         fileprivate mutating func add(_ entry: Entry, times factor: Int) {
             if entry.isOrdinary { ordinary += factor }
             if entry.isBlocked { blocked += factor }
             if entry.isSubscriber { subscribers += factor }
             if entry.isWatching { watchers += factor }
+            if entry.isWaitingGuest { waitingGuests += factor }
         }
     }
 
@@ -26,7 +29,7 @@ package struct ClientCensus {
     struct Entry {
         fileprivate var isOutdated = false
         fileprivate var (isOrdinary, isBlocked, isSubscriber, isWatching) = (false, false, false, false)
-        fileprivate var hasBuffers = false
+        fileprivate var (isWaitingGuest, hasBuffers) = (false, false)
         fileprivate var user: [UInt8]?
     }
 
@@ -71,8 +74,13 @@ package struct ClientCensus {
         let former = client.censusEntry
         var entry = Entry()
         if !client.isClosed {
-            (entry.isOrdinary, entry.isBlocked) = (!client.isReplica, client.isBlocked)
-            (entry.isSubscriber, entry.isWatching) = (client.isSubscriber, !client.watches.isEmpty)
+            if client.gateway.role == .guest {
+                entry.isWaitingGuest = client.waitsForKeys
+            } else {
+                (entry.isOrdinary, entry.isBlocked) = (!client.isReplica, client.isBlocked)
+                entry.isSubscriber = client.isSubscriber
+                entry.isWatching = !client.watches.isEmpty || client.gateway.watchesElsewhere
+            }
             entry.hasBuffers = client.input.allocatedByteCount + client.outputMemoryByteCount > 0
             entry.user = client.user?.name
             notePeaks(of: client)

@@ -13,6 +13,14 @@ package struct Fieldsets {
 
     package init() {}
 
+    /// - Parameter lists: as in `all`.
+    init(_ lists: [[[UInt8]]]) {
+        for list in lists { list[0].withBytes { insert(Array(list.dropFirst()), under: $0) } }
+    }
+
+    /// Each list with its name before its fields.
+    var all: [[[UInt8]]] { fieldsByName.map { [$0] + $1 } }
+
     package var count: Int { fieldsByName.count }
 
     /// The fields of the list called `name`, in the order of their values.

@@ -7,7 +7,12 @@ internal import Synchronization
 
 /// Thread: any. The thread of the poller gets the events of new connections.
 final class Listeners: Sendable {
-    enum Kind { case tcp, tls, unix }
+    enum Kind {
+        case tcp, tls, unix, gateway, gatewayTLS
+
+        var isEncrypted: Bool { self == .tls || self == .gatewayTLS }
+        var isOfGateway: Bool { self == .gateway || self == .gatewayTLS }
+    }
 
     private struct Listener {
         let token: Poller.Token

@@ -38,7 +38,7 @@ package final class Encryption: Sendable {
 
     private func startThreads(_ settings: TLSSettings) -> Bool {
         handshakeThreads.withLock { threads in
-            while settings.port != 0, threads.clients.count < core.workerCount {
+            while settings.servesClients, threads.clients.count < core.workerCount {
                 guard let thread = HandshakeThread(credentials, lifecycle, log: log) else { return false }
                 threads.clients.append(thread)
             }

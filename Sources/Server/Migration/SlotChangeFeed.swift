@@ -12,6 +12,8 @@ internal import Synchronization
 final class CommandSlots: @unchecked Sendable {
     enum Subject: Equatable {
         case slot(Int)
+        /// The command names keys of several slots. The executor adds its result for each of them.
+        case severalSlots
         /// A command with the scope `allValues`, such as FLUSHALL.
         case everything
         /// The command has no keys, or is unknown.
@@ -25,6 +27,26 @@ final class CommandSlots: @unchecked Sendable {
 
     /// - Parameter command: a complete command in RESP.
     func subject(of command: Bytes) -> Subject {
+        guard let found = parse(command) else { return .nothing }
+        if case .allValues = found.scope { return .everything }
+        var subject = Subject.nothing
+        found.forEachKey(in: requests[0]) { index in
+            let slot = Subject.slot(hashSlot(of: requests[0][index]))
+            subject = subject == .nothing || subject == slot ? slot : .severalSlots
+        }
+        return subject
+    }
+
+    /// Returns the keys that a command may change, and whether they may be in another database than its own.
+    func changedKeys(of command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool) {
+        guard let found = parse(command) else { return ([], false) }
+        var keys: Set<[UInt8]> = []
+        found.forEachChangedKey(in: requests[0]) { keys.insert(requests[0][$0].array) }
+        return (Array(keys), found.usesOtherDatabases)
+    }
+
+    /// Puts the arguments into `requests`.
+    private func parse(_ command: Bytes) -> Command? {
         var partial = PartialRequest()
         _ = requests.fill(
             from: command,
@@ -33,12 +55,7 @@ final class CommandSlots: @unchecked Sendable {
             partial: &partial,
             atMost: 1
         )
-        guard requests.count > 0, let found = table.command(recordedAs: requests[0]) else { return .nothing }
-        if case .allValues = found.scope { return .everything }
-        // While slots move, all keys of a command are in one slot.
-        var slot: Int?
-        found.forEachKey(in: requests[0]) { if slot == nil { slot = hashSlot(of: requests[0][$0]) } }
-        return slot.map { .slot($0) } ?? .nothing
+        return requests.count > 0 ? table.command(recordedAs: requests[0]) : nil
     }
 }
 
@@ -56,6 +73,19 @@ final class SlotChangeFeed: Sendable {
     func add(_ export: SlotExport) { state.withLock { $0.exports.append(export) } }
     func remove(_ export: SlotExport) { state.withLock { $0.exports.removeAll { $0 === export } } }
 
+    /// As in `ChangeRecorder`.
+    func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)? {
+        state.withLock { state in
+            guard !state.exports.isEmpty, state.commands.subject(of: command) == .severalSlots else { return nil }
+            let (keys, isInAnyDatabase) = state.commands.changedKeys(of: command)
+            let moving = keys.filter { key in
+                let slot = key.withBytes { hashSlot(of: $0) }
+                return state.exports.contains { $0.migration.slots.contains(slot) }
+            }
+            return (moving, isInAnyDatabase)
+        }
+    }
+
     /// Posts each change to the export of its slot. Returns whether a change was a flush such as FLUSHALL.
     func record(_ effects: Effects) -> Bool {
         state.withLock { state in
@@ -67,7 +97,7 @@ final class SlotChangeFeed: Sendable {
                         export.events.post(.change(command.array, database: database))
                     }
                 case .everything: isFlushed = true
-                case .nothing: break
+                case .nothing, .severalSlots: break
                 }
             }
             return isFlushed

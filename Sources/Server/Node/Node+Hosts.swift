@@ -3,6 +3,7 @@
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
 
@@ -12,6 +13,9 @@ extension Node: StorageHost {
     func markReceivedPosition(_ executor: Executor) { executor.worker.markReceivedPosition() }
     func replayDidFail(_ executor: Executor) { executor.worker.changeDidFail(of: nil) }
     func recordForMigrations(_ effects: Effects) { slotMigrations.record(effects) }
+    func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)? {
+        slotMigrations.changes.movingKeys(ofSpanning: command)
+    }
     var slotImports: [String] { slotMigrations.facts }
 
     func takeWaitingReplicas(_ configuration: Configuration) -> (any SaveFollower)? {

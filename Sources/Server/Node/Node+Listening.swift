@@ -76,6 +76,9 @@ extension Configuration {
 
     /// The TCP ports on which the node listens for clients.
     var clientPorts: [(port: Int, kind: Listeners.Kind)] {
-        [(port: port, kind: .tcp), (port: tls.port, kind: .tls)].filter { $0.port != 0 }
+        let all: [(port: Int, kind: Listeners.Kind)] = [
+            (port, .tcp), (tls.port, .tls), (gateway.port, .gateway), (tls.gatewayPort, .gatewayTLS),
+        ]
+        return all.filter { $0.port != 0 }
     }
 }

@@ -49,6 +49,10 @@ package final class Node: @unchecked Sendable {
     /// The channel for requests to the cluster's thread; nil without cluster mode.
     package let cluster: ClusterPort?
     var nodesFile: NodesFile?
+    /// A copy of the secrets of the bus, for the links of the gateway.
+    let busSecrets: Mutex<ClusterSecrets>
+    private let makeGatewayTable: @Sendable () -> CommandTable
+    private let madeGatewayTable = AtomicLazyReference<CommandTable>()
     package let sharedState = SharedStateStore()
 
     package let configuration: ConfigurationStore
@@ -76,12 +80,14 @@ package final class Node: @unchecked Sendable {
         configuration: Configuration,
         path: String? = nil,
         table: CommandTable,
+        gatewayTable: (@Sendable () -> CommandTable)? = nil,
         log: Log,
         host: any NodeHost
     ) throws(StartFailure) {
         self.configuration = ConfigurationStore(configuration)
         (configurationPath, self.log, self.host) = (path, log, host)
-        runID = randomID()
+        (runID, makeGatewayTable) = (randomID(), gatewayTable ?? { table })
+        busSecrets = Mutex(ClusterSecrets(configuration))
 
         let pollers = try (0..<configuration.workerCount).map { _ throws(StartFailure) in try Poller.needed() }
         storagePollers = (try .needed(), try .needed())
@@ -148,6 +154,9 @@ package final class Node: @unchecked Sendable {
     }
 
     // MARK: Clients
+
+    /// The commands of the gateway's clients and of guests. The table is made at its first use.
+    var gatewayTable: CommandTable { madeGatewayTable.load() ?? madeGatewayTable.storeIfNil(makeGatewayTable()) }
 
     func nextClientID() -> Int64 { lastClientID.add(1, ordering: .relaxed).newValue }
 

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
@@ -20,7 +21,7 @@ extension Worker {
             do {
                 guard let (file, kind) = try node.listeners.accept(token, keepAlive: keepAlive) else { return }
                 distribute(file, kind)
-                let limit = kind == .tls ? configuration.tlsConnectionsPerTurn : configuration.connectionsPerTurn
+                let limit = kind.isEncrypted ? configuration.tlsConnectionsPerTurn : configuration.connectionsPerTurn
                 if count >= limit { break }
             } catch {
                 // The poller reports only new connections. The waiting ones are accepted later by `tick`, when
@@ -42,23 +43,23 @@ extension Worker {
     /// Passes a new connection to the next worker, after its handshake if it uses TLS.
     private func distribute(_ file: Int32, _ kind: Listeners.Kind) {
         let target = node.nextWorker()
-        if kind == .tls {
+        if kind.isEncrypted {
             let room = configuration.maxClients - node.connectedClientCount
             node.encryption.secureClient(file, of: target, room: room) { [core] transport in
-                core.post(.performWithoutKeys { $0.worker.adopt(transport, isUnixSocket: false) }, to: target)
+                core.post(.performWithoutKeys { $0.worker.adopt(transport, kind) }, to: target)
             }
         } else if target == index {
-            adopt(Transport(file: file), isUnixSocket: kind == .unix)
+            adopt(Transport(file: file), kind)
         } else {
             core.post(
-                .performWithoutKeys { $0.worker.adopt(Transport(file: file), isUnixSocket: kind == .unix) },
+                .performWithoutKeys { $0.worker.adopt(Transport(file: file), kind) },
                 to: target
             )
         }
     }
 
-    private func adopt(_ transport: Transport, isUnixSocket: Bool) {
-        let file = transport.file
+    private func adopt(_ transport: Transport, _ kind: Listeners.Kind) {
+        let (file, isUnixSocket) = (transport.file, kind == .unix)
         let unixAddress = SocketAddress(host: configuration.unixSocket, port: 0)
         guard let peer = isUnixSocket ? unixAddress : Socket.peer(of: file),
             let local = isUnixSocket ? unixAddress : Socket.local(of: file)
@@ -66,13 +67,17 @@ extension Worker {
             Glibc.close(file)
             return
         }
-        if let refusal = node.refusal(of: peer, isUnixSocket: isUnixSocket, configuration) {
+        let obstacle = kind.isOfGateway ? core.conditions.current.slotMap?.gatewayObstacle : nil
+        if let refusal = obstacle.map({ "-\(Gateway.refusal(because: $0))\r\n" })
+            ?? node.refusal(of: peer, isUnixSocket: isUnixSocket, configuration)
+        {
             traffic.noteRefused()
             transport.offer(refusal)
             return transport.close()
         }
         if !isUnixSocket, peer.isLoopback { Socket.expectNoCongestion(file) }
         guard let client = add(transport, peer: peer, local: local, isUnixSocket: isUnixSocket) else { return }
+        if kind.isOfGateway { enterGateway(client) }
         if let tls = transport.tls {
             authenticate(client, byCertificateOf: tls)
             // The first request may have come with the handshake. No event reports it.
@@ -216,6 +221,9 @@ extension Worker {
 
     @inline(__always)
     private func run(_ client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+        if client.gateway.role == .client, case .gateway(let forwarder) = client.role {
+            return run(client, input, through: forwarder)
+        }
         if executor.isStalled {
             return client.sendsChanges ? (0, .postponed(.busy)) : executor.runWhileStalled(client, input)
         }
@@ -262,6 +270,9 @@ extension Worker {
             executor.suspend(client, for: .postponed(reason))
             fallthrough
         case .suspended: if client.isPeerClosed, client.endsWithPeer { close(client) }
+        case .elsewhere:
+            client.input.release()
+            client.guest?.dropRequests()
         case .closes:
             client.obstacles.insert(.closing)
             if !client.hasOutput || client.obstacles.contains(.killed) { close(client) }
@@ -311,10 +322,13 @@ extension Worker {
         case .replica: unregister(client)
         case .primary(let primary): primaryDidClose(client, primary.link)
         case .importSource(let current): node.slotMigrations.abandonImport(current.migration, .lostSource)
+        case .gateway(let forwarder): forwarder.close()
+        case .guest(let guest): guest.end(.killed)
         }
         // Events may refer to the object until the turn ends. Its query and reply buffers are freed now.
         client.discardOutput()
         client.input.release()
+        guard client.guest == nil else { return }
         poller.unwatch(client.file)
         if case .exportTarget = client.role, !client.obstacles.contains(.killed) {
             node.slotMigrations.answerRequests(on: client.transport)

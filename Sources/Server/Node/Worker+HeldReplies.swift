@@ -27,7 +27,7 @@ extension Worker {
     /// administrator on a node without slots, as after CLUSTER RESET.
     func showsNoData(_ reply: ReplyBuffer, to client: Client) -> Bool {
         let start = reply.unsent[0..<min(reply.unsent.count, 16)].text
-        if start.hasPrefix("-MOVED ") || start.hasPrefix("-CLUSTERDOWN ") { return true }
+        if start.hasPrefix("-MOVED ") || start.hasPrefix("-CLUSTERDOWN ") || start == "@R\r\n" { return true }
         return client.lastCommand?.flags.contains(.admin) == true && core.conditions.current.slotMap?.hasSlots == false
     }
 
@@ -90,7 +90,7 @@ extension Worker {
         guard replyGate.isDiskFailing, !replyGate.isEmpty else { return }
         let held = replyGate.takeAll()
         node.log.warning("\(held.count) clients are disconnected, because their changes cannot be saved")
-        held.forEach(close)
+        for client in held { closeUnconfirmed(client, because: Self.unsavedText) }
     }
 
     /// Drops the held replies and closes the connections. Sends an error first, unless older replies were pending.
@@ -101,16 +101,18 @@ extension Worker {
         guard !clients.isEmpty else { return }
         node.log.warning("\(clients.count) clients are disconnected, because too few replicas have their changes")
         for client in clients {
-            if client.held?.followsOthers == false {
+            if client.held?.followsOthers == false, client.guest == nil {
                 client.discardOutput()
                 Self.unconfirmed.withBytes { client.keep($0) }
                 client.held = nil
                 flush(client)
             }
-            close(client)
+            closeUnconfirmed(client, because: "too few replicas have confirmed the last changes (NOQUORUM)")
         }
         replyGate.removeClosed()
     }
+
+    static let unsavedText = "the append-only file cannot be written"
 
     private static let unconfirmed = Array(
         "-NOQUORUM Too few replicas have confirmed the last changes. They may or may not be lost.\r\n".utf8

@@ -5,6 +5,7 @@
 internal import ApusCommands
 package import ApusConfiguration
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusStorage
@@ -54,6 +55,7 @@ extension Worker {
         executor.reply.clear(keeping: 64 << 10)  // A buffer that large replies have grown counts towards `maxmemory`.
         executor.runWorkOfTick()
         checkHeldReplies()
+        gateway?.tick()
         executor.expireLocalKeys()
         executor.sweepScripts()
         if index == 0 {
@@ -153,7 +155,7 @@ extension Worker {
         for client in limit > 0 ? Array(clients.all) : census.clientsWithBuffers {
             if client.hasOutput { checkOutputLimit(client) }
             guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
-                !client.isSubscriber, client.suspension == nil, client.peer != .inProcess,
+                !client.isSubscriber, client.suspension == nil, client.peer != .inProcess, client.guest == nil,
                 (executor.now - client.lastInteraction) / 1000 > Int64(limit)
             else { continue }
             node.log.verbose("Closing idle client")
@@ -195,7 +197,8 @@ extension Worker {
     private var queuedByteCount: Int {
         let bus = node.cluster.map { $0.unsentByteCount + $0.mailbox.byteCount } ?? 0
         let disk = core.snapshotByteCount + node.storage.appendOnlyFile.unwrittenByteCount
-        return core.inboxes.reduce(bus + disk) { $0 + $1.byteCount }
+        let gateway = node.workers.reduce(0) { $0 + $1.gatewayByteCount.load(ordering: .relaxed) }
+        return core.inboxes.reduce(bus + disk + gateway) { $0 + $1.byteCount }
     }
 
     // MARK: Defragmentation
@@ -273,6 +276,7 @@ extension Worker {
         executor.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
         housekeeping.defragmenter.policy = DefragmentationPolicy(configuration, workerCount: core.workerCount)
         replyGate.adopt(configuration)
+        gateway?.settings = configuration.gateway
         if configuration.debugCommandPermission != permission {
             for client in clients.all {
                 client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)

@@ -42,7 +42,7 @@ extension Worker {
         switch client.suspension {
         case .parts: !client.waitsForConfirmation
         case .longCommand, .stalled: true
-        case .keys, .postponed, nil: false
+        case .keys, .postponed, .forwarded, nil: false
         }
     }
 

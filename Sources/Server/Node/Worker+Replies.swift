@@ -50,8 +50,16 @@ extension Worker {
         flush(client)
     }
 
+    /// Sends the replies that other nodes have given to a client of the gateway. They have waited for their quorum there.
+    func send(forwarded reply: ReplyBuffer, to client: Client) {
+        if !client.hasOutput, client.held == nil, !write(reply, of: client) { return close(client) }
+        guard !reply.isEmpty else { return }
+        client.keep(allOf: reply)
+        if client.held == nil { flush(client) }
+    }
+
     package func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int {
-        guard let client = session as? Client, !client.isEncrypted, !client.hasOutput, client.held == nil,
+        guard let client = session as? Client, client.isPlain, !client.hasOutput, client.held == nil,
             client.deferredPushes == nil, !client.isReplica, !client.sendsChanges, !mustHoldReplies(usesData: true)
         else { return 0 }
         // After an error, the whole reply takes the usual way, which closes the connection.
@@ -74,7 +82,7 @@ extension Worker {
     @inline(__always)
     private func gainsFromWaiting(_ client: Client) -> Bool {
         (client.isEncrypted || client.cachesKeys || client.lastCommand?.flags.contains(.runsScript) == true)
-            && client.pending == nil
+            && client.pending == nil && client.gateway.role != .guest
             && executor.reply.count <= Self.longestWaitingReply && !client.isReplica && !client.sendsChanges
     }
 
@@ -166,7 +174,7 @@ extension Worker {
         close(client)
     }
 
-    private func noteOutputLimit(_ client: Client) {
+    func noteOutputLimit(_ client: Client) {
         traffic.noteDisconnection(for: .output)
         node.log.warning(
             "Client \(client.description(for: node.log)) scheduled to be closed ASAP for overcoming of output buffer limits."

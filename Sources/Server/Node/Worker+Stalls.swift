@@ -1,6 +1,7 @@
 // A limited turn of the event loop, while a script keeps the worker from finishing its present turn.
 
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusSystem
 internal import Glibc
 
@@ -24,7 +25,7 @@ extension Worker {
         handleEvents()  // These are the remaining events of the stalled turn.
         continueWithClients()
         executor.handleDueWaits()
-        waitForEvents(milliseconds: sleeps && !agenda.hasReadyClients ? 1 : 0)
+        waitForEvents(milliseconds: sleeps && !agenda.hasReadyClients && gateway?.hasWork != true ? 1 : 0)
         handleEvents()
     }
 

@@ -6,6 +6,7 @@
 internal import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
+internal import ApusGateway
 package import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
@@ -32,6 +33,10 @@ package final class Worker: @unchecked Sendable {
     var pushBatch = PushBatch()
     package var primaryFeed = PrimaryFeed()
     var replicaFeeds = ReplicaFeeds()
+    /// Nil until a client of the gateway or a link of it arrives.
+    var gateway: Gateway?
+    /// About its `queuedByteCount`. Other workers read it.
+    let gatewayByteCount = Atomic<Int>(0)
     var failedChangeLog = LogThrottle(linesPerSecond: 10)
 
     package var traffic = TrafficMeter()
@@ -45,7 +50,7 @@ package final class Worker: @unchecked Sendable {
     var readBuffer = UnsafeMutableRawPointer.allocate(byteCount: Worker.readByteCount, alignment: 64)
 
     /// Smaller tokens are those of listening sockets. No client has them, because no object is in the first page of
-    /// memory.
+    /// memory. Those of the gateway's links are smaller, too, as signed numbers.
     static let firstClientToken: Poller.Token = 4096
 
     init(index: Int, node: Node, core: Core, poller: Poller, configuration: Configuration) {
@@ -93,6 +98,7 @@ package final class Worker: @unchecked Sendable {
         if canReleaseReplies { releaseReplies() }
         if !replicaFeeds.isEmpty { feedReplicas() }
         continueReady()
+        if let gateway { continueGateway(gateway) }
     }
 
     @inline(__always)
@@ -107,7 +113,13 @@ package final class Worker: @unchecked Sendable {
     func handleEvents() {
         while let index = agenda.nextEvent() {
             guard let (token, readiness) = poller.event(at: index) else { continue }
-            if token < Self.firstClientToken { acceptClients(from: token) } else { handle(Client.of(token), readiness) }
+            if Int64(bitPattern: token) >= Self.firstClientToken {
+                handle(Client.of(token), readiness)
+            } else if token & Gateway.tokenBit == 0 {
+                acceptClients(from: token)
+            } else {
+                gateway?.handle(token, readiness)
+            }
         }
     }
 
@@ -121,12 +133,12 @@ package final class Worker: @unchecked Sendable {
         pulse.mark(Clock.coarseMonotonicMilliseconds())
         let isCopying = executor.isInSnapshot && continueSnapshot()
         guard !agenda.hasReadyClients, !agenda.hasMessages, !isCopying, !doIdleWork(), inbox.prepareToSleep(),
-            !canReleaseReplies, !canFeedReplicas,
+            !canReleaseReplies, !canFeedReplicas, gateway?.hasWork != true,
             !haveConditionsChanged  // A change wakes only workers that already sleep.
         else { return 0 }
         // No message reports the end of another worker's slow command, so the worker tries again after a millisecond.
         if executor.hasBusySessions { return 1 }
-        let time = max(0, min(housekeeping.nextTime, executor.firstDeadline) - executor.now)
+        let time = max(0, min(housekeeping.nextTime, executor.firstDeadline, gateway?.nextTime ?? .max) - executor.now)
         guard pushBatch.isEmpty else { return Int32(clamping: min(time, (timeToNextPushes + 999_999) / 1_000_000)) }
         return Int32(clamping: time)
     }
@@ -162,14 +174,15 @@ package final class Worker: @unchecked Sendable {
         if core.isClusterEnabled {
             executor.endLostSubscriptions()
             updateCensus()
-            if census.counts.blocked > 0 {
+            gateway?.conditionsDidChange()
+            if census.counts.blocked + census.counts.waitingGuests > 0 {
                 for client in clients.all where client.waitsForKeys { executor.redirectWait(of: client) }
             }
         }
         executor.resumeAfterChangedConditions()
     }
 
-    private func continueReady() {
+    func continueReady() {
         if executor.hasBusySessions { executor.resumeBusySessions() }
         agenda.beginRound()
         while let client = agenda.nextClient() {
@@ -202,7 +215,7 @@ extension Worker: ExecutorHost {
         // A write that began before the disk failed must not be confirmed with `appendfsync always`.
         let isUnsaved = replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies
         if isUnsaved, let command = client.lastCommand, command.flags.contains(.write) || command.runsTransaction {
-            return close(client)
+            return closeUnconfirmed(client, because: Self.unsavedText)
         }
         let followsOthers = client.hasOutput
         let usesData = (client.lastCommand?.usesData ?? true) && !(replyGate.isOn && showsNoData(reply, to: client))

@@ -6,7 +6,8 @@ extension Configuration {
     /// Whether only nodes with the secret or with a trusted certificate can use the bus.
     var isBusAuthenticated: Bool { tls.encryptsCluster || !clusterSecret.isEmpty || !clusterSecretFile.isEmpty }
 
-    /// Throws if the autopilot, `cluster-voters all` or `cluster-allow-cross-slot` is on, and something rules it out.
+    /// Throws if the autopilot, `cluster-voters all`, the gateway or `cluster-allow-cross-slot` is on, and something
+    /// rules it out.
     ///
     /// - Parameter crossSlotObstacle: the reason why the present cluster rules `cluster-allow-cross-slot` out, if any.
     package func checkClusterFeatures(crossSlotObstacle: String? = nil) throws(ApplyError) {
@@ -20,6 +21,9 @@ extension Configuration {
         }
         if clusterVoters == .all {
             try require("cluster-voters", because: "the nodes agree on the voters over the bus")
+        }
+        for (name, port) in [("gateway-port", gateway.port), ("gateway-tls-port", tls.gatewayPort)] where port != 0 {
+            try require(name, because: "other nodes run commands with the rights of its clients")
         }
         if singleShard.allowsCrossSlot {
             try require(

@@ -194,8 +194,14 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     // MARK: Appending
 
+    package var isMovingSlots: Bool { isMigrating.load(ordering: .relaxed) }
+
+    package func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)? {
+        host.movingKeys(ofSpanning: command)
+    }
+
     package func record(_ effects: Effects) {
-        if isMigrating.load(ordering: .relaxed) { host.recordForMigrations(effects) }
+        if isMovingSlots { host.recordForMigrations(effects) }
         if let (database, bytes) = effects.singleCommand {
             let change = Changes(bytes: bytes, firstDatabase: database, lastDatabase: database)
             return record(change, inFile: change)

@@ -1,0 +1,84 @@
+// The cursors of the gateway, which stay valid when another node takes over, and have at most 53 bits for JavaScript.
+//
+//     SCAN                     tag (14 bits)   at target (1)   position (24)   slot (14)
+//     HSCAN, SSCAN and ZSCAN   tag (20 bits)   position (32)
+//
+// A position depends on the hash seed of its node, for which the tag stands. A node that finds a foreign tag begins the
+// slot or the collection again. So elements can repeat, but none is missed.
+
+internal import ApusKeyspace
+public import ApusProtocol
+
+/// What a node has of a slot, as far as a scan is concerned.
+public enum SlotPresence: Sendable {
+    case served
+    /// The slot moves key by key, and this node is its source.
+    case migrating
+    case importing
+    case absent
+}
+
+public struct PortableCursor {
+    private static let positionLimit: UInt64 = 1 << 24
+
+    public private(set) var slot: Int
+    /// Whether the scan has finished the source of a slot that moves key by key, and goes on at its target.
+    public private(set) var isAtTarget: Bool
+    private var position: UInt64
+    /// 0 if no node has begun the slot.
+    private var tag: UInt64
+
+    /// An invalid text gives the first slot, whose owner replies with the error.
+    public init(_ text: Bytes) { self.init(number: ScanCursor(text)?.number ?? 0) }
+
+    init(number: UInt64) {
+        (slot, position) = (Int(number & 0x3FFF), number >> 14 & (Self.positionLimit - 1))
+        (isAtTarget, tag) = (number >> 38 & 1 == 1, number >> 39 & 0x3FFF)
+    }
+
+    var number: UInt64 {
+        slot == slotCount ? 0 : tag << 39 | (isAtTarget ? 1 << 38 : 0) | position << 14 | UInt64(slot)
+    }
+
+    /// Whether the last node has stopped because another one has the next keys.
+    public var isBetweenShards: Bool { tag == 0 && number != 0 }
+
+    /// Visits about `count` keys, and moves the cursor past them. This node must have its slot.
+    mutating func advance(by count: Int, _ call: Call, _ visit: (Entry) -> Void) {
+        let (ownTag, first) = (call.seedTag(bitCount: 14), slot)
+        if tag != ownTag { (position, tag) = (0, ownTag) }
+        var (keysLeft, bucketsLeft) = (count, min(count, .max / 10) * 10)
+        while slot < slotCount {
+            let presence = call.host.presence(ofSlot: slot)
+            guard slot == first || presence == .served || presence == .migrating else { return tag = 0 }
+            guard keysLeft > 0 && bucketsLeft > 0 || position >= Self.positionLimit else { return }
+            isAtTarget = presence == .importing
+            position = call.keyspace(ofSlot: slot).scan(slot: slot, of: call.database, at: position) { entry in
+                keysLeft -= 1
+                visit(entry)
+            }
+            if position != 0 {
+                bucketsLeft -= 1
+            } else if presence == .migrating {
+                return (isAtTarget, tag) = (true, 0)
+            } else {
+                (slot, isAtTarget) = (slot + 1, false)
+            }
+        }
+    }
+}
+
+extension Call {
+    /// A number from 1 on that is equal on nodes that hash keys in the same way.
+    func seedTag(bitCount: UInt64) -> UInt64 {
+        Array("fingerprint".utf8).withBytes { 1 + key(of: $0).hash >> 16 % (1 << bitCount - 1) }
+    }
+
+    /// Runs one step of a scan of elements, with the cursors of the gateway if the call comes from there.
+    func scanPortably(from cursor: UInt64, _ step: (UInt64) -> UInt64) -> UInt64 {
+        guard host.isForGateway else { return step(cursor) }
+        let tag = seedTag(bitCount: 20)
+        let next = step(cursor >> 32 == tag ? cursor & 0xFFFF_FFFF : 0)
+        return next == 0 ? 0 : tag << 32 | next
+    }
+}

@@ -1,0 +1,70 @@
+// Tells the gateway where a command must run. Redis calls this the request and the response policy.
+
+public enum Routing: Equatable, Sendable {
+    /// On the entry node. This is the default of a command without keys.
+    case local
+    /// On the one shard of all its keys, or on any primary if a call names none. This is the default of the others.
+    case together
+    /// Each shard gets the command with its own keys.
+    case split(ReplyMerge)
+    /// The keys are tried in their order, until one gives a reply that is not null.
+    case firstReady
+    /// Each shard reads its own streams, and the command waits if none has entries.
+    case allReady
+    /// On all primaries.
+    case shards(ReplyMerge)
+    /// On all members that can be reached.
+    case nodes(ReplyMerge)
+    /// On the owner of the slot in its first argument, a `PortableCursor`.
+    case cursor
+    case watch
+    case transaction
+    /// On the entry node, after all other members have made the same change of subscriptions.
+    case subscription
+    /// On the entry node, with the section Keyspace of all shards.
+    case information
+
+    public var isByKeys: Bool {
+        switch self {
+        case .together, .split, .firstReady, .allReady: true
+        default: false
+        }
+    }
+
+    /// Whether only a primary with its data can run the command.
+    public var needsOwner: Bool {
+        switch self {
+        case .local, .nodes, .subscription, .information: false
+        default: true
+        }
+    }
+}
+
+/// How the replies of several nodes become one. An error is the whole reply, except for `own` and `anySuccess`.
+public enum ReplyMerge: Equatable, Sendable {
+    /// All replies say the same, such as OK.
+    case agreement
+    case sum
+    /// The least integer, or an array with the least of each element.
+    case minimum
+    /// An array with one element for each key.
+    case inKeyOrder
+    /// The elements of all arrays.
+    case concatenation
+    /// Any reply that is not null.
+    case random
+    /// The reply of the entry node.
+    case own
+    /// Any reply that is not an error.
+    case anySuccess
+}
+
+extension Command {
+    /// Whether one shard alone would give a wrong reply, in a transaction or a script. WAIT does not wait there.
+    public var needsAllShards: Bool {
+        switch routing {
+        case .shards, .cursor: !flags.contains(.blocking)
+        default: false
+        }
+    }
+}

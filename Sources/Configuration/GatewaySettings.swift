@@ -1,0 +1,27 @@
+// The directives of the gateway, and their values. `gateway-tls-port` is among the `TLSSettings`.
+
+public struct GatewaySettings: Equatable, Sendable {
+    public enum Consistency: String, Choice {
+        case strict
+        case perKey = "per-key"
+    }
+
+    public var port = 0
+    public var timeoutMilliseconds = 30_000
+    public var consistency = Consistency.strict
+
+    public init() {}
+}
+
+extension Directive {
+    static let gateway: [Directive] = [
+        Directive("gateway-port", \.gateway.port, .integer(0...65535))
+            .meaning("The port on which the whole cluster looks like one stand-alone server; 0 turns it off."),
+        Directive("gateway-tls-port", \.tls.gatewayPort, .integer(0...65535))
+            .meaning("The same for clients that use TLS; 0 turns it off."),
+        Directive("gateway-timeout", \.gateway.timeoutMilliseconds, .integer(0...Int(Int32.max)))
+            .meaning("The milliseconds for which a command on the gateway waits for a primary."),
+        Directive("gateway-consistency", \.gateway.consistency, .choice)
+            .meaning("Whether the gateway keeps the order of all commands of a client, or only that on each key."),
+    ]
+}

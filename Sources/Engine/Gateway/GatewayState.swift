@@ -1,0 +1,73 @@
+// The part of a session that concerns the gateway.
+
+public import ApusCluster
+internal import ApusCommands
+public import ApusProtocol
+
+public struct GatewayState {
+    public enum Role: UInt8 {
+        case none
+        /// A client of `gateway-port`.
+        case client
+        /// The session that runs the forwarded commands of such a client, on the owner of their keys.
+        case guest
+    }
+
+    public var role = Role.none
+    /// For a client: whether its guests watch keys. The executor resets it when it ends the watches.
+    public var watchesElsewhere = false
+    /// For a guest.
+    public var options = GuestOptions()
+    /// For a guest: its user as the entry node knows it; nil if that may do everything. Both must allow a command.
+    public var entryUser: User?
+    /// For a client: its `commandCount` when the other members had the change of subscriptions that runs next.
+    fileprivate var mirroredAt: Int64 = -1
+}
+
+/// The conditions under which a guest runs its next commands.
+public struct GuestOptions: Equatable {
+    /// Whether they count as preceded by ASKING.
+    public var isAsking: Bool
+    /// If set, they run only while this node serves exactly these slots.
+    public var expectedSlots: SlotDigest?
+
+    public init(isAsking: Bool = false) { self.isAsking = isAsking }
+
+    public init(_ bytes: Bytes) {
+        isAsking = !bytes.isEmpty && bytes[0] != 0
+        expectedSlots = bytes.count >= 9 ? SlotDigest(value: bytes.word64(at: 1)) : nil
+    }
+
+    public var encoded: [UInt8] {
+        let digest = expectedSlots.map { slots in (0..<8).map { UInt8(truncatingIfNeeded: slots.value >> (8 * $0)) } }
+        return [isAsking ? 1 : 0] + (digest ?? [])
+    }
+}
+
+extension Session {
+    /// Whether the gateway may take the next request without the executor's admission, if the user may send it.
+    public final var mayForwardDirectly: Bool { obstacles.isSubset(of: .restricted) && partial.isUntouched }
+
+    /// Whether `command` is the MULTI or EXEC of a guest. Neither rights nor `rename-command` may stop these, because the
+    /// commands between them would run one by one, or never.
+    final func isForwardingTransaction(with command: Command) -> Bool {
+        gateway.role == .guest && (command === TransactionCommands.multi || command.runsTransaction)
+    }
+
+    /// Whether the other members have the change of subscriptions that the next command makes.
+    public final var isAboutToSubscribe: Bool { gateway.mirroredAt == commandCount }
+    public final func noteMirrored() { gateway.mirroredAt = commandCount }
+
+    public final func isSubscribed(to name: Bytes, _ kind: ChannelKind) -> Bool {
+        subscriptions?[kind][HashableBytes(name)] != nil
+    }
+
+    /// The words of commands that make the same subscriptions. Each has one, which a user may be denied alone.
+    public final var subscribingRequests: [[[UInt8]]] {
+        [(ChannelKind.plain, "SUBSCRIBE"), (.pattern, "PSUBSCRIBE"), (.sharded, "SSUBSCRIBE")].flatMap {
+            kind,
+            command in
+            (subscriptions?[kind].names ?? []).map { [Array(command.utf8), $0] }
+        }
+    }
+}

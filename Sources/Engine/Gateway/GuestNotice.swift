@@ -1,0 +1,79 @@
+// The lines with which a guest tells the entry node that a request has no reply, or none yet. They stand among its
+// replies. No reply can begin with their type byte, so a script cannot forge one.
+//
+//     @D <kind> <slot> <node or -> <text>         a detour
+//     @W <milliseconds or -> [<index> <text>]...  the command waits for keys
+//     @R                                          one of these keys may be ready
+
+public import ApusCluster
+public import ApusProtocol
+
+/// The reason why a request has not run. The guest drops the requests after it, too.
+public struct Detour: Equatable {
+    public enum Kind: Int {
+        /// `node` owns the slot.
+        case moved
+        /// The keys are on `node`, which imports the slot.
+        case ask
+        /// The slot moves, and this node has only some of the keys.
+        case splitSlot
+        /// The node cannot serve the slot now. `text` is the reason.
+        case unavailable
+        /// `text` is an error that may soon be over, such as LOADING.
+        case refused
+        /// The node lacks the script of EVALSHA. `text` is the error.
+        case missingScript
+    }
+
+    public let kind: Kind
+    public let slot: Int
+    public let node: NodeID?
+    public let text: String
+
+    public init(_ kind: Kind, slot: Int = 0, node: NodeID? = nil, _ text: String = "") {
+        (self.kind, self.slot, self.node, self.text) = (kind, slot, node, text)
+    }
+}
+
+public enum GuestNotice: Equatable {
+    case detour(Detour)
+    /// The command would block for so long, or without a limit. It must be tried again with these arguments replaced.
+    case waiting(milliseconds: Int64?, replacements: [Int: [UInt8]])
+    /// Follows `waiting`. The command has not run again.
+    case ready
+
+    public static var typeByte: UInt8 { UInt8(ascii: "@") }
+
+    /// - Parameter line: without the type byte and the line break.
+    public init?(_ line: Bytes) {
+        let words = line.text.split(separator: " ")
+        switch words.first {
+        case "D":
+            guard words.count >= 4, let kind = Int(words[1]).flatMap(Detour.Kind.init), let slot = Int(words[2]),
+                (0..<slotCount).contains(slot)
+            else { return nil }
+            self = .detour(Detour(kind, slot: slot, node: NodeID(words[3]), words[4...].joined(separator: " ")))
+        case "W" where words.count % 2 == 0:
+            var replacements: [Int: [UInt8]] = [:]
+            for place in stride(from: 2, to: words.count, by: 2) {
+                guard let index = Int(words[place]) else { return nil }
+                replacements[index] = Array(words[place + 1].utf8)
+            }
+            self = .waiting(milliseconds: Int64(words[1]).map { max(0, $0) }, replacements: replacements)
+        case "R": self = .ready
+        default: return nil
+        }
+    }
+
+    public var encoded: [UInt8] {
+        let line =
+            switch self {
+            case .detour(let detour):
+                "D \(detour.kind.rawValue) \(detour.slot) \(detour.node?.description ?? "-") \(detour.text)"
+            case .waiting(let milliseconds, let replacements):
+                "W \(milliseconds?.description ?? "-")" + replacements.map { " \($0) \($1.text)" }.joined()
+            case .ready: "R"
+            }
+        return [Self.typeByte] + line.utf8 + "\r\n".utf8
+    }
+}

@@ -1,0 +1,162 @@
+// Turns the next requests of a client into a job, by the routing that their commands declare.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+package import ApusProtocol
+
+extension Forwarder {
+    /// Whether the next requests will probably be forwarded, so that the executor need not parse them first.
+    package var expectsPipeline: Bool { pace.wasPipelined }
+
+    /// Begins a job with the first requests of `input`.
+    ///
+    /// - Parameter isAdmitted: whether the executor has admitted the first request, and has found that it cannot run it.
+    /// - Returns: the number of bytes that were taken; nil if the executor must run the first request.
+    package func take(_ input: Bytes, isAdmitted: Bool) -> Int? {
+        guard isAdmitted || session.mayForwardDirectly else { return nil }
+        var parser = RequestReader(input, for: session, gateway)
+        guard let first = parser.next(), isAdmitted || mayForward(first) else { return nil }
+        let (executor, routing) = (gateway.executor, first.command.routing)
+        guard
+            isAdmitted || !executor.canRun(first.command, first.arguments, session)
+        else {
+            pace.wasPipelined = false
+            return nil
+        }
+        watches.releaseIfEnded(for: session)
+        if let obstacle = gateway.topology.map.gatewayObstacle, routing != .subscription {
+            if first.command.runsTransaction { executor.endTransaction(session) }
+            return begin(FixedReply(error: Gateway.refusal(because: obstacle)), for: first)
+        }
+        guard first.command.fitsRound else { return beginSingle(first) }
+
+        let round = gateway.takeRound()
+        var (request, end) = (Optional(first), 0)
+        while let present = request {
+            if case .script(.source) = present.command.scope { executor.rememberScript(present.arguments[1]) }
+            round.plan.add(present, gateway.topology)
+            (session.lastCommand, end) = (present.command, present.end)
+            guard session.mayForwardDirectly, pace.allowsMore(after: round.plan.commandCount, byteCount: end) else {
+                break
+            }
+            request = parser.next().flatMap { $0.command.fitsRound && mayForward($0) ? $0 : nil }
+        }
+        pace.wasPipelined = round.plan.commandCount > 1
+        begin(round, commandCount: round.plan.commandCount, byteCount: end)
+        return end
+    }
+
+    /// Makes the checks of the executor's admission. If one fails, the executor writes the error.
+    private func mayForward(_ request: ParsedRequest) -> Bool {
+        let (command, arguments) = (request.command, request.arguments)
+        return command.arity.allows(arguments.count) && !command.flags.contains(.protected)
+            && gateway.executor.isAllowed(command, arguments, session)
+    }
+
+    private func beginSingle(_ request: ParsedRequest) -> Int {
+        let job: any Job
+        switch request.command.routing {
+        case .subscription:
+            // The request stays in the input. The executor runs it when the other nodes have.
+            begin(takeMirror().job(for: request, self), commandCount: 0, byteCount: 0)
+            return 0
+        case .transaction: job = TransactionJob.make(self)
+        case .watch: job = WatchJob(request, self)
+        case .cursor: job = ScanJob(request, self)
+        case .information: job = InfoJob(request)
+        case .shards(let merge): job = Broadcast(request, to: .shards, merge)
+        case .nodes(let merge): job = Broadcast(request, to: .members, merge)
+        case .firstReady, .allReady, .together, .split, .local: job = BlockingJob(request, self)
+        }
+        return begin(job, for: request)
+    }
+
+    private func begin(_ job: any Job, for request: ParsedRequest) -> Int {
+        session.lastCommand = request.command
+        begin(job, commandCount: 1, byteCount: request.end)
+        return request.end
+    }
+}
+
+/// A request whose bytes and arguments are lent until the next one is parsed.
+struct ParsedRequest {
+    /// Kept alive by the command table.
+    @safe unowned(unsafe) let command: Command
+    let arguments: Arguments
+    let bytes: Bytes
+    /// The end of the request in the client's input.
+    let end: Int
+}
+
+/// Parses a client's input in batches.
+private struct RequestReader {
+    private let input: Bytes
+    private let requests: RequestBatch
+    private let table: CommandTable
+    private let limits: RequestLimits
+    private var (index, count, offset) = (0, 0, 0)
+
+    init(_ input: Bytes, for session: Session, _ gateway: Gateway) {
+        (self.input, requests, table) = (input, gateway.requests, gateway.executor.table(of: session))
+        limits = gateway.executor.requestLimits(of: session)
+    }
+
+    /// Returns nil if the next request is incomplete or invalid, or names no command.
+    mutating func next() -> ParsedRequest? {
+        if index == count {
+            guard offset < input.count else { return nil }
+            var partial = PartialRequest()
+            _ = requests.fill(from: input, at: offset, limits: limits, partial: &partial)
+            (index, count) = (0, requests.count)
+            guard count > 0 else { return nil }
+        }
+        let (arguments, end) = (requests[index], requests.endOffset(of: index))
+        guard let command = table.command(for: arguments) else { return nil }
+        defer { (index, offset) = (index + 1, end) }
+        return ParsedRequest(command: command, arguments: arguments, bytes: input[offset..<end], end: end)
+    }
+}
+
+extension Command {
+    /// Whether the command can share a `Round` with others.
+    fileprivate var fitsRound: Bool {
+        switch routing {
+        case .together, .split: !flags.contains(.blocking)
+        default: false
+        }
+    }
+}
+
+/// Chooses how many requests of a pipeline are forwarded together. Their replies stay in memory until the last has
+/// arrived, so the number shrinks if the replies are large.
+struct RoundPace {
+    private static let greatestCount = 128
+    private static let requestByteCount = 256 << 10
+    private static let replyByteCount = 1 << 20
+
+    var wasPipelined = false
+    private var limit = 32
+
+    func allowsMore(after count: Int, byteCount: Int) -> Bool { count < limit && byteCount < Self.requestByteCount }
+
+    mutating func noteReplies(count: Int, byteCount: Int) {
+        let fitting = count * Self.replyByteCount / max(1, byteCount)
+        limit = max(1, min(fitting, max(limit, 2 * count), Self.greatestCount))
+    }
+}
+
+/// Answers a command without asking a node.
+final class FixedReply: Job {
+    private let write: (ReplyBuffer) -> Void
+
+    init(_ write: @escaping (ReplyBuffer) -> Void) { self.write = write }
+    convenience init(error: String) { self.init { $0.error(error) } }
+
+    func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        write(reply)
+        return true
+    }
+
+    func end(_ client: Forwarder) {}
+}

@@ -1,0 +1,211 @@
+// The gateway's state for one client: its circuits, and the job that it waits for.
+//
+// A client has one job at a time, and the worker reads no requests from it meanwhile. That bounds its queues, and keeps
+// its replies in order.
+
+internal import ApusCluster
+internal import ApusEngine
+internal import ApusProtocol
+internal import ApusSystem
+
+/// One or more commands that the entry node answers with the help of other nodes.
+protocol Job: AnyObject {
+    /// Goes on as far as possible. It is called after each event that may concern the job.
+    ///
+    /// - Returns: whether the job is done, and has written its reply to `reply`.
+    func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool
+    /// Frees the job's circuits and buffers. It is also called if the client leaves before the job is done.
+    func end(_ client: Forwarder)
+    /// Ends a job that is blocked with this error, or as if it had timed out.
+    func stopWaiting(error: String?)
+}
+
+extension Job {
+    func stopWaiting(error: String?) {}
+}
+
+/// Thread: the worker's.
+package final class Forwarder {
+    struct Timer: HeapElement {
+        let forwarder: Forwarder
+        let time: Int64
+
+        func precedes(_ other: Timer) -> Bool { time < other.time }
+        func didMove(to index: Int) { forwarder.timer = (index, time) }
+    }
+
+    @safe unowned(unsafe) let session: Session
+    @safe unowned(unsafe) let gateway: Gateway
+    var watches = RemoteWatches()
+    var pace = RoundPace()
+    /// The nodes that have got writes since the last WAIT.
+    var writtenNodes: [NodeID] = []
+    /// Whether the job waits for keys or replicas.
+    package private(set) var isBlocked = false
+
+    private var job: (any Job)?
+    private var start: (nanoseconds: Int64, commandCount: Int) = (0, 0)
+    /// The size of the job's requests, and of the replies so far.
+    private var (requestByteCount, replyByteCount) = (0, 0)
+    private var mirror: SubscriptionMirror?
+    /// The circuits for ordinary commands. Blocking commands and subscriptions have their own.
+    private var circuits: [NodeID: Circuit] = [:]
+    /// The same by `NodeIndex`, for the present topology.
+    private var circuitsByIndex: [Circuit?] = []
+    private var timer: (index: Int, time: Int64)?
+    private var isAlerted = false
+    private var isKilled = false
+
+    init(_ session: Session, _ gateway: Gateway) { (self.session, self.gateway) = (session, gateway) }
+
+    var profile: ClientProfile { gateway.host.profile(of: session) }
+
+    // MARK: Jobs
+
+    /// Suspends the client until `job` is done. It begins after the earlier replies were sent.
+    func begin(_ job: any Job, commandCount: Int, byteCount: Int) {
+        (self.job, start, requestByteCount) = (job, (Clock.monotonicNanoseconds(), commandCount), byteCount)
+        gateway.heldByteCount += byteCount
+        gateway.counters.forwardedCount += commandCount
+        session.commandCount &+= Int64(commandCount)
+        gateway.executor.suspend(session, for: .forwarded)
+        alert()
+    }
+
+    func alert() { if !exchange(&isAlerted, with: true) { gateway.schedule(self) } }
+
+    /// Lets the job go on at `time` at the latest.
+    func wake(at time: Int64) {
+        guard time < timer?.time ?? .max else { return }
+        cancelTimer()
+        gateway.setTimer(Timer(forwarder: self, time: time))
+    }
+
+    func timerDidFire() {
+        cancelTimer()
+        alert()
+    }
+
+    private func cancelTimer() {
+        if let timer { gateway.removeTimer(at: timer.index) }
+        timer = nil
+    }
+
+    func advance() {
+        guard exchange(&isAlerted, with: false) else { return }
+        guard !isKilled else { return gateway.host.close(session) }
+        mirror?.deliverMessages(self)
+        guard let job else { return }
+        guard replyByteCount <= gateway.executor.settings.replyByteLimit(of: session) else {
+            return gateway.host.closeForOutput(session)
+        }
+        let reply = gateway.reply
+        reply.version = session.version
+        guard job.advance(self, reply) else { return }
+        if !isBlocked {
+            gateway.counters.timedCount += start.commandCount
+            gateway.counters.delayMicroseconds +=
+                start.commandCount * Int(Clock.monotonicNanoseconds() - start.nanoseconds) / 1000
+        }
+        endJob()
+        gateway.host.finishForwarding(for: session, with: reply)
+        reply.clear()
+    }
+
+    private func endJob() {
+        job.take()?.end(self)
+        cancelTimer()
+        gateway.heldByteCount -= requestByteCount + replyByteCount
+        (requestByteCount, replyByteCount, isBlocked) = (0, 0, false)
+    }
+
+    func noteBlocked() { if !exchange(&isBlocked, with: true) { gateway.host.didBlock(session) } }
+
+    /// Ends a blocking command with this error, or as if it had timed out. Returns false if none waits.
+    package func unblock(error: String?) -> Bool {
+        guard isBlocked, let job else { return false }
+        job.stopWaiting(error: error)
+        alert()
+        return true
+    }
+
+    /// The client has disconnected.
+    package func close() {
+        endJob()
+        mirror.take()?.close()
+        for circuit in circuits.values { circuit.abandon() }
+        (circuits, circuitsByIndex, watches, isAlerted) = ([:], [], RemoteWatches(), false)
+        gateway.remove(self)
+    }
+
+    // MARK: Circuits
+
+    /// Returns the circuit to a member; nil if the link takes no requests now.
+    @inline(__always)
+    func circuit(to index: NodeIndex) -> Circuit? {
+        let place = Int(index.rawValue)
+        if place < circuitsByIndex.count, let circuit = circuitsByIndex[place], circuit.isOpen {
+            return circuit.link.takesRequests ? circuit : nil
+        }
+        return openCircuit(to: index)
+    }
+
+    @inline(never)
+    private func openCircuit(to index: NodeIndex) -> Circuit? {
+        guard let member = gateway.topology.map.member(index) else { return nil }
+        let link = gateway.link(to: member)
+        guard link.takesRequests else { return nil }
+        let circuit = circuits[member.id].flatMap { $0.isOpen ? $0 : nil } ?? link.openCircuit(for: self)
+        circuits[member.id] = circuit
+        while circuitsByIndex.count <= Int(index.rawValue) { circuitsByIndex.append(nil) }
+        circuitsByIndex[Int(index.rawValue)] = circuit
+        return circuit
+    }
+
+    func noteWrite(on node: NodeID) { if !writtenNodes.contains(node) { writtenNodes.append(node) } }
+
+    /// Notes a write that the executor has run without the gateway.
+    package func noteOwnWrite() { gateway.topology.map.members.first.map { noteWrite(on: $0.id) } }
+
+    func didReceive(byteCount: Int) {
+        // The messages of a subscriber do not stay with the job.
+        if job != nil, mirror == nil {
+            replyByteCount += byteCount
+            gateway.heldByteCount += byteCount
+        }
+        alert()
+    }
+
+    func circuitDidEnd(_ ending: CircuitEnding) {
+        if ending == .killed { isKilled = true }
+        alert()
+    }
+
+    func topologyDidChange() {
+        circuitsByIndex.removeAll(keepingCapacity: true)
+        if circuits.values.contains(where: { !$0.isOpen }) { circuits = circuits.filter { $0.value.isOpen } }
+        if job != nil { alert() }
+    }
+
+    // MARK: Subscriptions
+
+    /// Returns the mirror for a command that changes the subscriptions.
+    func takeMirror() -> SubscriptionMirror {
+        if !session.isSubscriber { mirror.take()?.close() }
+        let mirror = mirror ?? SubscriptionMirror()
+        self.mirror = mirror
+        return mirror
+    }
+
+    func mirrorAgain() {
+        guard let mirror else { return }
+        mirror.openMissingCircuits(self)
+        if job != nil { alert() }
+    }
+
+    /// Closes a mirror that is no longer needed. Returns whether there still is one.
+    func keepsMirror() -> Bool {
+        if mirror != nil, !session.isSubscriber, !session.isAboutToSubscribe, job == nil { mirror.take()?.close() }
+        return mirror != nil
+    }
+}

@@ -1,0 +1,29 @@
+// The statistics of one worker's gateway.
+
+package struct GatewayCounters: Sendable {
+    /// The commands that the entry node has passed on, also to itself.
+    package var forwardedCount = 0
+    /// Those among them that do not wait for keys or replicas.
+    package var timedCount = 0
+    /// The time from the start of each such command to its reply.
+    package var delayMicroseconds = 0
+    /// How often a request was sent again, after a detour or the loss of a link.
+    package var retryCount = 0
+    package var timeoutCount = 0
+    package var unknownOutcomeCount = 0
+    /// The commands that were refused, because they need several shards at once.
+    package var crossShardCount = 0
+
+    package init() {}
+}
+
+/// The present state of one worker's gateway.
+package struct GatewayFigures: Sendable {
+    package var counters = GatewayCounters()
+    package var clientCount = 0
+    package var guestCount = 0
+    /// The open links to other nodes and from them.
+    package var linkCount = 0
+
+    package init() {}
+}

@@ -1,0 +1,34 @@
+// The functions that the gateway needs from its worker.
+
+package import ApusCluster
+package import ApusEngine
+package import ApusLink
+package import ApusProtocol
+package import ApusSystem
+
+package protocol GatewayHost: AnyObject {
+    // MARK: Links
+
+    /// Starts to connect to the bus port of a member, and watches the descriptor with `token`.
+    func openLink(to member: SlotMap.Member, token: Poller.Token) throws(SystemError) -> (Link, any LinkGreeting)
+    func unwatch(_ file: Int32)
+
+    // MARK: Clients of the gateway
+
+    func profile(of session: Session) -> ClientProfile
+    /// Sends the replies to forwarded commands, and lets the client go on. The host may take the bytes.
+    func finishForwarding(for session: Session, with reply: ReplyBuffer)
+    /// The command of a client has begun to wait for keys or replicas.
+    func didBlock(_ session: Session)
+    /// Closes a client whose replies exceed its limit.
+    func closeForOutput(_ session: Session)
+    /// Closes a client or a guest.
+    func close(_ session: Session)
+
+    // MARK: Guests
+
+    /// Returns the session of a guest with this profile. It is a new one unless the guest has one.
+    func admit(_ guest: Guest, _ profile: ClientProfile) throws(GuestRefusal) -> Session
+    func guestIsReadable(_ session: Session)
+    func guestIsWritable(_ session: Session)
+}

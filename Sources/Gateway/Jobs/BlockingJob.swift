@@ -1,0 +1,252 @@
+// Commands that take from the first key that is ready, or read all that are, and may wait: BLPOP, LMPOP, XREAD.
+//
+// The keys form groups, each for one shard. The job tries one group at a time. If the command would block there, the
+// guest says so, and later only signals that a key may be ready. The job then tries that group again. So nothing is
+// taken for a client that has been served or has timed out, and a wait can be repeated anywhere after a failover.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+final class BlockingJob: Job {
+    private struct Group {
+        enum State { case untried, trying, waiting, empty }
+
+        /// The numbers of its keys.
+        var keys: [Int]
+        var state = State.untried
+        /// Set while the group is tried or waits. Each has a circuit of its own, because a guest waits only once.
+        var circuit: Circuit?
+    }
+
+    /// Each group may need a guest.
+    private static let groupLimit = 1024
+    private static let firstPassMilliseconds: Int64 = 1000
+
+    private let command: Command
+    private var words: [[UInt8]]
+    /// Nil if the request cannot be split.
+    private let layout: KeyLayout?
+    private let slots: [Int]
+    private let startTime: Int64
+    private var groups: [Group] = []
+    private var retries: Retries
+    /// The slots that move key by key. Their keys have a group each.
+    private var openSlots: Set<Int> = []
+    /// When the command times out, in steady milliseconds. It is known after the first guest has begun to wait.
+    private var deadline: Int64?
+    /// The error of CLIENT UNBLOCK.
+    private var unblockingError: String?
+    /// The replies of the groups that had something.
+    private var replies: [[UInt8]] = []
+    private var nullReply: [UInt8]?
+    private var failure: GatewayError?
+
+    init(_ request: ParsedRequest, _ client: Forwarder) {
+        (command, words) = (request.command, request.arguments.arrays)
+        var slots: [Int] = []
+        command.forEachKey(in: request.arguments) { slots.append(hashSlot(of: request.arguments[$0])) }
+        self.slots = slots.isEmpty ? [client.gateway.topology.homeSlot] : slots
+        layout = command.routing == .together ? nil : KeyLayout(command, request.arguments)
+        (startTime, retries) = (client.gateway.now, Retries(at: client.gateway.now))
+        regroup(client.gateway.topology)
+    }
+
+    func stopWaiting(error: String?) { (deadline, unblockingError) = (.min, error) }
+
+    func end(_ client: Forwarder) { for group in groups { group.circuit?.abandon() } }
+
+    func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        // The group that is being tried comes first. Its outcome decides whether the others matter.
+        if let index = groups.firstIndex(where: { $0.state == .trying }) { collect(from: index, client) }
+        guard !groups.contains(where: { $0.state == .trying }) else { return false }
+        for index in groups.indices where replies.isEmpty && groups[index].state == .waiting {
+            collect(from: index, client)
+        }
+
+        // Even the shortest timeout leaves time to try each group once.
+        let end = max(deadline ?? .max, client.isBlocked ? .min : startTime + Self.firstPassMilliseconds)
+        let isOver = client.gateway.now >= end
+        let hasEnough = !replies.isEmpty && (command.routing != .allReady || client.isBlocked)
+        if failure == nil, !isOver, !hasEnough {
+            if groups.contains(where: { $0.state == .untried }) { tryNext(client) }
+            let isOpen = groups.contains { $0.state == .untried || $0.state == .trying }
+            if failure == nil, isOpen || replies.isEmpty && deadline != nil {
+                if !isOpen { client.noteBlocked() }
+                if let deadline { client.wake(at: isOpen ? end : deadline) }
+                return false
+            }
+        }
+        write(to: reply, client.gateway)
+        return true
+    }
+
+    // MARK: Groups
+
+    /// Forms the groups of the keys that are not done yet. Their waits end.
+    private func regroup(_ topology: Topology) {
+        let done = groups.filter { $0.state == .empty }
+        let doneKeys = Set(done.flatMap(\.keys))
+        for group in groups { group.circuit?.abandon() }
+        groups = []
+        guard layout != nil else {
+            groups = [Group(keys: Array(slots.indices))]
+            if !topology.areOnOneShard(slots) { failure = .crossShard }
+            return
+        }
+        for key in slots.indices where !doneKeys.contains(key) {
+            // The order of the keys is their priority, so only neighbours share a group, unless all keys are read.
+            let candidates = groups.indices.suffix(command.routing == .allReady ? .max : 1)
+            let place = candidates.first { index in
+                let pair = [slots[groups[index].keys[0]], slots[key]]
+                return openSlots.isDisjoint(with: pair) && topology.areOnOneShard(pair)
+            }
+            if let place { groups[place].keys.append(key) } else { groups.append(Group(keys: [key])) }
+            guard groups.count <= Self.groupLimit else {
+                return failure = .passed(
+                    "ERR The keys change between shards more than \(Self.groupLimit) times, which is the gateway's limit"
+                )
+            }
+        }
+        groups += done
+    }
+
+    private func tryNext(_ client: Forwarder) {
+        let gateway = client.gateway
+        if groups.contains(where: { $0.state == .untried && !gateway.topology.areOnOneShard($0.keys.map { slots[$0] }) }
+        ) {
+            regroup(gateway.topology)
+        }
+        guard failure == nil, let index = groups.firstIndex(where: { $0.state == .untried }) else { return }
+        switch retries.nextStep(for: slots[groups[index].keys[0]], client) {
+        case .wait: break
+        case .giveUp(let error):
+            // A command that waits anyway outlasts any failure.
+            guard deadline != nil else { return failure = error }
+            retries = Retries(at: gateway.now)
+            client.wake(at: gateway.now + 50)
+        case .send(let member, let options):
+            let circuit = gateway.link(to: member).openCircuit(for: client)
+            circuit.prepare(options)
+            request(for: groups[index]).withBytes(circuit.queue)
+            circuit.flush()
+            (groups[index].circuit, groups[index].state, circuit.owesWork) = (circuit, .trying, true)
+        }
+    }
+
+    private func request(for group: Group) -> [UInt8] {
+        let (buffer, owned) = (ReplyBuffer(capacity: 256), OwnedArguments(words))
+        if let layout {
+            layout.write(owned.arguments, keys: group.keys, to: buffer)
+        } else {
+            buffer.array(words.count)
+            for word in words { word.withBytes(buffer.bulk) }
+        }
+        return withExtendedLifetime(owned) { buffer.unsent.array }
+    }
+
+    // MARK: Events
+
+    private func collect(from index: Int, _ client: Forwarder) {
+        guard let circuit = groups[index].circuit else { return }
+        let (gateway, slot) = (client.gateway, slots[groups[index].keys[0]])
+        circuit.abandonIfHopeless(
+            slot: slot,
+            groups[index].state == .trying ? retries : Retries(at: gateway.now),
+            gateway
+        )
+        while groups[index].circuit != nil, let event = circuit.nextEvent() {
+            let wasTrying = groups[index].state == .trying
+            switch event {
+            case .notice(.waiting(let milliseconds, let replacements)):
+                beginWaiting(index, milliseconds, replacements, gateway)
+            case .notice(.ready):
+                finish(index, as: .untried)
+                retries = Retries(at: gateway.now)
+            case .notice(.detour(let detour)):
+                finish(index, as: .untried)
+                let hasOneSlot = groups[index].keys.allSatisfy { slots[$0] == slot }
+                retries.note(detour, followsHint: hasOneSlot, gateway)
+                guard detour.kind == .ask || detour.kind == .splitSlot, layout != nil, groups[index].keys.count > 1
+                else { return }
+                openSlots.insert(detour.slot)
+                return regroup(gateway.topology)
+            case .reply(let range):
+                let answer = circuit.received[range]
+                if answer.isError {
+                    failure = .passed(answer.headLine.text)
+                } else if answer.isNull {
+                    nullReply = answer.array
+                    if !wasTrying { deadline = .min }  // CLIENT UNBLOCK has ended the wait of the guest.
+                } else {
+                    replies.append(answer.array)
+                    if command.mayChangeAnything { client.noteWrite(on: circuit.node) }
+                }
+                finish(index, as: .empty)
+                retries = Retries(at: gateway.now)
+            case .end(let ending):
+                finish(index, as: .untried)
+                switch ending {
+                case .lost(let reason) where wasTrying && command.mayChangeAnything:
+                    failure = .unknownOutcome(reason: reason)
+                case .lost(let reason): retries.note(reason, gateway)
+                case .refused(let error): failure = .passed(error)
+                case .killed: break
+                }
+            }
+        }
+    }
+
+    private func finish(_ index: Int, as state: Group.State) {
+        groups[index].circuit.take()?.abandon()
+        groups[index].state = state
+    }
+
+    private func beginWaiting(_ index: Int, _ milliseconds: Int64?, _ replacements: [Int: [UInt8]], _ gateway: Gateway)
+    {
+        (groups[index].state, retries) = (.waiting, Retries(at: gateway.now))
+        groups[index].circuit?.owesWork = false
+        if deadline == nil {
+            // The clock counts whole milliseconds, and a command must not time out early.
+            let (time, isEndless) = (startTime + 1).addingReportingOverflow(milliseconds ?? .max)
+            deadline = isEndless ? .max : time
+        }
+        // XREAD has turned `$` into an id, so that no entry is missed when the group is tried again.
+        var place = 0
+        layout?.forEachPosition(of: groups[index].keys, wordCount: words.count) { position in
+            if let text = replacements[place] { words[position] = text }
+            place += 1
+        }
+    }
+
+    // MARK: The reply
+
+    private func write(to reply: ReplyBuffer, _ gateway: Gateway) {
+        // Entries that a group has taken must reach the client, even if another group has failed.
+        if let failure, replies.isEmpty || !command.mayChangeAnything { return reply.error(gateway.text(of: failure)) }
+        guard replies.count <= 1 else { return writeStreams(to: reply) }
+        if let only = replies.first ?? (deadline == nil ? nullReply : nil) { return only.withBytes(reply.append) }
+        if let unblockingError { reply.error(unblockingError) } else { reply.nullArray() }
+    }
+
+    /// Joins the streams of several shards in the order of their keys. They are pairs in RESP2, and a map in RESP3.
+    private func writeStreams(to reply: ReplyBuffer) {
+        guard let layout else { return }
+        let names = slots.indices.map { (words[layout.position(ofKey: $0)], $0) }
+        let numbers = Dictionary(names) { first, _ in first }
+        var streams: [(number: Int, bytes: [UInt8])] = []
+        for answer in replies {
+            answer.withBytes { answer in
+                let (elements, step) = (answer.elements, reply.version == 3 ? 2 : 1)
+                for start in stride(from: 0, through: elements.count - step, by: step) {
+                    let name = step == 2 ? elements[start] : elements[start].elements.first
+                    let number = name.flatMap { numbers[$0.string.array] } ?? 0
+                    streams.append((number, elements[start..<start + step].flatMap(\.array)))
+                }
+            }
+        }
+        if reply.version == 3 { reply.map(streams.count) } else { reply.array(streams.count) }
+        for stream in streams.sorted(by: { $0.number < $1.number }) { stream.bytes.withBytes(reply.append) }
+    }
+}

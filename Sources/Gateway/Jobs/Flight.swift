@@ -1,0 +1,45 @@
+// The parts of a `Round` that are on their way. Decides whether the next one may join them.
+
+struct Flight {
+    private var count = 0
+    /// The lane of all parts since the flight was empty; nil if they have several.
+    private var commonLane: Int?
+    /// The same for their command.
+    private var commonOperation: Int?
+    /// A bit for the slot of each read. Slots share bits, which can only make a write wait needlessly.
+    private var readSlots = SIMD16<UInt64>.zero
+    private var hasReads = false
+
+    var isEmpty: Bool { count == 0 }
+
+    @inline(__always)
+    func admits(_ part: Plan.Part, _ plan: Plan, lane: Int, isStrict: Bool) -> Bool {
+        guard count > 0 else { return true }
+        if isStrict, commonOperation != part.operation, commonLane != lane || part.isPiece { return false }
+        guard part.writes, hasReads else { return true }
+        return !isRead(part.slot) && (part.keys.count <= 1 || !plan.slots(of: part).contains(where: isRead))
+    }
+
+    @inline(__always)
+    mutating func add(_ part: Plan.Part, _ plan: Plan, lane: Int) {
+        if count == 0 {
+            (commonLane, commonOperation) = (lane, part.operation)
+            if exchange(&hasReads, with: false) { readSlots = .zero }
+        }
+        if commonLane != lane { commonLane = nil }
+        if commonOperation != part.operation { commonOperation = nil }
+        count += 1
+        guard !part.writes else { return }
+        noteRead(part.slot)
+        for index in part.keys { noteRead(plan.keys[index].slot) }
+    }
+
+    mutating func removeOne() { count -= 1 }
+
+    private func isRead(_ slot: Int) -> Bool { readSlots[slot >> 6 & 15] >> UInt64(slot & 63) & 1 != 0 }
+
+    private mutating func noteRead(_ slot: Int) {
+        readSlots[slot >> 6 & 15] |= 1 << UInt64(slot & 63)
+        hasReads = true
+    }
+}

@@ -1,0 +1,52 @@
+// The errors that the entry node writes itself.
+
+enum GatewayError {
+    /// The command needs keys of several shards at once, and has not run.
+    case crossShard
+    /// The command has not run.
+    case timeout(reason: String)
+    /// Waiting for the owner is useless. The command has not run.
+    case unavailable(reason: String)
+    case unknownOutcome(reason: String)
+    /// The error of an owner.
+    case passed(String)
+
+    static let crossShardText =
+        "CROSSSLOT The keys are on several shards, and the gateway cannot use them at once. Give them the same hash tag"
+
+    var text: String {
+        switch self {
+        case .crossShard: Self.crossShardText
+        case .timeout(let reason): "CLUSTERDOWN The command has not run within gateway-timeout: \(reason)"
+        case .unavailable(let reason): "CLUSTERDOWN The command has not run: \(reason)"
+        case .unknownOutcome(let reason):
+            "ERR The outcome of the write is unknown. It may or may not have been applied: \(reason)"
+        case .passed(let text): text
+        }
+    }
+
+    var isUnknownOutcome: Bool { if case .unknownOutcome = self { true } else { false } }
+}
+
+extension Gateway {
+    /// The error for all clients while the cluster cannot have a gateway.
+    package static func refusal(because obstacle: String) -> String { "ERR The gateway is not available: \(obstacle)" }
+
+    /// Counts an error, and returns its text.
+    ///
+    /// - Parameter isPartial: whether other shards have applied their part of the write.
+    func text(of error: GatewayError, isPartial: Bool = false) -> String {
+        switch error {
+        case .crossShard: counters.crossShardCount += 1
+        case .timeout, .unavailable: counters.timeoutCount += 1
+        case .unknownOutcome: counters.unknownOutcomeCount += 1
+        case .passed: break
+        }
+        guard isPartial else { return error.text }
+        switch error {
+        case .timeout(let reason), .unavailable(let reason): return GatewayError.unknownOutcome(reason: reason).text
+        case .passed(let text): return text + " (Other shards have applied their part of the command.)"
+        case .crossShard, .unknownOutcome: return error.text
+        }
+    }
+}

@@ -1,0 +1,184 @@
+// The commands of a `Round`, cut into parts that each go to one shard.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusProtocol
+
+struct Plan {
+    /// A key of a command with several keys.
+    struct Key {
+        /// Its place among the keys of the command.
+        let number: Int
+        let slot: Int
+    }
+
+    struct Operation {
+        /// Kept alive by the command table.
+        @safe unowned(unsafe) let command: Command
+        /// The whole request in `requests`.
+        let request: Range<Int>
+        /// How the replies of the parts are joined; nil if the command cannot be split.
+        let merge: ReplyMerge?
+    }
+
+    struct Part {
+        enum State {
+            case unsent, sent
+            /// The reply is in the circuit of this lane.
+            case answered(lane: Int, Range<Int>)
+            /// The index of the `Round`'s error.
+            case failed(Int)
+        }
+
+        let operation: Int
+        /// The request in `requests`.
+        let request: Range<Int>
+        let slot: Int
+        /// The keys in `keys`; empty for a command with at most one key.
+        var keys = 0..<0
+        let writes: Bool
+        /// Whether the command has other parts.
+        var isPiece = false
+        /// The replies that come before the one that counts, such as the QUEUED of a transaction.
+        var leadingReplyCount = 0
+        var state = State.unsent
+        /// The next part on the same circuit.
+        var next = -1
+    }
+
+    private(set) var operations: [Operation] = []
+    /// In the order of their commands.
+    var parts: [Part] = []
+    private(set) var keys: [Key] = []
+    private let requests = ReplyBuffer(capacity: 1024)
+    /// The keys of the command that is being split, which have no part yet.
+    private var unassigned: [Key] = []
+
+    var commandCount: Int { operations.count }
+
+    func bytes(of part: Part) -> Bytes { requests.unsent[part.request] }
+    func slots(of part: Part) -> some Collection<Int> { keys[part.keys].lazy.map(\.slot) }
+    func hasOneSlot(_ part: Part) -> Bool { part.keys.isEmpty || slots(of: part).allSatisfy { $0 == part.slot } }
+
+    mutating func removeAll() {
+        let keepsCapacity = keys.capacity <= 4096
+        operations.removeAll(keepingCapacity: true)
+        parts.removeAll(keepingCapacity: keepsCapacity)
+        keys.removeAll(keepingCapacity: keepsCapacity)
+        unassigned.removeAll(keepingCapacity: keepsCapacity)
+        requests.clear(keeping: 32 << 10)
+    }
+
+    // MARK: Adding
+
+    mutating func add(_ request: ParsedRequest, _ topology: Topology) {
+        let (command, arguments) = (request.command, request.arguments)
+        let (range, writes) = (append(request.bytes), command.mayChangeAnything)
+        if command.keyRange.isSingle {
+            let slot = hashSlot(of: arguments[command.keyRange.first])
+            parts.append(Part(operation: operations.count, request: range, slot: slot, writes: writes))
+            return operations.append(Operation(command: command, request: range, merge: nil))
+        }
+        let start = keys.count
+        command.forEachKey(in: arguments) {
+            keys.append(Key(number: keys.count - start, slot: hashSlot(of: arguments[$0])))
+        }
+        let slot = start < keys.count ? keys[start].slot : topology.homeSlot
+        parts.append(
+            Part(operation: operations.count, request: range, slot: slot, keys: start..<keys.count, writes: writes)
+        )
+        operations.append(Operation(command: command, request: range, merge: command.merge(for: arguments)))
+        if operations[operations.count - 1].merge != nil {
+            split(parts.count - 1, arguments, topology.map, isolating: nil)
+        }
+    }
+
+    /// Adds requests that count as one command, and whose last reply is the result.
+    mutating func add(_ bytes: Bytes, count: Int = 1, as command: Command, slots: [Int], writes: Bool) {
+        let (range, start) = (append(bytes), keys.count)
+        keys += slots.enumerated().map { Key(number: $0, slot: $1) }
+        var part = Part(operation: operations.count, request: range, slot: slots[0], writes: writes)
+        (part.keys, part.leadingReplyCount) = (start..<keys.count, count - 1)
+        parts.append(part)
+        operations.append(Operation(command: command, request: range, merge: nil))
+    }
+
+    private func append(_ bytes: Bytes) -> Range<Int> {
+        let start = requests.mark
+        requests.append(bytes)
+        return start..<requests.mark
+    }
+
+    // MARK: Splitting
+
+    /// Returns a copy of the arguments of a part's whole command.
+    func arguments(of part: Part) -> OwnedArguments {
+        let (batch, limits) = (RequestBatch(), RequestLimits(bulkByteCount: .max))
+        var partial = PartialRequest()
+        let bytes = requests.unsent[operations[part.operation].request]
+        _ = batch.fill(from: bytes, at: 0, limits: limits, partial: &partial, atMost: 1)
+        return withExtendedLifetime(batch) { OwnedArguments(copying: batch[0]) }
+    }
+
+    /// Replaces a part by one for each owner of its keys. No part may be on its way.
+    ///
+    /// - Parameter slot: its keys get a part each, because it is moving key by key.
+    mutating func splitAgain(_ index: Int, _ map: SlotMap, isolating slot: Int?) {
+        let owned = arguments(of: parts[index])
+        withExtendedLifetime(owned) { split(index, owned.arguments, map, isolating: slot) }
+    }
+
+    private mutating func split(_ index: Int, _ arguments: Arguments, _ map: SlotMap, isolating isolated: Int?) {
+        let whole = parts[index]
+        let owner = map.owner(of: whole.slot)
+        guard whole.keys.count > 1, slots(of: whole).contains(where: { $0 == isolated || map.owner(of: $0) != owner }),
+            let layout = KeyLayout(operations[whole.operation].command, arguments)
+        else { return }
+        unassigned.append(contentsOf: keys[whole.keys])
+        // If the last value is missing, its key alone gets the error, and no other is changed.
+        if layout.end > arguments.count { unassigned.removeFirst(unassigned.count - 1) }
+        parts.remove(at: index)
+        var (place, end) = (index, whole.keys.lowerBound)
+        while let first = unassigned.first {
+            let (start, owner, offset) = (end, map.owner(of: first.slot), requests.mark)
+            var leftCount = 0
+            for position in unassigned.indices {
+                let key = unassigned[position]
+                if position == 0 || first.slot != isolated && key.slot != isolated && map.owner(of: key.slot) == owner {
+                    keys[end] = key
+                    end += 1
+                } else {
+                    unassigned[leftCount] = key
+                    leftCount += 1
+                }
+            }
+            unassigned.removeLast(unassigned.count - leftCount)
+            layout.write(arguments, keys: keys[start..<end].lazy.map(\.number), to: requests)
+            var part = Part(
+                operation: whole.operation,
+                request: offset..<requests.mark,
+                slot: first.slot,
+                writes: whole.writes
+            )
+            (part.keys, part.isPiece) = (start..<end, true)
+            parts.insert(part, at: place)
+            place += 1
+        }
+    }
+}
+
+extension Command {
+    /// Whether a call must not be repeated. A script may write unless its command is one that only reads.
+    var mayChangeAnything: Bool {
+        !flags.contains(.readonly) && !flags.isDisjoint(with: [.write, .mayReplicate, .admin])
+    }
+
+    /// Returns nil if this call cannot be split.
+    fileprivate func merge(for arguments: Arguments) -> ReplyMerge? {
+        if routing == .watch { return .agreement }
+        guard case .split(let merge) = routing else { return nil }
+        guard traits.contains(.hasConditionAfterKeys), let layout = KeyLayout(self, arguments) else { return merge }
+        let options = min(layout.end, arguments.count)..<arguments.count
+        return options.contains { arguments[$0].isWord("NX") || arguments[$0].isWord("XX") } ? nil : merge
+    }
+}

@@ -1,0 +1,62 @@
+// SCAN. The cursor names a slot, whose owner scans it and the next ones that it serves (`PortableCursor`).
+//
+// At the end of a shard the job goes on with the next, until it has enough keys. So a small database is scanned in one
+// call, as on one server.
+
+internal import ApusCommands
+internal import ApusLink
+internal import ApusProtocol
+
+final class ScanJob: Job {
+    private static let stepLimit = 16
+
+    private let command: Command
+    private var request: Request
+    private let wantedCount: Int
+    private var round: Round?
+    private var stepCount = 0
+    private let keys = ReplyBuffer(capacity: 256)
+    private var keyCount = 0
+
+    init(_ request: ParsedRequest, _ client: Forwarder) {
+        (command, self.request) = (request.command, Request(words: request.arguments.arrays))
+        wantedCount = if case .cursor(_, let count) = request.command.scope { count(request.arguments) } else { 0 }
+    }
+
+    func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        while true {
+            let round = round ?? beginStep(client)
+            guard round.exchangeParts(client) else { return false }
+            if let answer = round.answer(to: round.plan.parts[0])?.reply, case let pair = answer.elements,
+                pair.count == 2
+            {
+                request.words[1] = pair[0].string.array
+                keys.append(pair[1].body)
+                keyCount += Int(pair[1].headNumber)
+            } else if stepCount == 1 {
+                round.writeReplies(to: reply, client.gateway)
+                return true
+            } else {
+                break  // The client gets the error with its next call.
+            }
+            guard cursor.isBetweenShards, keyCount < wantedCount, stepCount < Self.stepLimit else { break }
+            end(client)
+        }
+        reply.array(2)
+        request.words[1].withBytes(reply.bulk)
+        reply.array(keyCount)
+        reply.append(keys.unsent)
+        return true
+    }
+
+    private var cursor: PortableCursor { request.words[1].withBytes { PortableCursor($0) } }
+
+    private func beginStep(_ client: Forwarder) -> Round {
+        let round = client.gateway.takeRound()
+        request.encoded.withBytes { round.plan.add($0, as: command, slots: [cursor.slot], writes: false) }
+        (self.round, stepCount) = (round, stepCount + 1)
+        return round
+    }
+
+    func end(_ client: Forwarder) { round.take()?.end(client) }
+}

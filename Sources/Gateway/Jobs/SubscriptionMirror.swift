@@ -1,0 +1,101 @@
+// Repeats the subscriptions of a client on all other members.
+//
+// A guest gets only the messages that begin on its node, and so does a client of the gateway. Copies from the bus and
+// the events that a replica repeats go to neither. So each message arrives once, whatever its kind, and a failover
+// leaves no gap, because the replicas have the subscriptions already.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusLink
+internal import ApusProtocol
+
+/// It is also the job of each command that changes the subscriptions. That job is done when the members have the change.
+final class SubscriptionMirror: Job {
+    /// A member that takes longer gets the change later.
+    private static let patienceMilliseconds: Int64 = 1000
+    /// Its reply shows that the requests before it have run.
+    private static let marker = (["PING"] as Request).encoded
+
+    private var circuits: [NodeID: Circuit] = [:]
+    /// For each member, the markers that it has not answered.
+    private var markerCounts: [NodeID: Int] = [:]
+    /// The last command that changes the subscriptions.
+    private var change: [UInt8] = []
+    private var deadline: Int64?
+
+    func job(for request: ParsedRequest, _ client: Forwarder) -> any Job {
+        (change, deadline) = (request.bytes.array, client.gateway.now + Self.patienceMilliseconds)
+        for circuit in circuits.values where circuit.isOpen { send(change, on: circuit) }
+        openMissingCircuits(client)
+        return self
+    }
+
+    func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        let gateway = client.gateway
+        let isAwaited = gateway.topology.map.members.dropFirst().contains { member in
+            let link = gateway.link(to: member)
+            return link.takesRequests ? markerCounts[member.id] ?? 0 > 0 : !link.hasFailed && !link.isSilent
+        }
+        if let deadline, isAwaited, gateway.now < deadline {
+            client.wake(at: min(deadline, gateway.now + 10))
+            return false
+        }
+        client.session.noteMirrored()
+        return true
+    }
+
+    func end(_ client: Forwarder) { deadline = nil }
+
+    func close() { for circuit in circuits.values { circuit.abandon() } }
+
+    func openMissingCircuits(_ client: Forwarder) {
+        let session = client.session
+        for member in client.gateway.topology.map.members.dropFirst() where circuits[member.id]?.isOpen != true {
+            let link = client.gateway.link(to: member)
+            guard link.takesRequests else { continue }
+            var requests = session.subscribingRequests.flatMap { Request(words: $0).encoded }
+            if deadline != nil || session.isAboutToSubscribe { requests += change }
+            let circuit = link.openCircuit(for: client)
+            (circuits[member.id], markerCounts[member.id]) = (circuit, 0)
+            send(requests, on: circuit)
+        }
+    }
+
+    private func send(_ requests: [UInt8], on circuit: Circuit) {
+        // In RESP3, messages and confirmations are pushes, and differ from the replies to markers.
+        circuit.prepare(version: 3)
+        (requests + Self.marker).withBytes(circuit.queue)
+        circuit.flush()
+        markerCounts[circuit.node, default: 0] += 1
+    }
+
+    func deliverMessages(_ client: Forwarder) {
+        for (node, circuit) in circuits {
+            while case .reply(let range) = circuit.nextEvent() {
+                let bytes = circuit.received[range]
+                if bytes[0] == UInt8(ascii: ">") {
+                    deliver(bytes, client)
+                } else {
+                    markerCounts[node] = max(0, (markerCounts[node] ?? 0) - 1)
+                }
+            }
+            circuit.discardReplies()
+            if !circuit.isOpen { (circuits[node], markerCounts[node]) = (nil, nil) }
+        }
+    }
+
+    private func deliver(_ push: Bytes, _ client: Forwarder) {
+        let words = push.elements
+        guard words.count >= 3 else { return }
+        let (type, session) = (words[0].string, client.session)
+        let kind: ChannelKind? =
+            type.isWord("message")
+            ? .plain : type.isWord("pmessage") ? .pattern : type.isWord("smessage") ? .sharded : nil
+        // The guests subscribe before the client does, and a message may be on its way when the client unsubscribes.
+        guard let kind, session.isSubscribed(to: words[1].string, kind) else { return }
+        var bytes = push.array
+        if session.version == 2 { bytes[0] = UInt8(ascii: "*") }
+        client.gateway.executor.host.push(PushedFrame(encoded: bytes), to: session)
+    }
+}

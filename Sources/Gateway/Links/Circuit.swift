@@ -1,0 +1,134 @@
+// The entry node's end of a circuit: sends the requests of one client to one owner, and collects the replies.
+
+internal import ApusCluster
+internal import ApusEngine
+internal import ApusProtocol
+
+/// Thread: the worker's.
+final class Circuit: CircuitEnd {
+    enum Event {
+        /// The place of a reply in `received`.
+        case reply(Range<Int>)
+        case notice(GuestNotice)
+        /// Comes after all complete replies, and then again at each call.
+        case end(CircuitEnding)
+    }
+
+    /// Buffers up to this size are kept for the next requests.
+    private static let keptByteCount = 16 << 10
+
+    let number: UInt32
+    let link: OutgoingLink
+    var waitsForRoom = false
+    /// Whether a job waits for a reply that the owner is working on, and not just for a key or a message.
+    var owesWork = false
+
+    private let multiplexer: Multiplexer
+    /// Nil after the end.
+    private var forwarder: Forwarder?
+    private var ending: CircuitEnding?
+    private let unsent = ReplyBuffer(capacity: 256)
+    private let input = ReplyBuffer(capacity: 256)
+    private var scanner = ReplyScanner()
+    /// `Session.profileVersion` when the owner got the last profile.
+    private var profileVersion: Int?
+    private var options = GuestOptions()
+
+    init(_ number: UInt32, on link: OutgoingLink, _ multiplexer: Multiplexer, for forwarder: Forwarder) {
+        (self.number, self.link, self.multiplexer, self.forwarder) = (number, link, multiplexer, forwarder)
+    }
+
+    var node: NodeID { link.node }
+    var isOpen: Bool { ending == nil }
+
+    // MARK: Sending
+
+    /// Brings the guest up to date. The circuit must owe no reply.
+    ///
+    /// - Parameter version: the version of RESP, if it is not that of the client.
+    func prepare(_ options: GuestOptions = GuestOptions(), version: UInt8? = nil) {
+        guard let forwarder else { return }
+        if profileVersion != forwarder.session.profileVersion {
+            var profile = forwarder.profile
+            if let version { profile.version = version }
+            profileVersion = forwarder.session.profileVersion
+            send(.profile, profile.encoded)
+        }
+        if exchange(&self.options, with: options) != options { send(.options, options.encoded) }
+    }
+
+    /// Notes that the last requests may have changed the guest's profile.
+    func forgetProfile() { profileVersion = nil }
+
+    func send(_ kind: Frame.Kind, _ payload: [UInt8] = []) { if isOpen { multiplexer.send(kind, on: number, payload) } }
+
+    /// Adds requests, which leave with `flush`.
+    func queue(_ requests: Bytes) { unsent.append(requests) }
+
+    func flush() {
+        guard isOpen, !unsent.isEmpty else { return }
+        unsent.didSend(multiplexer.send(unsent.unsent, on: number, of: self))
+    }
+
+    func linkHasRoom() { flush() }
+
+    // MARK: Receiving
+
+    /// The bytes since the last `discardReplies`. They move when more arrive.
+    var received: Bytes { input.unsent }
+
+    func receive(_ bytes: Bytes) {
+        input.append(bytes)
+        forwarder?.didReceive(byteCount: bytes.count)
+    }
+
+    func nextEvent() -> Event? {
+        do throws(ReplyScanner.Malformed) {
+            guard let range = try scanner.next(in: received) else { return ending.map(Event.end) }
+            guard received[range.lowerBound] == GuestNotice.typeByte else { return .reply(range) }
+            guard let notice = GuestNotice(received[range].headLine) else { throw ReplyScanner.Malformed() }
+            if case .detour = notice {
+                // The guest drops all bytes up to this frame, also the beginning of a long request.
+                unsent.clear(keeping: Self.keptByteCount)
+                send(.resume)
+            }
+            return .notice(notice)
+        } catch {
+            abandon(because: "a node has sent an invalid reply")
+            return ending.map(Event.end)
+        }
+    }
+
+    /// Removes the replies that `nextEvent` has returned.
+    func discardReplies() {
+        input.didSend(scanner.start)
+        scanner.dropScanned()
+        if input.isEmpty { input.clear(keeping: Self.keptByteCount) }
+        if unsent.isEmpty { unsent.clear(keeping: Self.keptByteCount) }
+    }
+
+    /// Moves the only reply to the empty buffer `reply` without a copy.
+    func moveReply(to reply: ReplyBuffer) {
+        let version = reply.version
+        reply.exchange(with: input)
+        (reply.version, scanner) = (version, ReplyScanner())
+    }
+
+    // MARK: Ending
+
+    func alertClient() { forwarder?.alert() }
+
+    /// The owner or the link has ended the circuit.
+    func didEnd(_ ending: CircuitEnding) {
+        self.ending = ending
+        forwarder.take()?.circuitDidEnd(ending)
+    }
+
+    /// Ends the circuit and its guest. Requests without a reply may or may not have run.
+    func abandon(because reason: String = "") {
+        guard isOpen else { return }
+        send(.close)
+        (ending, forwarder) = (.lost(reason: reason), nil)
+        link.remove(self)
+    }
+}

@@ -1,0 +1,55 @@
+// The state of a client that its guests need. The entry node sends it when it opens a circuit, and after each change.
+
+internal import ApusLink
+internal import ApusProtocol
+package import ApusSystem
+
+package struct ClientProfile: Equatable {
+    /// A list of HIMPORT: its name, and then its fields.
+    package typealias Fieldset = [[UInt8]]
+
+    package var peer: SocketAddress
+    package var local: SocketAddress
+    package var name: [UInt8] = []
+    package var user: [UInt8] = []
+    /// The rules of the user on the entry node; empty if they allow everything.
+    package var rules: [UInt8] = []
+    package var database = 0
+    package var version: UInt8 = 2
+    package var isNoTouch = false
+    package var isNoEvict = false
+    package var fieldsets: [Fieldset] = []
+
+    package init(peer: SocketAddress, local: SocketAddress) { (self.peer, self.local) = (peer, local) }
+
+    /// An array in RESP. Later versions may add elements at its end.
+    var encoded: [UInt8] {
+        let buffer = ReplyBuffer(capacity: 256)
+        func write(_ words: [[UInt8]]) { for word in words { word.withBytes(buffer.bulk) } }
+        buffer.array(12)
+        write([Array(peer.host.utf8), Array(local.host.utf8), name, user, rules])
+        for number in [peer.port, local.port, database, Int(version), isNoTouch ? 1 : 0, isNoEvict ? 1 : 0] {
+            buffer.integer(number)
+        }
+        buffer.array(fieldsets.count)
+        for fieldset in fieldsets {
+            buffer.array(fieldset.count)
+            write(fieldset)
+        }
+        return buffer.unsent.array
+    }
+
+    init?(_ payload: Bytes) {
+        let input = InputBuffer()
+        input.append(payload)
+        var parser = ReplyParser()
+        guard let reply = try? parser.next(from: input), reply.elements.count >= 12 else { return nil }
+        let numbers = reply.elements[5..<11].compactMap(\.integer)
+        guard numbers.count == 6, numbers[2] >= 0, numbers[3] == 2 || numbers[3] == 3 else { return nil }
+        peer = SocketAddress(host: reply[0].text, port: numbers[0])
+        local = SocketAddress(host: reply[1].text, port: numbers[1])
+        (name, user, rules) = (reply[2].bytes ?? [], reply[3].bytes ?? [], reply[4].bytes ?? [])
+        (database, version, isNoTouch, isNoEvict) = (numbers[2], UInt8(numbers[3]), numbers[4] != 0, numbers[5] != 0)
+        fieldsets = reply[11].elements.map { $0.elements.compactMap(\.bytes) }.filter { !$0.isEmpty }
+    }
+}

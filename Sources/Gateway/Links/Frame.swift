@@ -1,0 +1,92 @@
+// The frames of a gateway link, which carries the requests and replies of many clients.
+//
+//     kind (1 byte)   circuit (4 bytes)   length (4 bytes)   payload
+//
+// Numbers are little-endian. A circuit connects one client of the entry node with its guest at the owner.
+
+internal import ApusProtocol
+
+struct Frame {
+    enum Kind: UInt8 {
+        /// Requests or replies in RESP, cut at any byte.
+        case data = 1
+        /// Ends a circuit. The owner adds a `CircuitEnding`.
+        case close
+        case ping
+        /// Also the first frame of the owner, with which it accepts the link.
+        case pong
+
+        // The entry node sends the next ones only while the circuit owes no reply, so they apply at once.
+
+        /// A `ClientProfile`. The first one opens the circuit.
+        case profile
+        /// The `GuestOptions` of the next requests.
+        case options
+        /// Ends the dropping of requests that a `Detour` has begun.
+        case resume
+        case unwatch
+        /// The source of a script, for EVALSHA.
+        case script
+    }
+
+    struct Malformed: Error {}
+
+    static let headerByteCount = 9
+
+    let kind: Kind
+    let circuit: UInt32
+    let payload: Bytes
+
+    var byteCount: Int { Self.headerByteCount + payload.count }
+
+    /// Returns the frame at the start of `bytes`; nil if it is not complete yet.
+    static func first(in bytes: Bytes) throws(Malformed) -> Frame? {
+        guard bytes.count >= headerByteCount else { return nil }
+        guard let kind = Kind(rawValue: bytes[0]) else { throw Malformed() }
+        let end = headerByteCount + Int(bytes.word32(at: 5))
+        guard end <= bytes.count else { return nil }
+        return Frame(kind: kind, circuit: bytes.word32(at: 1), payload: bytes[headerByteCount..<end])
+    }
+
+    /// - Precondition: the payload is shorter than 4 GiB.
+    func write(to output: ReplyBuffer) {
+        output.append(byte: kind.rawValue)
+        let numbers = (UInt64(circuit) | UInt64(UInt32(payload.count)) << 32).littleEndian
+        unsafe withUnsafePointer(to: numbers) { unsafe output.append(Bytes(base: $0, count: 8)) }
+        output.append(payload)
+    }
+
+    /// Returns a frame about the link itself.
+    static func encoded(_ kind: Kind, _ payload: [UInt8]) -> [UInt8] {
+        let buffer = ReplyBuffer(capacity: 128)
+        payload.withBytes { Frame(kind: kind, circuit: 0, payload: $0).write(to: buffer) }
+        return buffer.unsent.array
+    }
+}
+
+/// Why a circuit has ended before its client.
+package enum CircuitEnding: Equatable {
+    /// The requests without a reply may or may not have run.
+    case lost(reason: String)
+    /// The owner has run none of the requests without a reply, and they get this error.
+    case refused(error: String)
+    /// The owner has closed the guest as it closes clients, for example for CLIENT KILL or an output limit.
+    case killed
+
+    var encoded: [UInt8] {
+        switch self {
+        case .lost(let reason): [0] + reason.utf8
+        case .refused(let error): [1] + error.utf8
+        case .killed: [2]
+        }
+    }
+
+    init(_ payload: Bytes) {
+        let text = payload[min(1, payload.count)..<payload.count].text
+        switch payload.isEmpty ? 0 : payload[0] {
+        case 1: self = .refused(error: text)
+        case 2: self = .killed
+        default: self = .lost(reason: text)
+        }
+    }
+}

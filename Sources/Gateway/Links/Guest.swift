@@ -1,0 +1,89 @@
+// The owner's end of a circuit. For the worker it takes the place of a socket, so a guest is served like any client.
+
+package import ApusEngine
+package import ApusProtocol
+internal import Glibc
+
+/// The error for a client whose guest cannot be admitted.
+package struct GuestRefusal: Error {
+    let text: String
+
+    package init(_ text: String) { self.text = text }
+}
+
+/// Thread: the worker's.
+package final class Guest: CircuitEnd {
+    let number: UInt32
+    /// Whether the entry node runs on this machine.
+    package let isOfLocalNode: Bool
+    var waitsForRoom = false
+    package private(set) var session: Session?
+
+    /// Nil after the end.
+    private var link: IncomingLink?
+    @safe private unowned(unsafe) let host: any GatewayHost
+    /// The entry node bounds it, because it sends one `Round` at a time.
+    private let inbox = ReplyBuffer(capacity: 256)
+    /// Whether requests are dropped, because they must not overtake one that has got a `Detour`.
+    private var isDropping = false
+
+    init(_ number: UInt32, on link: IncomingLink, _ host: any GatewayHost) {
+        (self.number, self.link, self.host, isOfLocalNode) = (number, link, host, link.isLocal)
+    }
+
+    // MARK: For the worker
+
+    /// Like `recv`.
+    package func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
+        guard !inbox.isEmpty else { return Self.wouldBlock() }
+        let count = min(capacity, inbox.count)
+        unsafe inbox.unsent[0..<count].copy(to: room)
+        inbox.didSend(count)
+        if inbox.isEmpty { inbox.clear(keeping: 16 << 10) }
+        return count
+    }
+
+    /// Like `send`. If it takes only a part, the host learns when the link has room again.
+    package func send(_ bytes: Bytes) -> Int {
+        guard let link else { return bytes.count }
+        let count = link.multiplexer.send(bytes, on: number, of: self)
+        return count > 0 ? count : Self.wouldBlock()
+    }
+
+    /// Drops the requests that follow, until the entry node has seen the `Detour`.
+    package func dropRequests() {
+        isDropping = true
+        inbox.clear(keeping: 16 << 10)
+    }
+
+    /// Tells the entry node that the worker closes the guest. Only the first call counts.
+    package func end(_ ending: CircuitEnding) {
+        link?.remove(self, ending)
+        _ = detach()
+    }
+
+    private static func wouldBlock() -> Int {
+        errno = EAGAIN
+        return -1
+    }
+
+    // MARK: For the link
+
+    func attach(_ session: Session) { self.session = session }
+
+    /// Returns the session, which the caller must close.
+    func detach() -> Session? {
+        link = nil
+        return session.take()
+    }
+
+    /// Returns whether the bytes were kept.
+    func receive(_ bytes: Bytes) -> Bool {
+        if !isDropping { inbox.append(bytes) }
+        return !isDropping
+    }
+
+    func resume() { isDropping = false }
+
+    func linkHasRoom() { session.map(host.guestIsWritable) }
+}

@@ -1,0 +1,118 @@
+// One end of a gateway link: writes and reads its frames, and shares the socket fairly among the circuits.
+//
+// A circuit may add at most one portion at a time, and none while the link is full. It then waits in a queue. So a huge
+// request or reply delays the other circuits only by a few portions.
+
+internal import ApusLink
+internal import ApusProtocol
+internal import ApusSystem
+
+/// An end of a circuit that may have more bytes than the link has taken.
+protocol CircuitEnd: AnyObject {
+    /// Whether it is in the queue of its `Multiplexer`, which alone sets this.
+    var waitsForRoom: Bool { get set }
+    func linkHasRoom()
+}
+
+/// Thread: the worker's.
+final class Multiplexer {
+    static let portion = 64 << 10
+    /// Circuits wait while so many bytes are unsent.
+    private static let fullByteCount = 256 << 10
+
+    /// Nil if the other end is on this worker.
+    let link: Link?
+
+    /// Whether the socket may have more bytes.
+    private var isReadable = false
+    private var isPeerClosed = false
+    private let output: ReplyBuffer
+    /// The output of the other end, if that is on this worker.
+    private let input: ReplyBuffer?
+    private var queue: [any CircuitEnd] = []
+
+    init(_ link: Link) { (self.link, output, input) = (link, link.output, nil) }
+
+    private init(output: ReplyBuffer, input: ReplyBuffer) { (link, self.output, self.input) = (nil, output, input) }
+
+    /// Returns the two ends of a link without a socket, on which a node reaches its own keys.
+    static func pair() -> (Multiplexer, Multiplexer) {
+        let (one, other) = (ReplyBuffer(), ReplyBuffer())
+        return (Multiplexer(output: one, input: other), Multiplexer(output: other, input: one))
+    }
+
+    var isFull: Bool { output.count >= Self.fullByteCount }
+    var bufferedByteCount: Int { output.count + (link?.unread.count ?? 0) }
+    /// Whether `flush` or `receive` can do more without an event.
+    var hasWork: Bool { isReadable || input?.isEmpty == false || !queue.isEmpty && !isFull }
+
+    // MARK: Sending
+
+    func send(_ kind: Frame.Kind, on circuit: UInt32 = 0, _ payload: [UInt8] = []) {
+        payload.withBytes { Frame(kind: kind, circuit: circuit, payload: $0).write(to: output) }
+    }
+
+    /// Takes the first of `bytes`, and returns their number. If some are left, `end` gets a turn later.
+    func send(_ bytes: Bytes, on circuit: UInt32, of end: some CircuitEnd) -> Int {
+        guard !end.waitsForRoom else { return 0 }
+        let count = isFull ? 0 : min(bytes.count, Self.portion)
+        if count > 0 { Frame(kind: .data, circuit: circuit, payload: bytes[0..<count]).write(to: output) }
+        if count < bytes.count {
+            end.waitsForRoom = true
+            queue.append(end)
+        }
+        return count
+    }
+
+    /// Gives the waiting circuits a turn each, and writes to the socket.
+    func flush() {
+        if !queue.isEmpty { serveQueue() }
+        if !output.isEmpty { link?.flush() }
+    }
+
+    private func serveQueue() {
+        var servedCount = 0
+        for end in queue where !isFull {
+            servedCount += 1
+            end.waitsForRoom = false
+            end.linkHasRoom()
+        }
+        queue.removeFirst(servedCount)
+    }
+
+    // MARK: Receiving
+
+    func note(_ readiness: Poller.Readiness) {
+        // An event with urgent data needs the same care, because a read stops at them.
+        if !readiness.isDisjoint(with: [.peerClosed, .failed, .urgent]) { isPeerClosed = true }
+        if readiness != .writable, link?.isClosed == false { isReadable = true }
+    }
+
+    func read() { isReadable = link?.read(findsEnd: isPeerClosed) ?? 0 >= Link.portion }
+
+    /// Calls `handle` with each frame that has arrived. It may send frames, but must not flush.
+    func receive(_ handle: (Frame) -> Void) throws(Frame.Malformed) {
+        if let link {
+            guard isReadable || link.isClosed else { return }
+            read()
+            link.take(byteCount: try Self.forEachFrame(in: link.unread, handle))
+        } else if let input, !input.isEmpty {
+            _ = try Self.forEachFrame(in: input.unsent, handle)
+            input.clear()
+        }
+    }
+
+    private static func forEachFrame(in bytes: Bytes, _ handle: (Frame) -> Void) throws(Frame.Malformed) -> Int {
+        var offset = 0
+        while let frame = try Frame.first(in: bytes[offset..<bytes.count]) {
+            offset += frame.byteCount
+            handle(frame)
+        }
+        return offset
+    }
+
+    func close() {
+        link?.close()
+        (queue, isReadable) = ([], false)
+    }
+}

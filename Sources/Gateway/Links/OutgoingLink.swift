@@ -1,0 +1,222 @@
+// The entry node's end of a gateway link: connects, greets, watches for silence, and connects again after a failure.
+
+internal import ApusCluster
+internal import ApusLink
+internal import ApusProtocol
+internal import ApusSystem
+
+/// Each worker has at most one to each member. Thread: the worker's.
+final class OutgoingLink {
+    private enum State {
+        /// No connection is made before this time.
+        case closed(until: Int64)
+        /// Until the owner's first frame.
+        case opening(Multiplexer, since: Int64)
+        case open(Multiplexer)
+    }
+
+    /// A link that has been quiet for so long gets a ping. If that has no answer for as long again, the link is silent.
+    private static let quietMilliseconds: Int64 = 500
+    private static let openingMilliseconds: Int64 = 5000
+    /// A silent link ends after `gateway-timeout`, but not before this time.
+    private static let leastSilenceMilliseconds: Int64 = 10_000
+    private static let unusedMilliseconds: Int64 = 60_000
+    /// After so many greetings in a row that the other end has refused, commands do not wait for the link.
+    private static let refusalLimit = 3
+
+    let node: NodeID
+    let token: Poller.Token
+    /// Whether a ping has been without an answer for some time. The link then takes no new requests, whose outcome
+    /// would be unknown if the owner has died.
+    private(set) var isSilent = false
+    /// Whether the last connection or attempt has failed.
+    private(set) var hasFailed = false
+
+    @safe private unowned(unsafe) let gateway: Gateway
+    private var state = State.closed(until: 0)
+    private var address = SocketAddress.inProcess
+    private var greeting: (any LinkGreeting)?
+    /// The ticks for which the link has wanted to close, because it is unused, or a new one must show the present secret.
+    private var retiringTickCount = 0
+    private var circuits: [UInt32: Circuit] = [:]
+    private var lastCircuit: UInt32 = 0
+    private var failure = "it is being connected"
+    private var (failureCount, refusalCount) = (0, 0)
+    private var (heardAt, usedAt): (Int64, Int64)
+    private var pingedAt: Int64?
+
+    /// - Parameter own: the end of a link without a socket, if `node` is this one.
+    init(to node: NodeID, token: Poller.Token, own: Multiplexer? = nil, _ gateway: Gateway) {
+        (self.node, self.token, self.gateway) = (node, token, gateway)
+        (heardAt, usedAt) = (gateway.now, gateway.now)
+        if let own { state = .open(own) }
+    }
+
+    var multiplexer: Multiplexer? {
+        switch state {
+        case .closed: nil
+        case .opening(let multiplexer, _), .open(let multiplexer): multiplexer
+        }
+    }
+
+    var isOpen: Bool { if case .open = state { true } else { false } }
+    /// A retiring link pauses for one tick in ten. So it runs dry, but a long command does not stop the others.
+    var takesRequests: Bool { isOpen && !isSilent && (retiringTickCount == 0 || retiringTickCount % 10 != 1) }
+    /// Whether waiting for the link is useless.
+    var isRefused: Bool { refusalCount >= Self.refusalLimit }
+    /// Why the link takes no requests, or has ended.
+    var problem: String {
+        "the node at bus address \(address.description) cannot be used: \(isSilent ? "it does not answer" : failure)"
+    }
+
+    // MARK: Circuits
+
+    /// - Precondition: the link takes requests.
+    func openCircuit(for forwarder: Forwarder) -> Circuit {
+        guard case .open(let multiplexer) = state else { preconditionFailure("the link is not open") }
+        repeat { lastCircuit &+= 1 } while lastCircuit == 0 || circuits[lastCircuit] != nil
+        let circuit = Circuit(lastCircuit, on: self, multiplexer, for: forwarder)
+        circuits[lastCircuit] = circuit
+        return circuit
+    }
+
+    func remove(_ circuit: Circuit) {
+        circuits[circuit.number] = nil
+        usedAt = gateway.now
+    }
+
+    // MARK: Opening and closing
+
+    /// Begins to connect, unless there is a connection, or the last attempt has just failed.
+    func connect(to member: SlotMap.Member) {
+        usedAt = gateway.now
+        guard case .closed(let time) = state, gateway.now >= time else { return }
+        address = SocketAddress(host: member.host, port: member.busPort)
+        do throws(SystemError) {
+            let (link, greeting) = try gateway.host.openLink(to: member, token: token)
+            link.queue(greeting.firstBytes)
+            (state, self.greeting) = (.opening(Multiplexer(link), since: gateway.now), greeting)
+        } catch {
+            close(because: error.reason)
+        }
+    }
+
+    func close(because reason: String) {
+        if let file = multiplexer?.link?.transport.file { gateway.host.unwatch(file) }
+        multiplexer?.close()
+        (hasFailed, failure, failureCount) = (retiringTickCount == 0, reason, failureCount + 1)
+        state = .closed(until: gateway.now + min(500, 5 << min(failureCount, 7)))
+        (greeting, pingedAt, isSilent, retiringTickCount) = (nil, nil, false, 0)
+        for circuit in exchange(&circuits, with: [:]).values { circuit.didEnd(.lost(reason: problem)) }
+    }
+
+    // MARK: Events
+
+    func handle(_ readiness: Poller.Readiness) {
+        guard let multiplexer, let link = multiplexer.link else { return }
+        if link.isConnecting {
+            guard !readiness.isDisjoint(with: [.writable, .failed]) else { return }
+            link.finishConnecting()
+            if link.isClosed { return close(because: link.failure?.reason ?? "") }
+        }
+        // A link with TLS sends its handshake when it is read.
+        multiplexer.note(isOpen ? readiness : readiness.union(.readable))
+        receive()
+    }
+
+    func receive() {
+        guard let multiplexer else { return }
+        if let greeting, !greeting.isComplete, let link = multiplexer.link {
+            multiplexer.read()
+            guard let answer = greeting.answer(to: link.unread.array) else { return refuse() }
+            link.take(byteCount: link.unread.count)
+            link.queue(answer)
+        } else {
+            var ending: String?
+            do { try multiplexer.receive { handle($0, ending: &ending) } } catch {
+                ending = "it has sent invalid bytes"
+            }
+            if let ending { return close(because: ending) }
+        }
+        checkConnection()
+    }
+
+    func flush() {
+        multiplexer?.flush()
+        // The replies that have arrived before the end still count.
+        if multiplexer?.link?.isClosed == true { handle(.readable) }
+    }
+
+    private func checkConnection() {
+        guard let error = multiplexer?.link?.failure else { return }
+        if isOpen { close(because: error.reason) } else { refuse() }
+    }
+
+    private func refuse() {
+        refusalCount += 1
+        close(because: "it refuses gateway links. All members need this version of Apus, and the same cluster-secret")
+    }
+
+    private func handle(_ frame: Frame, ending: inout String?) {
+        (heardAt, pingedAt) = (gateway.now, nil)
+        if exchange(&isSilent, with: false) { gateway.linkDidOpen() }
+        switch frame.kind {
+        case .data: circuits[frame.circuit]?.receive(frame.payload)
+        case .close where frame.circuit == 0:
+            if case .lost(let reason) = CircuitEnding(frame.payload) { ending = reason }
+        case .close: circuits.removeValue(forKey: frame.circuit)?.didEnd(CircuitEnding(frame.payload))
+        case .pong:
+            guard case .opening(let multiplexer, _) = state else { break }
+            (state, hasFailed, failureCount, refusalCount) = (.open(multiplexer), false, 0, 0)
+            gateway.linkDidOpen()
+        default: ending = "it has sent an unexpected frame"
+        }
+    }
+
+    // MARK: Time
+
+    /// Called about ten times per second.
+    func tick() {
+        switch state {
+        case .closed: break
+        case .opening(_, let since):
+            if gateway.now - since > 2 * Self.quietMilliseconds { (hasFailed, failure) = (true, "it does not answer") }
+            if gateway.now - since > Self.openingMilliseconds { close(because: failure) }
+        case .open(let multiplexer):
+            guard multiplexer.link != nil else { return }
+            let isRetiring =
+                greeting?.isOutdated == true || circuits.isEmpty && gateway.now - usedAt > Self.unusedMilliseconds
+            retiringTickCount = isRetiring ? retiringTickCount + 1 : 0
+            if isRetiring, !circuits.values.contains(where: \.owesWork) {
+                return close(because: "it is being connected")
+            }
+            watchForSilence(on: multiplexer)
+        }
+    }
+
+    private func watchForSilence(on multiplexer: Multiplexer) {
+        guard pingedAt != nil else {
+            guard gateway.now - heardAt >= Self.quietMilliseconds else { return }
+            pingedAt = gateway.now
+            return multiplexer.send(.ping)
+        }
+        // This worker may have been the one that stood still.
+        handle(.readable)
+        guard let pingedAt, gateway.now - pingedAt >= Self.quietMilliseconds else { return }
+        guard gateway.now - pingedAt < max(gateway.timeout, Self.leastSilenceMilliseconds) else {
+            return close(because: "it does not answer")
+        }
+        let wasSilent = exchange(&isSilent, with: true)
+        for circuit in circuits.values where circuit.owesWork || !wasSilent { circuit.alertClient() }
+    }
+}
+
+extension LinkError {
+    fileprivate var reason: String {
+        switch self {
+        case .system(let error): error.reason
+        case .tls(let error): error.description
+        default: "the connection was closed"
+        }
+    }
+}

@@ -1,0 +1,42 @@
+// The shards of one slot map, as the gateway needs them.
+
+internal import ApusCluster
+internal import ApusProtocol
+
+final class Topology {
+    struct Shard {
+        let primary: NodeIndex
+        let firstSlot: Int
+        var slots = SlotDigest()
+    }
+
+    let map: SlotMap
+    /// In the order of their first slots.
+    let shards: [Shard]
+    /// Commands on data that name no key run at the owner of this slot. It is the own shard, if that has slots.
+    let homeSlot: Int
+
+    init(_ map: SlotMap) {
+        var (shards, places, start) = ([Shard](), [NodeIndex: Int](), 0)
+        for end in 1...slotCount where end == slotCount || map.owner(of: end) != map.owner(of: start) {
+            defer { start = end }
+            guard let owner = map.owner(of: start) else { continue }
+            let place = places[owner] ?? shards.count
+            if place == shards.count { shards.append(Shard(primary: owner, firstSlot: start)) }
+            places[owner] = place
+            shards[place].slots.add(start..<end)
+        }
+        (self.map, self.shards) = (map, shards)
+        homeSlot = (shards.first { map.isMine($0.firstSlot) } ?? shards.first)?.firstSlot ?? 0
+    }
+
+    /// The id of the node that owns a slot.
+    func owner(of slot: Int) -> NodeID? { map.owner(of: slot).flatMap(map.member)?.id }
+
+    func isPrimary(_ node: NodeID) -> Bool { shards.contains { map.member($0.primary)?.id == node } }
+
+    func areOnOneShard(_ slots: some Collection<Int>) -> Bool {
+        guard let first = slots.first.map(map.owner) else { return true }
+        return slots.allSatisfy { map.owner(of: $0) == first }
+    }
+}

@@ -1,0 +1,112 @@
+// The commands that answer differently on the gateway, where the cluster looks like one stand-alone server.
+//
+// The sessions of the gateway have a command table of their own, in which these variants replace the originals.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusProtocol
+internal import ApusServer
+
+enum GatewayCommands {
+    /// Returns the command that the gateway has in place of `command`.
+    static func variant(of command: Command) -> Command {
+        if let variant = ownVariant(of: command) { return variant }
+        let subcommands = command.subcommands.map(variant)
+        return subcommands.elementsEqual(command.subcommands, by: ===)
+            ? command : Command(variantOf: command, subcommands: subcommands)
+    }
+
+    private static func ownVariant(of command: Command) -> Command? {
+        switch command.name {
+        case "cluster": return nil
+        case _ where command.group == .cluster, "trimslots":
+            return refusal(of: command, "ERR This instance has cluster support disabled")
+        case "sentinel", "sync", "psync", "replconf", "replicaof", "slaveof", "failover":
+            return refusal(
+                of: command,
+                "ERR \(command.name.uppercased()) concerns one node. Use its ordinary port, and not the gateway"
+            )
+        case "client|import-source":
+            return refusal(of: command, "ERR An import concerns one node. Use its ordinary port, and not the gateway")
+        case "client|tracking": return tracking(command)
+        // The state of the entry node says nothing about the data.
+        case "ping": return Command(variantOf: command, flags: command.flags.union([.loading, .stale]))
+        case "role": return role(command)
+        case "config|set": return configSet(command)
+        case _ where SharedChange.commandNames.contains(command.name), "function|flush", "function|restore":
+            return Command(
+                variantOf: command,
+                flags: command.flags.subtracting([.write, .denyoom]).union([.loading, .stale]),
+                scope: .nothing
+            ) {
+                share($0)
+            }
+        default: return nil
+        }
+    }
+
+    private static func refusal(of command: Command, _ text: String) -> Command {
+        let flags = command.flags.intersection([.admin, .noscript]).union([.loading, .stale])
+        return Command(variantOf: command, flags: flags, routing: .local, scope: .nothing) { $0.reply.error(text) }
+    }
+
+    private static func tracking(_ original: Command) -> Command {
+        Command(variantOf: original) { call throws(CommandError) in
+            guard call.arguments[2].isWord("ON") else { return try original.runBody(call) }
+            throw .text(
+                "ERR The gateway has no client tracking, because a failover would lose invalidations. Use a cluster client for it"
+            )
+        }
+    }
+
+    private static func role(_ original: Command) -> Command {
+        Command(variantOf: original) { call in
+            call.reply.array(3)
+            call.reply.bulk("master")
+            call.reply.integer(0)
+            call.reply.array(0)
+        }
+    }
+
+    // MARK: Changes of the whole cluster
+
+    private static func configSet(_ original: Command) -> Command {
+        Command(variantOf: original) { call throws(CommandError) in
+            let directives = stride(from: 2, to: call.arguments.count, by: 2).map {
+                Directive.named(call.arguments[$0].text.lowercased())
+            }
+            let isShared = directives.map { $0 != nil && $0?.obstacleToSharing == nil }
+            if !isShared.contains(false) { return share(call) }
+            // The original refuses an unknown or immutable directive, and then changes nothing.
+            guard isShared.contains(true), directives.allSatisfy({ $0?.traits.contains(.immutable) == false }) else {
+                return try original.runBody(call)
+            }
+            throw .text("ERR Some of these settings apply to all nodes, and others to this one. Set them separately")
+        }
+    }
+
+    /// Applies the command to all members, and replies as a stand-alone server does.
+    private static func share(_ call: Call) {
+        do throws(SharedChange.Invalid) {
+            let change = try SharedChange(call.command, call.arguments, call.executor)
+            var deletedCount = 0
+            if case .userDeletion(let names) = change {
+                deletedCount = Set(names).count { call.node.user(named: $0) != nil }
+            }
+            EverywhereCommand.share(change, for: call) { [deletedCount] change, report, reply in
+                if let (node, reason) = report.failures.min(by: { $0.key < $1.key }) {
+                    return reply.error("ERR The change is not in force on node \(node): \(reason)")
+                }
+                switch change {
+                case .library(let name, _, _): reply.bulk(name)
+                case .userDeletion: reply.integer(deletedCount)
+                default: reply.ok()
+                }
+            }
+        } catch {
+            call.reply.error(error.text)
+        }
+    }
+}

@@ -1,0 +1,194 @@
+// Connects the gateway with its worker: passes on the commands of its clients, and serves the guests of other nodes.
+
+package import ApusCluster
+internal import ApusConfiguration
+package import ApusEngine
+package import ApusGateway
+internal import ApusKeyspace
+package import ApusLink
+package import ApusProtocol
+package import ApusSystem
+internal import Synchronization
+
+extension Worker {
+    /// Creates the gateway at its first use, so that it costs nothing on other nodes.
+    private func needGateway() -> Gateway {
+        if let gateway { return gateway }
+        let gateway = Gateway(executor, host: self)
+        gateway.settings = configuration.gateway
+        self.gateway = gateway
+        return gateway
+    }
+
+    /// Makes a new connection a client of the gateway.
+    func enterGateway(_ client: Client) {
+        (client.gateway.role, client.ownTable) = (.client, node.gatewayTable)
+        client.role = .gateway(needGateway().makeForwarder(for: client))
+    }
+
+    /// Runs the requests of a client of the gateway, until one must be forwarded.
+    func run(_ client: Client, _ input: Bytes, through forwarder: Forwarder) -> (
+        consumed: Int, interruption: Interruption?
+    ) {
+        // With a write quorum, the executor must not run a command on its fast path, where it does not ask `canRun`.
+        let needsQuorum = replyGate.isOn && configuration.replicaWriteQuorum > 0
+        if !executor.isStalled, needsQuorum || forwarder.expectsPipeline,
+            let count = forwarder.take(input, isAdmitted: false)
+        {
+            executor.forgetLastRun()
+            return (count, .suspended)
+        }
+        let (consumed, interruption) =
+            executor.isStalled ? executor.runWhileStalled(client, input) : executor.run(client, input)
+        if executor.hasRecordedInRun { forwarder.noteOwnWrite() }
+        guard case .elsewhere = interruption else { return (consumed, interruption) }
+        guard let count = forwarder.take(input[consumed..<input.count], isAdmitted: true) else {
+            return (input.count, .closes)
+        }
+        return (consumed + count, .suspended)
+    }
+
+    /// Takes over a link that an entry node has opened on the port of the bus.
+    ///
+    /// - Parameter secrets: those that the entry node has proved.
+    func adoptGatewayLink(_ transport: Transport, from entry: NodeID, secrets: [[UInt8]]) {
+        let link = Link(transport)
+        if Socket.peer(of: transport.file)?.isLoopback == true { Socket.expectNoCongestion(transport.file) }
+        let token = needGateway().accept(link, from: entry) { [node] in
+            node.busSecrets.withLock { $0.standing(of: secrets) != .invalid }
+        }
+        if !poller.watch(transport.file, token: token) { link.close() }
+    }
+
+    /// Lets the gateway go on. The clients and guests on this worker that it has woken need no turn of their own.
+    @inline(never)
+    func continueGateway(_ gateway: Gateway) {
+        gateway.continueWork()
+        if agenda.hasReadyClients {
+            continueReady()
+            gateway.continueWork()
+        }
+        let byteCount = gateway.queuedByteCount
+        if byteCount >> 16 != gatewayByteCount.load(ordering: .relaxed) >> 16 {
+            gatewayByteCount.store(byteCount, ordering: .relaxed)
+        }
+    }
+
+    /// Closes a client whose last changes may or may not be lost. The entry node of a guest tells its client so.
+    func closeUnconfirmed(_ client: Client, because reason: String) {
+        client.guest?.end(.lost(reason: reason))
+        close(client)
+    }
+
+    /// Ends a client's blocking command with this error, or as if it had timed out. Returns false if none waits.
+    package func unblock(_ client: Client, error: String?) -> Bool {
+        if case .gateway(let forwarder) = client.role { return forwarder.unblock(error: error) }
+        return executor.unblock(client) { if let error { $0.error(error) } else { $0.nullArray() } }
+    }
+
+    package var gatewayFigures: GatewayFigures { gateway?.figures ?? GatewayFigures() }
+    package func resetGatewayStatistics() { gateway?.counters = GatewayCounters() }
+}
+
+extension Worker: GatewayHost {
+    package func openLink(to member: SlotMap.Member, token: Poller.Token) throws(SystemError) -> (
+        Link, any LinkGreeting
+    ) {
+        guard let own = core.conditions.current.slotMap?.ownID, !member.host.isEmpty, member.busPort != 0 else {
+            throw SystemError("its address is unknown", code: 0)
+        }
+        let address = SocketAddress(host: member.host, port: member.busPort)
+        let link = try Link(to: address, node.encryption.clusterConnector(configuration))
+        guard poller.watch(link.transport.file, token: token) else { throw SystemError("epoll_ctl") }
+        if address.isLoopback { Socket.expectNoCongestion(link.transport.file) }
+        return (
+            link, GatewayGreeting(LinkHello(entry: own, owner: member.id)) { [node] in node.busSecrets.withLock { $0 } }
+        )
+    }
+
+    package func unwatch(_ file: Int32) { poller.unwatch(file) }
+
+    package func profile(of session: Session) -> ClientProfile {
+        let client = Client.of(session)
+        var profile = ClientProfile(peer: client.peer, local: client.local)
+        (profile.name, profile.database, profile.version) = (client.name, client.database, client.version)
+        (profile.isNoTouch, profile.isNoEvict, profile.fieldsets) = (
+            client.isNoTouch, client.isNoEvict, client.fieldsets.all
+        )
+        if let user = client.user {
+            (profile.user, profile.rules) = (user.name, user.isRestricted ? user.rightRules.line : [])
+        }
+        return profile
+    }
+
+    package func finishForwarding(for session: Session, with reply: ReplyBuffer) {
+        let client = Client.of(session)
+        executor.endForwarding(of: client, reply)
+        clients.noteActivity(of: client)
+        send(forwarded: reply, to: client)
+        if !client.input.isEmpty || client.isReadable { makeReady(client) }
+    }
+
+    package func didBlock(_ session: Session) {
+        let client = Client.of(session)
+        clients.noteActivity(of: client)
+        if client.isPeerClosed { makeReady(client) }
+    }
+
+    package func closeForOutput(_ session: Session) {
+        noteOutputLimit(Client.of(session))
+        close(session)
+    }
+
+    package func close(_ session: Session) { close(Client.of(session)) }
+
+    package func admit(_ guest: Guest, _ profile: ClientProfile) throws(GuestRefusal) -> Session {
+        var name: String { node.log.userData(profile.user.text) }
+        guard let user = node.user(named: profile.user) else {
+            throw GuestRefusal(
+                "NOPERM The node of the keys has no user \(name). ACL SETUSER on the gateway creates it on all nodes"
+            )
+        }
+        guard profile.database < core.partitions.databaseCount else {
+            throw GuestRefusal("ERR DB index is out of range on the node of the keys. Its cluster-databases is smaller")
+        }
+        var entryUser: User?
+        if !profile.rules.isEmpty, profile.rules != user.rightRules.line {
+            entryUser = User(name: user.name, rights: profile.rules, RuleContext(core.table, configuration))
+            guard entryUser != nil else {
+                throw GuestRefusal("NOPERM The node of the keys cannot apply the rules of user \(name)")
+            }
+        }
+        let client = guest.session.map(Client.of) ?? add(guest, profile)
+        client.gateway.entryUser = entryUser
+        client.setUser(user, isAuthenticated: true)
+        (client.name, client.database, client.version) = (profile.name, profile.database, profile.version)
+        (client.isNoTouch, client.isNoEvict, client.fieldsets) = (
+            profile.isNoTouch, profile.isNoEvict, Fieldsets(profile.fieldsets)
+        )
+        clients.noteActivity(of: client)
+        return client
+    }
+
+    private func add(_ guest: Guest, _ profile: ClientProfile) -> Client {
+        let client = Client(id: node.nextClientID(), worker: index, guest, profile, now: executor.now)
+        (client.gateway.role, client.ownTable) = (.guest, node.gatewayTable)
+        client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
+        clients.add(client)
+        node.clientWorkers.withLock { $0[client.id] = index }
+        return client
+    }
+
+    package func guestIsReadable(_ session: Session) {
+        let client = Client.of(session)
+        client.isReadable = true
+        makeReady(client)
+    }
+
+    package func guestIsWritable(_ session: Session) { flush(Client.of(session)) }
+}
+
+extension Client {
+    /// - Precondition: the session is a client, as all of the gateway are.
+    fileprivate static func of(_ session: Session) -> Client { unsafe unsafeDowncast(session, to: Client.self) }
+}
