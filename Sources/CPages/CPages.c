@@ -105,6 +105,9 @@ static const unsigned char map_traffic_js[] = {
 static const unsigned char node_chart_js[] = {
 #embed "web/node/chart.js"
 };
+static const unsigned char node_gateway_js[] = {
+#embed "web/node/gateway.js"
+};
 static const unsigned char node_latency_js[] = {
 #embed "web/node/latency.js"
 };
@@ -155,6 +158,7 @@ static const struct {
     PAGE("/map/ring.js", map_ring_js),
     PAGE("/map/traffic.js", map_traffic_js),
     PAGE("/node/chart.js", node_chart_js),
+    PAGE("/node/gateway.js", node_gateway_js),
     PAGE("/node/latency.js", node_latency_js),
     PAGE("/node/page.js", node_page_js),
     PAGE("/node/reports.js", node_reports_js),

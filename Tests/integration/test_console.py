@@ -13,7 +13,7 @@ from browser import ENTER, ESCAPE, TAB, UP, Browser
 from fleets import Fleet
 from nodes import ROOT, free_port, join, wait_for_cluster
 from web import start_with_web
-from wire import wait_for, wait_for_value
+from wire import Wire, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
@@ -312,6 +312,26 @@ def test_the_page_of_another_node_has_its_charts_and_settings(pair, browser):
 
     wait_for(has_figures, 40, 0.2)
     other.call("CONFIG", "SET", "masterauth", "")
+
+
+def test_the_page_of_a_node_shows_what_its_gateway_forwards(start, browser):
+    ports = [free_port(), free_port()]
+    options = ("--cluster-secret", "the secret of the console's test", "--gateway-port")
+    _, entry = nodes = [start_with_web(start, *options, port, cluster=True) for port in ports]
+    join(nodes)
+    open_map(browser, nodes)
+    browser.click(".map a.node", name(entry))
+    browser.wait_for(".chart:has(.line)", "Latency")
+    assert len(browser.texts(".chart")) == 6
+
+    with Wire((entry.host, ports[1])) as client:
+
+        def has_figures():
+            assert client.call("SET", "b", 1) == "OK"  # The key is on the other node.
+            text = "\n".join(browser.texts(".chart figcaption"))
+            return re.search(r"Forwarded commands per second\s*[1-9].*of forwarded commands\s*[\d.]+ [µm]s", text, re.S)
+
+        wait_for(has_figures, 40, 0.05)
 
 
 def test_the_map_of_200_nodes_is_readable(pair, browser):

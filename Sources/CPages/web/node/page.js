@@ -7,6 +7,7 @@ import { bytes, compact, count, counted, microseconds } from "../base/format.js"
 import { repeat } from "../base/repeat.js";
 import { badge, button, card, empty, problem, segments, table } from "../base/widgets.js";
 import { chart } from "./chart.js";
+import { GatewaySampler } from "./gateway.js";
 import { LatencySampler } from "./latency.js";
 import { reports } from "./reports.js";
 
@@ -19,12 +20,15 @@ const greatestRowCount = 1000;
  */
 export function nodePage(watch, id, signal) {
   const place = id ? { node: id } : {};
-  const latency = new LatencySampler(place);
+  const [latency, gateway] = [new LatencySampler(place), new GatewaySampler(place)];
   const [heading, charts] = [html("div"), html("div", { class: "charts" })];
   repeat(
     signal,
     () => 2000,
-    () => latency.sample(),
+    async () => {
+      await latency.sample();
+      if (id) await gateway.sample();
+    },
   );
   watch.observe(signal, () => {
     const shard = watch.cluster?.shards.find(({ nodes }) => nodes.some((node) => node.id === id));
@@ -43,6 +47,8 @@ export function nodePage(watch, id, signal) {
         chart("Hit rate", samples, ["hitRate"], (rate) => `${count(rate)} %`, 100),
         chart("Replication lag", samples, ["lag"], bytes),
         chart("Clients", samples, ["clients"], count),
+        gateway.isInUse && chart("Forwarded commands per second", gateway.samples, ["forwarded"], compact),
+        gateway.isInUse && chart("Mean delay of forwarded commands", gateway.samples, ["delay"], microseconds),
       ],
     );
   });
