@@ -141,6 +141,9 @@ def test_run_ends_when_all_is_well(machine):
 
     assert code == 0 and "Cluster ok: 3 shards, 6 nodes" in output, output
     assert len(re.findall("replica +ok", output)) == 3 and "Warnings" not in output, output
+    client = re.search(r"As one server: (redis-cli -p \d+)", output)[1]
+    code, output = machine.run(f"{client} mset a 1 b 2 c 3 && {client} --raw mget a b c")
+    assert code == 0 and output.split() == ["OK", "1", "2", "3"], output
 
 
 def test_the_server_accepts_the_configuration_in_the_guides(start):
