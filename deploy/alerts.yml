@@ -139,6 +139,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} could not move slots. CLUSTER GETSLOTMIGRATIONS gives the reason."
+      - alert: ApusGatewayTimeouts
+        expr: increase(apus_gateway_timeouts_total{job="apus"}[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} reaches no primary for some keys. Run apus cluster check."
+      - alert: ApusGatewayUnknownOutcomes
+        # One failover leaves a few outcomes unknown, and is over before this alert fires.
+        expr: increase(apus_gateway_unknown_outcomes_total{job="apus"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The gateway of {{ $labels.instance }} keeps losing replies to writes. Check the network and the logs."
 
   # redis_exporter abbreviates the units in these names, which promtool rejects. Its dashboards need them.
   - name: apus-names-of-redis-exporter

@@ -1,12 +1,16 @@
 # A cluster of three primaries and three replicas on one machine. docs/install.md has the steps.
 # The file .env beside this one sets APUS_IMAGE, APUS_PASSWORD and APUS_CLUSTER_SECRET.
 #
-# Nodes redirect clients to each other by name, so clients must be in this file's network. No port is published.
+# Any client can use the gateway: at apus:6380 in this file's network, and at 127.0.0.1:6380 on the machine.
+# Cluster clients use port 6379. Nodes redirect them to each other by name, so they must be in this file's network.
 
 x-node: &node
   image: ${APUS_IMAGE:?set it in .env}
   environment:
     REDISCLI_AUTH: ${APUS_PASSWORD:?set it in .env}
+  # This name leads to all nodes.
+  networks:
+    default: {aliases: [apus]}
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -32,6 +36,8 @@ x-node: &node
     - ${APUS_PASSWORD:?set it in .env}
     - --appendonly
     - "yes"
+    - --gateway-port
+    - "6380"
     # The console, /metrics and the probes.
     - --http-port
     - "8080"
@@ -47,7 +53,7 @@ x-node: &node
   stop_grace_period: 10m
 
 services:
-  apus-0: {<<: *node, hostname: apus-0, volumes: ["apus-0:/data"]}
+  apus-0: {<<: *node, hostname: apus-0, volumes: ["apus-0:/data"], ports: ["127.0.0.1:6380:6380"]}
   apus-1: {<<: *node, hostname: apus-1, volumes: ["apus-1:/data"]}
   apus-2: {<<: *node, hostname: apus-2, volumes: ["apus-2:/data"]}
   apus-3: {<<: *node, hostname: apus-3, volumes: ["apus-3:/data"]}

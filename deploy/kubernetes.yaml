@@ -1,7 +1,17 @@
 # A cluster of three primaries and three replicas. docs/install.md has the steps: create the Secret `apus` with the
 # keys `password` and `cluster-secret`, and replace APUS_IMAGE by the image in your registry.
 
-# Clients connect to this Service, which has only the pods that are ready.
+# Behind this Service, the cluster looks like one stand-alone server. It has only the pods that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: apus-gateway
+spec:
+  selector: {app.kubernetes.io/name: apus}
+  ports:
+    - {name: gateway, port: 6379, targetPort: gateway}
+---
+# Cluster clients connect to this Service, which has only the pods that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -95,6 +105,8 @@ spec:
             - $(REDISCLI_AUTH)
             - --appendonly
             - "yes"
+            - --gateway-port
+            - "6380"
             # The console, /metrics and the probes.
             - --http-port
             - "8080"
@@ -120,6 +132,7 @@ spec:
               valueFrom: {secretKeyRef: {name: apus, key: password}}
           ports:
             - {name: client, containerPort: 6379}
+            - {name: gateway, containerPort: 6380}
             - {name: bus, containerPort: 16379}
             - {name: http, containerPort: 8080}
           resources:

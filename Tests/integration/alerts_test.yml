@@ -231,6 +231,26 @@ tests:
         eval_time: 3m
         exp_samples: [{labels: '{job="apus", instance="bad", direction="export", state="failed", severity="warning"}', value: 1}]
 
+  - name: ApusGatewayTimeouts
+    interval: 1m
+    input_series:
+      - {series: 'apus_gateway_timeouts_total{job="apus", instance="bad"}', values: 0 0 1 1}
+      - {series: 'apus_gateway_timeouts_total{job="apus", instance="good"}', values: 2x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusGatewayTimeouts", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
+  - name: ApusGatewayUnknownOutcomes
+    interval: 1m
+    input_series:
+      - {series: 'apus_gateway_unknown_outcomes_total{job="apus", instance="bad"}', values: 0+1x12}
+      - {series: 'apus_gateway_unknown_outcomes_total{job="apus", instance="good"}', values: 0x9 50x2}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusGatewayUnknownOutcomes", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
   - name: the names of redis_exporter
     interval: 1m
     input_series:

@@ -20,6 +20,8 @@ class Task:
     environment: dict[str, str]
     #: Commands that succeed in a container that is ready.
     probes: list[list[str]]
+    #: The port of the container to which the file leads clients of the gateway.
+    gateway_port: int
 
 
 def read_compose(folder: Path) -> list[Task]:
@@ -28,11 +30,16 @@ def read_compose(folder: Path) -> list[Task]:
     resolved = folder / "resolved.yaml"
     resolved.write_text(run("docker-compose", "--env-file", variables, "-f", ROOT / "deploy/compose.yaml", "config"))
     services = json.loads(run("yq", ".services", resolved))
+    (published,) = [port for service in services.values() for port in service.get("ports", [])]
+    address, _, gateway_port = published.removesuffix("/tcp").split(":")
+    assert address == "127.0.0.1"
+    assert all(service["networks"]["default"]["aliases"] == ["apus"] for service in services.values())
 
     def task(name: str, service: Any) -> Task:
         arguments = [word.replace("$$", "$") for word in service["command"]]
         probes = [["sh", "-c", service["healthcheck"]["test"][1]]] if "healthcheck" in service else []
-        return Task([service.get("hostname", "unnamed"), name], arguments, service["environment"], probes)
+        names = [service.get("hostname", "unnamed"), name]
+        return Task(names, arguments, service["environment"], probes, int(gateway_port))
 
     assert len({tuple(service["volumes"]) for service in services.values()}) == len(services), "a shared volume"
     return [task(name, service) for name, service in services.items()]
@@ -46,8 +53,10 @@ def read_kubernetes() -> list[Task]:
     # Pods have names in the DNS only on these conditions.
     assert stateful["spec"]["serviceName"] == domain and service["spec"]["clusterIP"] == "None"
     assert service["spec"]["selector"].items() <= labels.items() and service["spec"]["publishNotReadyAddresses"]
-    for_clients = objects["Service", "apus-client"]["spec"]
-    assert for_clients["selector"].items() <= labels.items() and "publishNotReadyAddresses" not in for_clients
+    for_clients = [objects["Service", name]["spec"] for name in ("apus-client", "apus-gateway")]
+    assert all(each["selector"].items() <= labels.items() for each in for_clients)
+    assert not any("publishNotReadyAddresses" in each for each in for_clients)
+    (gateway,) = objects["Service", "apus-gateway"]["spec"]["ports"]
 
     def task(name: str, owner: Any) -> Task:
         (container,) = owner["spec"]["template"]["spec"]["containers"]
@@ -62,7 +71,8 @@ def read_kubernetes() -> list[Task]:
         requests = [container[kind]["httpGet"] for kind in ("readinessProbe", "livenessProbe") if kind in container]
         # The kubelet asks the address of the pod, and not its loopback address.
         probes = [["wget", "-q", "-O", "-", f"http://{name}:{ports[get['port']]}{get['path']}"] for get in requests]
-        return Task([name, f"{name}.{domain}", f"{name}.{domain}.shop.svc"], arguments, environment, probes)
+        names = [name, f"{name}.{domain}", f"{name}.{domain}.shop.svc"]
+        return Task(names, arguments, environment, probes, ports[gateway["targetPort"]])
 
     pods = [f"{stateful['metadata']['name']}-{index}" for index in range(stateful["spec"]["replicas"])]
     return [task(pod, stateful) for pod in pods]

@@ -84,6 +84,11 @@ def test_six_nodes_form_a_cluster_and_find_each_other_at_new_addresses(image, en
     def count(nodes, command, text):
         return sum(text in node.execute("redis-cli", *command.split())[1] for node in nodes)
 
+    def read_through_gateways(nodes):
+        places = zip(nodes, deployment, strict=True)
+        calls = ((node, ["-h", task.names[0], "-p", str(task.gateway_port), "MGET", *keys]) for node, task in places)
+        return [node.execute("redis-cli", *words)[1].split() for node, words in calls]
+
     nodes = bring_up()
     assert count(nodes, "CLUSTER INFO", "cluster_size:3") == 6
     assert count(nodes, "CLUSTER INFO", "cluster_secret_enabled:1") == 6
@@ -91,6 +96,8 @@ def test_six_nodes_form_a_cluster_and_find_each_other_at_new_addresses(image, en
     redirections = {node.execute("redis-cli", "GET", "a")[1] for node in nodes} - {"a"}
     assert len(redirections) == 1 and redirections < {f"MOVED 15495 {task.names[-1]}:6379" for task in deployment}
     assert "NOAUTH" in nodes[0].host.cli("PING")
+    assert read_through_gateways(nodes) == [keys] * 6
+    assert "NOAUTH" in nodes[0].host.cli("-p", str(deployment[0].gateway_port), "GET", "a")
 
     for node in nodes:
         os.kill(node.pid, signal.SIGTERM)
@@ -98,3 +105,4 @@ def test_six_nodes_form_a_cluster_and_find_each_other_at_new_addresses(image, en
     nodes = bring_up()
 
     wait_for(lambda: [nodes[5].execute("redis-cli", "-c", "GET", key)[1] for key in keys] == keys, what="all keys")
+    assert read_through_gateways(nodes) == [keys] * 6
