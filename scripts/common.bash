@@ -76,15 +76,19 @@ need_valkey() { need_peer valkey valkey-server 9.1; }
 
 need_redis8() { need_peer redis8 redis-server 8.8; }
 
-# Unpacks Prometheus and redis_exporter from Debian into the cache. Installing them would start their services.
-need_prometheus() (
-    [ ! -d "$cache/prometheus" ] || return 0
-    say "unpacking prometheus"
-    local packages=(prometheus prometheus-redis-exporter) as_root=() file
+# Unpacks packages of Debian into a folder of the cache with the name of the first. Installing them would start services.
+need_unpacked() (
+    [ ! -d "$cache/$1" ] || return 0
+    say "unpacking $1"
+    local packages=("$@") as_root=() file
     [ "$(id -u)" -eq 0 ] || as_root=(sudo)
     folder=$(mktemp -d) && trap 'rm -rf "$folder"' EXIT && cd "$folder" || return
     apt-get -q download "${packages[@]}" || { "${as_root[@]}" apt-get -q update && apt-get -q download "${packages[@]}"; } ||
         return
     for file in ./*.deb; do dpkg-deb --extract "$file" unpacked || return; done
-    mv unpacked "$cache/prometheus"
+    mv unpacked "$cache/$1"
 )
+
+need_prometheus() { need_unpacked prometheus prometheus-redis-exporter; }
+
+need_nutcracker() { need_unpacked nutcracker; }

@@ -19,6 +19,7 @@ from cpu import CPU
 from delays import Delays
 from durability import Durability
 from encryption import Encryption
+from gateway import gateway
 from growth import growth
 from idle_cluster import secret
 from maintenance import Maintenance
@@ -57,6 +58,7 @@ PARTS = {
     "replication": lambda *setting: Replication(*setting).replication(),
     "rebalance": lambda *setting: Rebalancing(*setting).rebalance(),
     "autopilot": autopilot,
+    "gateway": gateway,
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),
     "info": lambda *setting: CPU(*setting).info(),
