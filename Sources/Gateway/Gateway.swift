@@ -54,10 +54,13 @@ package final class Gateway {
 
     /// Adopts the newest slot map. Called when the conditions have changed.
     package func conditionsDidChange() {
-        guard let former = presentTopology?.map, let map = executor.core.conditions.current.slotMap, map !== former
+        guard let former = presentTopology, let map = executor.core.conditions.current.slotMap, map !== former.map
         else { return }
         presentTopology = Topology(map)
-        let left = Set(former.members.map(\.id)).subtracting(map.members.map(\.id))
+        for link in links.outgoing {
+            link.isReplaced = !topology.isPrimary(link.node) && (link.isReplaced || former.isPrimary(link.node))
+        }
+        let left = Set(former.map.members.map(\.id)).subtracting(map.members.map(\.id))
         for node in left { outgoing.removeValue(forKey: node)?.close(because: "it has left the cluster") }
         for link in links.incoming where left.contains(link.entry) { link.close() }
         listLinks()

@@ -15,6 +15,7 @@ final class Topology {
     let shards: [Shard]
     /// Commands on data that name no key run at the owner of this slot. It is the own shard, if that has slots.
     let homeSlot: Int
+    private let primaries: Set<NodeID>
 
     init(_ map: SlotMap) {
         var (shards, places, start) = ([Shard](), [NodeIndex: Int](), 0)
@@ -27,13 +28,14 @@ final class Topology {
             shards[place].slots.add(start..<end)
         }
         (self.map, self.shards) = (map, shards)
+        primaries = Set(shards.compactMap { map.member($0.primary)?.id })
         homeSlot = (shards.first { map.isMine($0.firstSlot) } ?? shards.first)?.firstSlot ?? 0
     }
 
     /// The id of the node that owns a slot.
     func owner(of slot: Int) -> NodeID? { map.owner(of: slot).flatMap(map.member)?.id }
 
-    func isPrimary(_ node: NodeID) -> Bool { shards.contains { map.member($0.primary)?.id == node } }
+    func isPrimary(_ node: NodeID) -> Bool { primaries.contains(node) }
 
     func areOnOneShard(_ slots: some Collection<Int>) -> Bool {
         guard let first = slots.first.map(map.owner) else { return true }

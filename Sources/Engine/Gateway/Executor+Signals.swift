@@ -12,7 +12,7 @@ internal import ApusProtocol
 
 extension Executor {
     /// How long a guest has for the element that it was told of.
-    private static let claimMilliseconds: Int64 = 20
+    private static let claimMilliseconds: Int64 = 50
 
     /// Tells the entry node that the running command waits.
     func announce(_ request: WaitRequest) {

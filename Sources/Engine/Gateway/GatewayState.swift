@@ -30,17 +30,22 @@ public struct GuestOptions: Equatable {
     public var isAsking: Bool
     /// If set, they run only while this node serves exactly these slots.
     public var expectedSlots: SlotDigest?
+    /// How long their client has been blocked already. A command that must wait again keeps its place in the queue.
+    public var waitedMilliseconds: UInt32 = 0
 
     public init(isAsking: Bool = false) { self.isAsking = isAsking }
 
     public init(_ bytes: Bytes) {
         isAsking = !bytes.isEmpty && bytes[0] != 0
-        expectedSlots = bytes.count >= 9 ? SlotDigest(value: bytes.word64(at: 1)) : nil
+        waitedMilliseconds = bytes.count >= 5 ? bytes.word32(at: 1) : 0
+        expectedSlots = bytes.count >= 13 ? SlotDigest(value: bytes.word64(at: 5)) : nil
     }
 
     public var encoded: [UInt8] {
-        let digest = expectedSlots.map { slots in (0..<8).map { UInt8(truncatingIfNeeded: slots.value >> (8 * $0)) } }
-        return [isAsking ? 1 : 0] + (digest ?? [])
+        func bytes(of number: some FixedWidthInteger) -> [UInt8] {
+            stride(from: 0, to: number.bitWidth, by: 8).map { UInt8(truncatingIfNeeded: number >> $0) }
+        }
+        return [isAsking ? 1 : 0] + bytes(of: waitedMilliseconds) + (expectedSlots.map { bytes(of: $0.value) } ?? [])
     }
 }
 

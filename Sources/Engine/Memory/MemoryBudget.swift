@@ -22,7 +22,8 @@ public final class MemoryBudget: Sendable {
     private let keys = Atomic<Int>(0)
     /// The memory of the clients, as their workers have reported it.
     private let clients = Atomic<Int>(0)
-    /// The query buffers with moving keys. They are not a part of `clients`.
+    /// The query buffers with moving keys, and the buffers of the gateway's sessions. They are not a part of `clients`,
+    /// because they must evict no key.
     private let moveBuffers = Atomic<Int>(0)
     private let hasImports = Atomic<Bool>(false)
     /// Clients count with at most this many bytes, because workers are about to close those that use more.

@@ -51,6 +51,10 @@ public final class Wait: Timed, @unchecked Sendable {
     let tracksKeys: Bool
     /// Whether it belongs to a guest, which is signalled instead of served. Its entry node has the deadline.
     let onlySignals: Bool
+    /// When its client has begun to wait, in steady milliseconds.
+    let start: Int64
+    /// Whether it continues an earlier wait of its client.
+    let isResumed: Bool
 
     /// When the command must run again even if no key has changed; nil for never.
     var retryTime: Int64?
@@ -91,6 +95,8 @@ public final class Wait: Timed, @unchecked Sendable {
         type = request.type
         alsoOnDeletion = request.alsoOnDeletion
         onlySignals = session.gateway.role == .guest
+        let waited = Int64(session.gateway.options.waitedMilliseconds)
+        (start, isResumed) = (executor.now - waited, waited > 0)
         end = onlySignals ? nil : request.deadline.map(executor.steadyTime)
         retryTime = request.retryTime.map(executor.steadyTime)
         self.ticks = ticks

@@ -34,8 +34,9 @@ struct WaitRegistry {
     mutating func add(_ wait: Wait, partition: Int) {
         for item in wait.items where item.partition == partition {
             // A key that is named twice is listed once.
-            guard queues[item.key]?.waits.last !== wait else { continue }
-            queues[item.key, default: Queue()].waits.append(wait)
+            let place = queues[item.key]?.waits.lastIndex { !wait.isResumed || $0.start <= wait.start }
+            guard place.flatMap({ queues[item.key]?.waits[$0] }) !== wait else { continue }
+            queues[item.key, default: Queue()].waits.insert(wait, at: (place ?? -1) + 1)
             if wait.alsoOnDeletion { queues[item.key]?.deletionWaitCount += 1 }
         }
         needed.formUnion(wait.partitions)

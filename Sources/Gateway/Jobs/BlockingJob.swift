@@ -126,7 +126,8 @@ final class BlockingJob: Job {
             guard deadline != nil else { return failure = error }
             retries = Retries(at: gateway.now)
             client.wake(at: gateway.now + 50)
-        case .send(let member, let options):
+        case .send(let member, var options):
+            if client.isBlocked { options.waitedMilliseconds = UInt32(clamping: gateway.now - startTime) }
             let circuit = gateway.link(to: member).openCircuit(for: client)
             circuit.prepare(options)
             request(for: groups[index]).withBytes(circuit.queue)
@@ -151,11 +152,7 @@ final class BlockingJob: Job {
     private func collect(from index: Int, _ client: Forwarder) {
         guard let circuit = groups[index].circuit else { return }
         let (gateway, slot) = (client.gateway, slots[groups[index].keys[0]])
-        circuit.abandonIfHopeless(
-            slot: slot,
-            groups[index].state == .trying ? retries : Retries(at: gateway.now),
-            gateway
-        )
+        circuit.abandonIfHopeless(slot: slot, retries, gateway)
         while groups[index].circuit != nil, let event = circuit.nextEvent() {
             let wasTrying = groups[index].state == .trying
             switch event {

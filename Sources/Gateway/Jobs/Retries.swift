@@ -85,9 +85,11 @@ struct Retries {
 }
 
 extension Circuit {
-    /// Ends the circuit if its owner is silent, and has lost `slot` or has had its time.
+    /// Ends the circuit if its owner is silent, and was replaced or has had its time. A mere wait for keys also ends if
+    /// the owner has lost `slot`, because it can be repeated.
     func abandonIfHopeless(slot: Int, _ retries: Retries, _ gateway: Gateway) {
-        guard link.isSilent, retries.isOverdue(gateway) || gateway.topology.owner(of: slot) != node else { return }
-        abandon(because: link.problem)
+        guard link.isSilent else { return }
+        let isOver = owesWork ? link.isReplaced || retries.isOverdue(gateway) : gateway.topology.owner(of: slot) != node
+        if isOver { abandon(because: link.problem) }
     }
 }

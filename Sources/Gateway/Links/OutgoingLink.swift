@@ -31,6 +31,8 @@ final class OutgoingLink {
     private(set) var isSilent = false
     /// Whether the last connection or attempt has failed.
     private(set) var hasFailed = false
+    /// Whether the node has had slots, and has lost all of them.
+    var isReplaced = false
 
     @safe private unowned(unsafe) let gateway: Gateway
     private var state = State.closed(until: 0)

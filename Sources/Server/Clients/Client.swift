@@ -43,7 +43,7 @@ package final class Client: Session {
     var borrowedByteCount = 0
     /// The memory that the client uses, as its worker counted it last.
     var countedByteCount = 0
-    /// The part of `countedByteCount` that is a query buffer with moving keys.
+    /// The part of `countedByteCount` that must evict no key: moving keys, and the buffers of the gateway.
     var countedMoveByteCount = 0
 
     package var libraryName: [UInt8] = []

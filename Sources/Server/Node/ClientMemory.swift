@@ -57,7 +57,10 @@ extension Worker {
         let change = client.memoryByteCount - client.countedByteCount
         client.countedByteCount += change
         let inputByteCount = client.inputByteCount
-        let moveByteCount = inputByteCount > 0 && client.receivesMovedKeys ? inputByteCount : 0
+        let moveByteCount =
+            if client.gateway.role != .none {
+                inputByteCount + client.outputMemoryByteCount
+            } else { inputByteCount > 0 && client.receivesMovedKeys ? inputByteCount : 0 }
         let moveChange = moveByteCount - exchange(&client.countedMoveByteCount, with: moveByteCount)
         if moveChange != 0 { core.memory.moveBuffersDidGrow(by: moveChange) }
         core.memory.clientsDidGrow(by: change - moveChange)
