@@ -9,7 +9,6 @@ from mishaps import Scene, Steps, pause, prepare
 from network import Network
 from settings import SHARD_COUNT, Settings
 from trial import Trial
-from workload import Workload
 
 PAIR_SHARE = 0.5
 STEP_SHARE = 0.6
@@ -21,7 +20,7 @@ class AutopilotTrial(Trial[FleetLayout]):
     def __init__(self, settings: Settings, network: Network) -> None:
         super().__init__(settings, network)
         self._cluster = fleet = Fleet(self._folder, settings)
-        self._workload = Workload(fleet.nodes, settings.rate, self._chance, others=list(fleet.clones.values()))
+        self._make_clients(fleet.nodes, others=list(fleet.clones.values()))
         # Each kind comes once before any comes again, so that a short run has them all.
         self._kinds = itertools.cycle(self._chance.sample(settings.kinds, len(settings.kinds)))
 

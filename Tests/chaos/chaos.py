@@ -1,7 +1,8 @@
 """Kills, stops and separates the nodes of real clusters during failovers and slot migrations, while clients write.
 
 It checks that no acknowledged write is lost, doubled or reordered, that no value vanishes after a read has shown it,
-and that the cluster recovers by itself. A seed repeats the choice of faults, but not the timing of the servers.
+and that the cluster recovers by itself. Other clients use the gateway, with pipelines and blocking pops.
+A seed repeats the choice of faults, but not the timing of the servers.
 With --autopilot, the nodes run the cluster themselves, and return from their faults with other files than their own.
 """
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from cluster import Cluster, Layout
 from servers import Server, Unsettled
-from workload import slot_of
+from workload import read_keys, slot_of
 
 
 def read_lists(cluster: Cluster, keys: Sequence[str]) -> tuple[Layout, dict[str, list[bytes]]]:
@@ -30,8 +30,7 @@ def read_lists(cluster: Cluster, keys: Sequence[str]) -> tuple[Layout, dict[str,
 
 def _read_node(server: Server, layout: Layout, keys: Sequence[str]) -> tuple[set[str], dict[str, list[bytes]]]:
     """Returns the names of all keys of the node, and the lists of `keys`."""
-    _, listing, *values = server.pipeline([("READONLY",), ("KEYS", "*"), *(("LRANGE", key, 0, -1) for key in keys)])
-    names = {name.decode() for name in listing}
+    names = {name.decode() for name in server.pipeline([("READONLY",), ("KEYS", "*")])[1]}
     if foreign := [name for name in names if layout.owner(slot_of(name)).shard != server.shard]:
         raise Unsettled(f"{server} has keys of slots that its shard does not own: {sorted(foreign)[:5]}")
-    return names, dict(zip(keys, values, strict=True))
+    return names, read_keys(server, keys)

@@ -12,7 +12,7 @@ from pathlib import Path
 from cluster import SLOT_COUNT, Layout, Servers, require_no_migration, require_synchronized
 from servers import Server, Unsettled
 from settings import SHARD_COUNT, Settings
-from workload import slot_of
+from workload import read_keys, slot_of
 
 LOG = "output.log"
 
@@ -144,11 +144,10 @@ class Fleet(Servers):
         lists: dict[str, list[bytes]] = {}
         for shard in layout.shards:
             wanted = [key for key in keys if layout.owner(slot_of(key)) is shard.primary]
-            requests = [("READONLY",), *(("LRANGE", key, 0, -1) for key in wanted)]
-            original, *copies = (member.pipeline(requests)[1:] for member in shard.members)
+            original, *copies = (read_keys(member, wanted) for member in shard.members)
             if any(copy != original for copy in copies):
                 raise Unsettled(f"the lists differ within {shard}")
-            lists |= dict(zip(wanted, original, strict=True))
+            lists |= original
         if self.healthy_layout() != layout:
             raise Unsettled("the layout keeps changing")
         return layout, lists

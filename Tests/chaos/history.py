@@ -30,6 +30,9 @@ class Kind(enum.Enum):
     MISPLACED = "misplaced"
     VANISHED = "read and vanished"
     UNEXPECTED = "refused or never sent, but stored"
+    REDIRECTED = "redirected by the gateway"
+    MISMATCHED = "given the reply to another command"
+    UNANSWERED = "not answered by the gateway"
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +73,8 @@ class History:
     key: str
     appends: list[Append] = field(default_factory=list)
     reads: list[Read] = field(default_factory=list)
+    #: Pairs of values whose requests overlap in time, and of which the first must be stored before the second.
+    orders: list[tuple[bytes, bytes]] = field(default_factory=list)
 
     def count(self, outcome: Outcome) -> int:
         return sum(append.outcome is outcome for append in self.appends)
@@ -112,6 +117,10 @@ class History:
                 yield Anomaly(Kind.REORDERED, append.end, f"{self.key}: {append} is stored after {sent_last}")
             if not sent_last or append.start > sent_last.start:
                 sent_last = append
+        for first, second in self.orders:
+            if first in final and second in appends and second in final[: final.index(first)]:
+                text = f"{self.key}: {appends[first]} is stored after {appends[second]}"
+                yield Anomaly(Kind.REORDERED, appends[first].end, text)
 
     def _check_reads(self, final: Sequence[bytes]) -> Iterator[Anomaly]:
         for read in self.reads:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from settings import PORT, Settings, host_of
+from settings import GATEWAY_PORT, PORT, Settings, host_of
 from wire import Closed, Error, Wire
 
 BUS_PORT = PORT + 10000
@@ -35,9 +35,12 @@ class Server:
         self.name = f"{chr(ord('a') + shard)}{number}"
         self.host = host_of(shard, number)
         self.identifier = ""
+        #: Whether its gateway has `gateway-consistency strict`.
+        self.is_strict = (shard + number) % 2 == 1
         self.folder = folder / self.name
         self.folder.mkdir()
         own = {"port": PORT, "bind": self.host, "bind-source-addr": self.host, "dir": self.folder}
+        own["gateway-consistency"] = "strict" if self.is_strict else "per-key"
         directives = settings.directives() | own | ({"http-bind": self.host} if settings.kinds else {})
         self._options = [word for name, value in directives.items() for word in (f"--{name}", str(value))]
         self._process: subprocess.Popen[bytes] | None = None
@@ -94,6 +97,9 @@ class Server:
 
     def connect(self, timeout_seconds: float) -> Wire:
         return Wire((self.host, PORT), timeout_seconds)
+
+    def connect_to_gateway(self, timeout_seconds: float) -> Wire:
+        return Wire((self.host, GATEWAY_PORT), timeout_seconds)
 
     def pipeline(self, commands: Sequence[Sequence[object]]) -> list[Any]:
         """Returns the replies. Raises Unsettled if one is missing or an error."""

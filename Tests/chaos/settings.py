@@ -6,6 +6,7 @@ NODE_TIMEOUT_MILLISECONDS = 1000
 SHARD_COUNT = 3
 PORT = 7000
 HTTP_PORT = 8000
+GATEWAY_PORT = 9000
 #: With the autopilot, Redis's rule lets no replica take over whose primary has been silent for this long.
 VALIDITY_SECONDS = 4
 #: With the autopilot, this is longer than a recovery may take. So a cluster that only waits for it fails the test.
@@ -23,7 +24,8 @@ class Settings:
     workers: int
     append_only: str
     quorum: int
-    #: The greatest number of requests per second, apart from short bursts around hand-overs.
+    #: The greatest number of requests per second, apart from short bursts around hand-overs. The gateway gets half as
+    #: many again.
     rate: int
     recovery_seconds: float
     #: The kinds of faults for a cluster with the autopilot; empty for a cluster without it.
@@ -53,6 +55,10 @@ class Settings:
             "cluster-allow-replica-migration": "no",
             # Healthy shards go on writing while another one is down.
             "cluster-require-full-coverage": "no",
+            "cluster-secret": "the secret of the chaos test",
+            "gateway-port": GATEWAY_PORT,
+            # Most failovers are shorter, and some faults are longer.
+            "gateway-timeout": 3 * NODE_TIMEOUT_MILLISECONDS,
             "replica-write-quorum": self.quorum,
             "replica-write-quorum-timeout": 2 * NODE_TIMEOUT_MILLISECONDS,
             "repl-diskless-sync-delay": 0,
@@ -70,7 +76,6 @@ class Settings:
             "cluster-autopilot-replicas": self.replicas,
             "cluster-autopilot-replace-after": REPLACE_AFTER_SECONDS,
             "cluster-seeds": " ".join(f"{host_of(0, number + 1)}:{PORT}" for number in range(self.node_count)),
-            "cluster-secret": "the secret of the chaos test",
             # The limit is one ping period and three node timeouts.
             "cluster-replica-validity-factor": 2,
             "repl-ping-replica-period": 1,

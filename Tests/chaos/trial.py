@@ -13,16 +13,20 @@ from typing import Generic, TypeVar
 
 from cluster import Cluster, Layout, Servers
 from contents import read_lists
+from gateway_history import GatewayHistory
+from gateway_workload import GatewayWorkload
 from history import Anomaly, History, Kind, Outcome, Read
 from network import Network
 from plans import Planner
 from schedule import Journal, Schedule
-from servers import Exited, Unsettled, Violation
+from servers import Exited, Server, Unsettled, Violation
 from settings import Settings
 from workload import SLOTS, Workload
 
 SHOWN_ANOMALIES = 5
 SHOWN_JOURNAL_LINES = 40
+#: Lost writes do not explain these, so they also fail a run without the quorum.
+NEVER_EXPECTED = {Kind.REDIRECTED, Kind.MISMATCHED, Kind.UNANSWERED}
 
 AnyLayout = TypeVar("AnyLayout", bound=Layout)
 
@@ -41,7 +45,8 @@ class Tally:
     def __str__(self) -> str:
         return (
             "{rounds} rounds, {faults} faults, {primaries} new primaries, {slots} moved slots, {reads} reads, "
-            "{writes} writes acknowledged, {unknown} unknown, {lost} lost, {failures} failed clusters"
+            "{writes} writes acknowledged, {unknown} unknown, {gateway} commands on the gateway, {pops} pops, "
+            "{gateway unknown} unknown there, {lost} lost, {failures} failed clusters"
         ).format_map(self.counts)
 
 
@@ -50,6 +55,7 @@ class Trial(abc.ABC, Generic[AnyLayout]):
 
     _cluster: Servers
     _workload: Workload
+    _gateway: GatewayWorkload
 
     def __init__(self, settings: Settings, network: Network) -> None:
         self.tally = Tally()
@@ -68,7 +74,7 @@ class Trial(abc.ABC, Generic[AnyLayout]):
             while not self._anomalies and not is_enough(self.tally):
                 layout = self._round(layout)
             # A round checks only its own lists, but may have damaged older ones.
-            self._check(self._workload.histories())
+            self._check(self._workload.histories(), self._gateway.histories)
         except (Unsettled, Exited, Violation) as problem:
             self._problem = str(problem)
         finally:
@@ -76,6 +82,11 @@ class Trial(abc.ABC, Generic[AnyLayout]):
             self._cluster.shut_down()
             self._network.deliver_all()
         self._conclude()
+
+    def _make_clients(self, nodes: Sequence[Server], others: Sequence[Server] = ()) -> None:
+        rate, patience = self._settings.rate, self._settings.recovery_seconds
+        self._workload = Workload(nodes, rate, self._chance, others)
+        self._gateway = GatewayWorkload(nodes, self._workload.lists, rate / 2, patience, self._chance)
 
     @abc.abstractmethod
     def _form(self) -> AnyLayout: ...
@@ -96,7 +107,7 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         counts["rounds"] += 1
         self._journal.note(f"round {counts['rounds']} begins with the primaries {list(before.primaries)}")
         older = {history.key for history in self._workload.histories()}
-        with self._workload.running(before):
+        with self._workload.running(before), self._gateway.running():
             counts["faults"] += self._cause_faults(before)
             healed = time.monotonic()
             self._cluster.wait_until(lambda: self._workload.require_writes_since(healed))
@@ -104,25 +115,30 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         counts["writes"] += sum(history.count(Outcome.ACKNOWLEDGED) for history in histories)
         counts["unknown"] += sum(history.count(Outcome.UNKNOWN) for history in histories)
         counts["reads"] += sum(len(history.reads) for history in histories)
+        counts.update(self._gateway.histories[-1].counts)
 
-        after = self._check(histories)
+        after = self._check(histories, self._gateway.histories[-1:])
+        self._cluster.wait_until(self._gateway.require_service)
         counts["primaries"] += len(set(after.primaries) - set(before.primaries))
         counts["slots"] += sum(self._has_moved(slot, before, after) for slot in SLOTS)
         return after
 
-    def _check(self, histories: Sequence[History]) -> AnyLayout:
+    def _check(self, histories: Sequence[History], rounds: Sequence[GatewayHistory]) -> AnyLayout:
         """Waits until the cluster is healthy, and compares its lists with the histories."""
-        keys = [history.key for history in histories]
+        keys = [history.key for history in histories] + [key for each in rounds for key in each.keys]
         layout, lists = self._cluster.wait_until(lambda: self._read_lists(keys))
         self._anomalies = [anomaly for history in histories for anomaly in history.anomalies(lists[history.key])]
+        self._anomalies += [anomaly for each in rounds for anomaly in each.anomalies(lists)]
         for history in histories:
             history.reads.append(Read(lists[history.key], "the check after the round", time.monotonic()))
         return layout
 
     def _conclude(self) -> None:
         self.tally.counts["lost"] = sum(anomaly.kind is Kind.LOST for anomaly in self._anomalies)
-        self.tally.other_errors = self._workload.other_errors()
-        if self._problem or (self._anomalies and self._settings.quorum > 0):
+        gateway_errors = (history.other_errors for history in self._gateway.histories)
+        self.tally.other_errors = sum(gateway_errors, self._workload.other_errors())
+        expected = () if self._settings.quorum > 0 else set(Kind) - NEVER_EXPECTED
+        if self._problem or any(anomaly.kind not in expected for anomaly in self._anomalies):
             self.tally.counts["failures"] = 1
             (self._folder / "schedule.txt").write_text("\n".join(self._journal.lines) + "\n")
             print(self._failure_report(), flush=True)
@@ -151,7 +167,7 @@ class HandOverTrial(Trial[Layout]):
     def __init__(self, settings: Settings, network: Network) -> None:
         super().__init__(settings, network)
         self._cluster = Cluster(self._folder, settings)
-        self._workload = Workload(self._cluster.servers, settings.rate, self._chance)
+        self._make_clients(self._cluster.servers)
         self._schedule = Schedule(network, self._workload, self._journal)
 
     def _form(self) -> Layout:

@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from cluster import SLOT_COUNT, Layout
+from gateway_history import STRING
 from history import Append, History, Outcome, Read
 from servers import Server, Unsettled
 from wire import Closed, Error, Wire
@@ -36,6 +37,13 @@ def slot_of(key: str) -> int:
     return binascii.crc_hqx(key[1:].partition("}")[0].encode(), 0) % SLOT_COUNT
 
 
+def read_keys(server: Server, keys: Sequence[str]) -> dict[str, list[bytes]]:
+    """Reads from a primary or a replica. A string is returned as a list of one value."""
+    requests = [("MGET", key) if STRING in key else ("LRANGE", key, 0, -1) for key in keys]
+    replies = server.pipeline([("READONLY",), *requests])[1:]
+    return {key: [value for value in reply if value] for key, reply in zip(keys, replies, strict=True)}
+
+
 class Lists:
     """The lists in one slot. The clients of the slot share the newest one."""
 
@@ -45,11 +53,11 @@ class Lists:
         #: When the newest acknowledged append was sent.
         self.last_success = 0.0
         self.burst_end = 0.0
-        self._tag = next(tag for number in itertools.count() if slot_of(tag := f"{{{number}}}") == slot)
+        self.tag = next(tag for number in itertools.count() if slot_of(tag := f"{{{number}}}") == slot)
         self._lock = threading.Lock()
 
     def begin_list(self) -> None:
-        self.histories.append(History(f"{self._tag}{len(self.histories)}"))
+        self.histories.append(History(f"{self.tag}{len(self.histories)}"))
 
     def newest(self) -> History:
         with self._lock:
@@ -138,15 +146,15 @@ class Workload:
         self, seeds: Sequence[Server], rate: int, chance: random.Random, others: Sequence[Server] = ()
     ) -> None:
         """Clients try the `seeds` at random, and reach the `others` only if they are redirected there."""
-        self._lists = [Lists(slot) for slot in SLOTS]
+        self.lists = [Lists(slot) for slot in SLOTS]
         self._clients = [
             Client(str(number), lists, seeds, others, random.Random(chance.random()))
-            for number, lists in enumerate(self._lists * CLIENTS_PER_SLOT)
+            for number, lists in enumerate(self.lists * CLIENTS_PER_SLOT)
         ]
         self._pause_seconds = len(self._clients) / rate
 
     def histories(self) -> list[History]:
-        return [history for lists in self._lists for history in lists.histories]
+        return [history for lists in self.lists for history in lists.histories]
 
     def other_errors(self) -> Counter[str]:
         return sum((client.other_errors for client in self._clients), Counter())
@@ -154,7 +162,7 @@ class Workload:
     @contextlib.contextmanager
     def running(self, layout: Layout) -> Iterator[None]:
         """Runs the clients on new lists. Afterwards every request is recorded."""
-        for lists in self._lists:
+        for lists in self.lists:
             lists.begin_list()
         stop = threading.Event()
         with ThreadPoolExecutor(len(self._clients)) as threads:
@@ -171,10 +179,10 @@ class Workload:
 
     def burst(self, slots: Sequence[int], seconds: float) -> None:
         """Makes the clients of these slots fast, so that requests meet each step of a hand-over."""
-        for lists in self._lists:
+        for lists in self.lists:
             if lists.slot in slots:
                 lists.burst_end = time.monotonic() + seconds
 
     def require_writes_since(self, moment: float) -> None:
-        if waiting := [lists.slot for lists in self._lists if lists.last_success < moment]:
+        if waiting := [lists.slot for lists in self.lists if lists.last_success < moment]:
             raise Unsettled(f"the slots {waiting} accept no writes")
