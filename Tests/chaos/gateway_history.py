@@ -5,6 +5,8 @@ get unique elements, which blocking pops take. A *string* has its name as its va
 others, and only the same pipeline reads or deletes it.
 """
 
+import itertools
+import math
 import threading
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -111,8 +113,13 @@ class Queues:
         self.pushes: dict[tuple[str, bytes], Exchange] = {}
         self.pops: list[Exchange] = []
 
+    @property
+    def taken(self) -> list[Exchange]:
+        """The pops that have returned an element."""
+        return [pop for pop in self.pops if pop.outcome is Outcome.ACKNOWLEDGED and pop.reply]
+
     def anomalies(self, final: Mapping[str, Sequence[bytes]]) -> Iterator[Anomaly]:
-        taken = [pop for pop in self.pops if pop.outcome is Outcome.ACKNOWLEDGED and pop.reply]
+        taken = self.taken
         places = Counter((pop.reply[0].decode(), pop.reply[1]) for pop in taken)
         places.update((key, value) for key in final if QUEUE in key for value in final[key])
         for (key, value), count in places.items():
@@ -187,18 +194,25 @@ class GatewayHistory:
         #: The errors that the gateway does not define. Their outcome counts as unknown.
         self.other_errors: Counter[str] = Counter()
         self._queues, self._strings = Queues(), Strings()
+        #: The pushes of each pipeline that a node in the strict mode has got.
+        self._strict_pushes: list[list[Exchange]] = []
         self._found: list[Anomaly] = []
         self._lock = threading.Lock()
 
     @property
     def keys(self) -> list[str]:
-        """The queues and strings whose final values `anomalies` needs."""
+        """The queues and strings whose final values `anomalies` needs, besides those of the lists."""
         return [*self.queue_keys, *self._strings.expected]
 
     def anomalies(self, final: Mapping[str, Sequence[bytes]]) -> list[Anomaly]:
         """Returns the anomalies apart from those that the histories of the lists find. A string is a list of one."""
         queues = {key: final[key] for key in self.queue_keys}
-        return [*self._found, *self._queues.anomalies(queues), *self._strings.anomalies(final)]
+        return [
+            *self._found,
+            *self._queues.anomalies(queues),
+            *self._strings.anomalies(final),
+            *self._check_strict_order(final),
+        ]
 
     def note_unanswered(self, exchange: Exchange) -> None:
         self._found.append(exchange.anomaly(Kind.UNANSWERED))
@@ -206,6 +220,8 @@ class GatewayHistory:
     def record(self, pipeline: Sequence[Exchange], is_strict: bool) -> None:
         with self._lock:
             exchanges = list(without_transactions(pipeline))
+            if is_strict:
+                self._strict_pushes.append([each for each in exchanges if each.words[0] == "RPUSH"])
             for index, exchange in enumerate(exchanges):
                 self._judge_reply(exchange)
                 name, key, *_ = *exchange.words, ""
@@ -213,11 +229,23 @@ class GatewayHistory:
                     self._queues.pops.append(exchange)
                     self.counts["pops"] += exchange.outcome is Outcome.ACKNOWLEDGED and bool(exchange.reply)
                 elif name == "RPUSH":
-                    self._record_push(exchange, exchanges[:index], is_strict)
+                    self._record_push(exchange, exchanges[:index])
                 elif name == "LRANGE" and exchange.outcome is Outcome.ACKNOWLEDGED:
                     self._record_read(exchange, exchanges[:index], exchanges[index + 1 :])
                 elif STRING in key:
                     self._found += self._strings.record(exchange)
+
+    def _check_strict_order(self, final: Mapping[str, Sequence[bytes]]) -> Iterator[Anomaly]:
+        """Finds a push that had certainly run when an earlier one of its pipeline had certainly not."""
+        spans = {
+            (key, value): span for key, each in self.lists.items() for value, span in each.spans(final[key]).items()
+        }
+        spans |= {(pop.reply[0].decode(), pop.reply[1]): (-math.inf, pop.end) for pop in self._queues.taken}
+        for pushes in self._strict_pushes:
+            stored = [(push, span) for push in pushes if (span := spans.get((push.words[1], push.words[2].encode())))]
+            for (first, (earliest, _)), (second, (_, latest)) in itertools.combinations(stored, 2):
+                if first.outcome is Outcome.ACKNOWLEDGED and latest < earliest:
+                    yield second.anomaly(Kind.REORDERED, f"in the strict mode, it has overtaken {first}")
 
     def _judge_reply(self, exchange: Exchange) -> None:
         reply = exchange.reply
@@ -230,7 +258,7 @@ class GatewayHistory:
         elif isinstance(reply, Error) and not reply.startswith((*REFUSALS, UNKNOWN_OUTCOME, "NOQUORUM")):
             self.other_errors[f"{reply} (on the gateway)"] += 1
 
-    def _record_push(self, push: Exchange, earlier: Sequence[Exchange], is_strict: bool) -> None:
+    def _record_push(self, push: Exchange, earlier: Sequence[Exchange]) -> None:
         key, value = push.words[1], push.words[2].encode()
         if QUEUE in key:
             self._queues.pushes[key, value] = push
@@ -238,12 +266,9 @@ class GatewayHistory:
             length = push.reply if push.outcome is Outcome.ACKNOWLEDGED else 0
             node = f"the gateway of {push.node}"
             self.lists[key].appends.append(Append(value, node, push.start, push.end, push.outcome, length))
-        # A consumer appends each element to a list. In the strict mode, the producer's appends must be there by then.
-        for each in earlier:
-            is_append = each.words[0] == "RPUSH" and each.words[1] in self.lists
-            is_before = is_append and (each.words[1] == key or (is_strict and QUEUE in key))
-            if is_before and each.outcome is Outcome.ACKNOWLEDGED:
-                self.lists[each.words[1]].orders.append((each.words[2].encode(), value))
+            for each in earlier:
+                if tuple(each.words[:2]) == ("RPUSH", key) and each.outcome is Outcome.ACKNOWLEDGED:
+                    self.lists[key].orders.append((each.words[2].encode(), value))
 
     def _record_read(self, read: Exchange, earlier: Sequence[Exchange], later: Sequence[Exchange]) -> None:
         key = read.words[1]

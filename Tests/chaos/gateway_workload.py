@@ -1,8 +1,7 @@
 """Clients of the gateway, which know nothing of slots and enter at any node.
 
 Producers send pipelines with appends, reads, transactions and commands on strings of several slots. They also push
-elements to queues, for which consumers wait on several shards. Each element names a list to which its producer has
-just appended, and the consumer appends the element there. So the list shows in which order the shards ran the two.
+elements to queues, for which consumers wait on several shards.
 """
 
 import contextlib
@@ -23,7 +22,7 @@ from workload import Lists
 PRODUCER_COUNT = 6
 CONSUMER_COUNT = 3
 #: The mean number of commands in a producer's pipeline.
-PIPELINE_LENGTH = 9
+PIPELINE_LENGTH = 6
 BURST_PAUSE_SECONDS = 0.02
 NEW_NODE_SHARE = 0.04
 #: This share of the connections give up after `IMPATIENT_SECONDS`, while the gateway still works for them.
@@ -96,7 +95,7 @@ class Producer:
         urgent = [lists for lists in self._lists if now < lists.burst_end]
         slots = chance.sample(urgent, min(2, len(urgent))) + chance.sample(self._lists, 2)
         kinds = [self._append, self._read, self._transaction, self._strings, self._job, self._echo]
-        parts = chance.choices(kinds, [6, 3, 1, 2, 3, 1], k=chance.randint(1, 9))
+        parts = chance.choices(kinds, [8, 3, 1, 2, 4, 1], k=chance.randint(1, 9))
         connection.exchange([words for part in parts for words in part(slots)])
         time.sleep((BURST_PAUSE_SECONDS if urgent else pause_seconds) * chance.uniform(0.5, 1.5))
 
@@ -128,23 +127,19 @@ class Producer:
             pipeline.insert(chance.randint(1, len(pipeline)), ("MGET", *chance.sample(keys, len(keys))))
         return pipeline
 
-    def _job(self, slots: Sequence[Lists]) -> Pipeline:
-        (append,) = self._append(slots)
-        return [append, ("RPUSH", self._chance.choice(self._history.queue_keys), f"{next(self._values)}@{append[1]}")]
+    def _job(self, _: Sequence[Lists]) -> Pipeline:
+        return [("RPUSH", self._chance.choice(self._history.queue_keys), next(self._values))]
 
 
 def consume(connection: Connection, history: GatewayHistory, chance: random.Random) -> None:
-    """Waits for one or two elements, and appends each to the list that it names."""
+    """Waits for one or two elements."""
 
     def pop() -> Sequence[str]:
         keys = chance.sample(history.queue_keys, chance.randint(2, 5))
         return (chance.choice(POPS), *keys, chance.choice(["0.01", "0.1", "1", "5"]))
 
     pops = connection.exchange([pop() for _ in range(chance.choice([1, 1, 1, 2]))])
-    elements = [each.reply[1].decode() for each in pops if each.outcome is Outcome.ACKNOWLEDGED and each.reply]
-    if elements:
-        connection.exchange([("RPUSH", element.partition("@")[2], element) for element in elements])
-    elif any(each.outcome is not Outcome.ACKNOWLEDGED for each in pops):
+    if any(each.outcome is not Outcome.ACKNOWLEDGED for each in pops):
         time.sleep(0.05)
 
 

@@ -5,6 +5,8 @@ key, and every read must show a prefix of it. Times come from time.monotonic().
 """
 
 import enum
+import itertools
+import math
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -88,6 +90,18 @@ class History:
             *self._check_order(final, appends),
             *self._check_reads(final),
         ]
+
+    def spans(self, final: Sequence[bytes]) -> dict[bytes, tuple[float, float]]:
+        """Returns the earliest and the latest time at which each value of `final` can have been stored.
+
+        That was after all earlier values were sent, and before any later one was acknowledged.
+        """
+        appends = {append.value: append for append in self.appends}
+        stored = [appends[value] for value in final if value in appends]
+        starts = itertools.accumulate((append.start for append in stored), max)
+        ends = [append.end if append.outcome is Outcome.ACKNOWLEDGED else math.inf for append in stored]
+        latest = reversed(list(itertools.accumulate(reversed(ends), min)))
+        return {append.value: (start, end) for append, start, end in zip(stored, starts, latest, strict=True)}
 
     def _check_acknowledged(self, final: Sequence[bytes]) -> Iterator[Anomaly]:
         for append in self.appends:

@@ -3,7 +3,7 @@
 import pytest
 
 from gateway_history import PARTIAL, Exchange, GatewayHistory
-from history import History, Kind
+from history import Append, History, Kind, Outcome
 from wire import Error, Null
 
 NIL, TIMEOUT = Null("null bulk"), Null("null array")
@@ -19,12 +19,11 @@ def transaction(reply):
     return [("MULTI", "OK"), ("RPUSH list a", "QUEUED"), ("RPUSH list b", "QUEUED"), ("EXEC", reply)]
 
 
-def kinds(*pipelines, final, is_strict=True):
-    """Returns the kinds of the anomalies. All pipelines overlap in time, and `final` has each key's values as words."""
+def kinds(pipeline, final):
+    """Returns the kinds of the anomalies. `final` has each key's values as words."""
     history = GatewayHistory(["queue:1", "queue:2"])
     shared = history.lists["list"] = History("list")
-    for pipeline in pipelines:
-        history.record([Exchange(text.split(), reply, "a1", 0, 1) for text, reply in pipeline], is_strict)
+    history.record([Exchange(text.split(), reply, "a1", 0, 1) for text, reply in pipeline], is_strict=True)
     values = {key: final.get(key, "").encode().split() for key in ("list", *history.keys)}
     return {anomaly.kind for anomaly in history.anomalies(values) + shared.anomalies(values["list"])}
 
@@ -88,22 +87,35 @@ FAULTY = {
 def test_a_correct_pipeline_has_no_anomaly(name):
     pipeline, final = CORRECT[name]
 
-    assert kinds(pipeline, final=final) == set()
+    assert kinds(pipeline, final) == set()
 
 
 @pytest.mark.parametrize("name", FAULTY)
 def test_a_fault_is_found(name):
     pipeline, final, kind = FAULTY[name]
 
-    assert kinds(pipeline, final=final) == {kind}
+    assert kinds(pipeline, final) == {kind}
 
 
-@pytest.mark.parametrize("is_strict, expected", [(True, {Kind.REORDERED}), (False, set())])
-def test_only_the_strict_mode_forbids_that_a_consumer_overtakes_the_producer(is_strict, expected):
-    producer = [("RPUSH list a", 2), ("RPUSH queue:1 x", 1)]
-    consumer = [(POP, [b"queue:1", b"x"])], [("RPUSH list x", 1)]
+@pytest.mark.parametrize("is_strict, pop_end, expected", [(True, 2, [Kind.REORDERED]), (True, 4, []), (False, 2, [])])
+def test_the_strict_mode_forbids_that_a_push_overtakes_one_for_another_key(is_strict, pop_end, expected):
+    history = GatewayHistory(["queue:1"])
+    # Another client's append was sent at the time 3 and is stored first. So the producer's append ran after that.
+    history.lists["list"] = History("list", [Append(b"other", "b1", 3, 3.5, Outcome.ACKNOWLEDGED, 1)])
+    producer = [Exchange(["RPUSH", "list", "a"], 2, "a1", 0, 5), Exchange(["RPUSH", "queue:1", "x"], 1, "a1", 0, 5)]
+    history.record(producer, is_strict)
+    history.record([Exchange(["BLPOP", "queue:1", "0"], [b"queue:1", b"x"], "a2", 0, pop_end)], is_strict)
 
-    assert kinds(producer, *consumer, final={"list": "x a"}, is_strict=is_strict) == expected
+    anomalies = history.anomalies({"list": [b"other", b"a"], "queue:1": []})
+
+    assert [anomaly.kind for anomaly in anomalies] == expected
+
+
+def test_the_neighbours_of_a_value_limit_when_it_was_stored():
+    times = {b"a": (2, 9, Outcome.ACKNOWLEDGED), b"b": (0, 1, Outcome.UNKNOWN), b"c": (3, 4, Outcome.ACKNOWLEDGED)}
+    history = History("list", [Append(value, "a1", *facts) for value, facts in times.items()])
+
+    assert history.spans([b"a", b"b", b"c"]) == {b"a": (2, 4), b"b": (2, 4), b"c": (3, 4)}
 
 
 def test_a_command_without_a_reply_is_reported():
