@@ -164,6 +164,7 @@ let package = Package(
             dependencies: ["Apus"] + modules(["Cluster", "CSystem", "Protocol"]),
             swiftSettings: rules
         ),
+        tests(of: "Gateway", with: "Cluster", "Commands", "Engine", "Protocol", "System"),
         tests(of: "Link", with: "Cluster", "Protocol", "System"),
         tests(of: "Server", with: "NodeCommands", "Metrics", "Storage", "System", "Engine"),
     ]

@@ -6,52 +6,48 @@ internal import ApusEngine
 package import ApusProtocol
 
 extension Forwarder {
-    /// Whether the next requests will probably be forwarded, so that the executor need not parse them first.
-    package var expectsPipeline: Bool { pace.wasPipelined }
-
     /// Begins a job with the first requests of `input`.
     ///
     /// - Parameter isAdmitted: whether the executor has admitted the first request, and has found that it cannot run it.
     /// - Returns: the number of bytes that were taken; nil if the executor must run the first request.
     package func take(_ input: Bytes, isAdmitted: Bool) -> Int? {
         guard isAdmitted || session.mayForwardDirectly else { return nil }
+        expectsForwarding = false
         var parser = RequestReader(input, for: session, gateway)
         guard let first = parser.next(), isAdmitted || mayForward(first) else { return nil }
-        let (executor, routing) = (gateway.executor, first.command.routing)
-        guard
-            isAdmitted || !executor.canRun(first.command, first.arguments, session)
-        else {
-            pace.wasPipelined = false
-            return nil
-        }
+        let (gateway, session) = (gateway, session)
+        let (executor, topology) = (gateway.executor, gateway.topology)
+        guard isAdmitted || !executor.canRun(first.command, first.arguments, session) else { return nil }
         watches.releaseIfEnded(for: session)
-        if let obstacle = gateway.topology.map.gatewayObstacle, routing != .subscription {
+        if let obstacle = topology.map.gatewayObstacle, first.command.routing != .subscription {
             if first.command.runsTransaction { executor.endTransaction(session) }
             return begin(FixedReply(error: Gateway.refusal(because: obstacle)), for: first)
         }
         guard first.command.fitsRound else { return beginSingle(first) }
 
         let round = gateway.takeRound()
-        var (request, end) = (Optional(first), 0)
-        while let present = request {
-            if case .script(.source) = present.command.scope { executor.rememberScript(present.arguments[1]) }
-            round.plan.add(present, gateway.topology)
-            (session.lastCommand, end) = (present.command, present.end)
-            guard session.mayForwardDirectly, pace.allowsMore(after: round.plan.commandCount, byteCount: end) else {
-                break
+        var request = first
+        while true {
+            if request.command.flags.contains(.runsScript), case .script(.source) = request.command.scope {
+                executor.rememberScript(request.arguments[1])
             }
-            request = parser.next().flatMap { $0.command.fitsRound && mayForward($0) ? $0 : nil }
+            round.plan.add(request, topology)
+            guard request.end < input.count, session.mayForwardDirectly,
+                pace.allowsMore(after: round.plan.commandCount, byteCount: request.end),
+                let next = parser.next(), next.command.fitsRound, mayForward(next)
+            else { break }
+            request = next
         }
-        pace.wasPipelined = round.plan.commandCount > 1
-        begin(round, commandCount: round.plan.commandCount, byteCount: end)
-        return end
+        (session.lastCommand, expectsForwarding) = (request.command, true)
+        begin(round, commandCount: round.plan.commandCount, byteCount: request.end)
+        return request.end
     }
 
     /// Makes the checks of the executor's admission. If one fails, the executor writes the error.
     private func mayForward(_ request: ParsedRequest) -> Bool {
         let (command, arguments) = (request.command, request.arguments)
         return command.arity.allows(arguments.count) && !command.flags.contains(.protected)
-            && gateway.executor.isAllowed(command, arguments, session)
+            && (session.obstacles.isEmpty || gateway.executor.isAllowed(command, arguments, session))
     }
 
     private func beginSingle(_ request: ParsedRequest) -> Int {
@@ -135,7 +131,6 @@ struct RoundPace {
     private static let requestByteCount = 256 << 10
     private static let replyByteCount = 1 << 20
 
-    var wasPipelined = false
     private var limit = 32
 
     func allowsMore(after count: Int, byteCount: Int) -> Bool { count < limit && byteCount < Self.requestByteCount }

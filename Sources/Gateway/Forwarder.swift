@@ -38,6 +38,8 @@ package final class Forwarder {
     @safe unowned(unsafe) let gateway: Gateway
     var watches = RemoteWatches()
     var pace = RoundPace()
+    /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
+    package internal(set) var expectsForwarding = false
     /// The nodes that have got writes since the last WAIT.
     var writtenNodes: [NodeID] = []
     /// Whether the job waits for keys or replicas.

@@ -24,7 +24,7 @@ package final class Gateway {
     /// The requests and replies that the jobs hold.
     var heldByteCount = 0
 
-    private var presentTopology: Topology?
+    private(set) var topology: Topology
     private var outgoing: [NodeID: OutgoingLink] = [:]
     private var incoming: [Poller.Token: IncomingLink] = [:]
     /// The values of both dictionaries, because each turn of the worker visits them.
@@ -38,25 +38,21 @@ package final class Gateway {
     private var mustMirrorAgain = false
     private var mirrorSecond: Int64 = 0
 
-    package init(_ executor: Executor, host: any GatewayHost) { (self.executor, self.host) = (executor, host) }
+    package init(_ executor: Executor, host: any GatewayHost) {
+        (self.executor, self.host) = (executor, host)
+        // Until the cluster's thread has published a map, no slot has an owner.
+        topology = Topology(executor.core.conditions.current.slotMap ?? SlotMap(importing: SlotSet()))
+    }
 
     var now: Int64 { executor.now }
     var timeout: Int64 { Int64(settings.timeoutMilliseconds) }
 
     // MARK: The cluster
 
-    var topology: Topology {
-        if let presentTopology { return presentTopology }
-        let topology = Topology(executor.core.conditions.current.slotMap ?? SlotMap(importing: SlotSet()))
-        presentTopology = topology
-        return topology
-    }
-
     /// Adopts the newest slot map. Called when the conditions have changed.
     package func conditionsDidChange() {
-        guard let former = presentTopology, let map = executor.core.conditions.current.slotMap, map !== former.map
-        else { return }
-        presentTopology = Topology(map)
+        guard let map = executor.core.conditions.current.slotMap, map !== topology.map else { return }
+        let former = exchange(&topology, with: Topology(map))
         for link in links.outgoing {
             link.isReplaced = !topology.isPrimary(link.node) && (link.isReplaced || former.isPrimary(link.node))
         }
@@ -93,7 +89,6 @@ package final class Gateway {
     ///
     /// - Parameter isTrusted: whether the secret that the entry node has proved is still valid.
     package func accept(_ link: Link, from entry: NodeID, isTrusted: @escaping () -> Bool) -> Poller.Token {
-        _ = topology  // From now on, it shows which members leave.
         let token = nextToken()
         incoming[token] = IncomingLink(from: entry, Multiplexer(link), self, isTrusted: isTrusted)
         listLinks()

@@ -178,7 +178,7 @@ struct ConditionView {
         return needsFreshData ? Self.staleText : nil
     }
 
-    private static func refusalOfSubscriber(_ command: Command) -> String {
+    static func refusalOfSubscriber(_ command: Command) -> String {
         // The refusal of EXEC is a part of another error.
         "\(command.runsTransaction ? "" : "ERR ")Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / "
             + "PING / QUIT / RESET are allowed in this context"

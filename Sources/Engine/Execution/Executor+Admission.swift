@@ -137,6 +137,10 @@ extension Executor {
         if obstacles.contains(.onlyListens), !command.flags.isDisjoint(with: [.write, .readonly, .mayReplicate]) {
             return "ERR Replica can't interact with the keyspace"
         }
+        // A forwarded command does not get as far as the verdict of this node.
+        if obstacles.contains(.onlySubscribes), session.gateway.role == .client, !command.isForSubscribers {
+            return ConditionView.refusalOfSubscriber(command)
+        }
         if obstacles.contains(.transaction), command.flags.contains(.noMulti) {
             return
                 "ERR Command \(followsRedis70 || followsRedis88 ? "" : "'\(command.name)' ")not allowed inside a transaction"

@@ -38,15 +38,12 @@ extension Gateway {
     func text(of error: GatewayError, isPartial: Bool = false) -> String {
         switch error {
         case .crossShard: counters.crossShardCount += 1
-        case .timeout, .unavailable: counters.timeoutCount += 1
+        case .timeout(let reason), .unavailable(let reason):
+            guard !isPartial else { return text(of: .unknownOutcome(reason: reason)) }
+            counters.timeoutCount += 1
         case .unknownOutcome: counters.unknownOutcomeCount += 1
-        case .passed: break
+        case .passed(let text): if isPartial { return text + " (Other shards have applied their part of the command.)" }
         }
-        guard isPartial else { return error.text }
-        switch error {
-        case .timeout(let reason), .unavailable(let reason): return GatewayError.unknownOutcome(reason: reason).text
-        case .passed(let text): return text + " (Other shards have applied their part of the command.)"
-        case .crossShard, .unknownOutcome: return error.text
-        }
+        return error.text
     }
 }

@@ -64,8 +64,9 @@ final class Round: Job {
         plan.removeAll()
         lanes.removeAll(keepingCapacity: true)
         if !errors.isEmpty || !scripts.isEmpty { (errors, scripts) = ([], []) }
-        (requiredCircuit, leadingError, topology, retries, openSlot) = (nil, nil, nil, nil, nil)
-        (nextPart, flight) = (0, Flight())
+        if retries != nil || leadingError != nil { (leadingError, retries, openSlot) = (nil, nil, nil) }
+        if !flight.isEmpty { flight = Flight() }
+        (requiredCircuit, topology, nextPart) = (nil, nil, 0)
         client.gateway.giveBack(self)
     }
 
@@ -74,9 +75,9 @@ final class Round: Job {
         let gateway = client.gateway
         for lane in lanes.indices where lanes[lane].first >= 0 { collect(from: lane, client) }
         if topology !== gateway.topology, retries == nil { retries = Retries(at: progressTime) }
-        if retries == nil { sendTogether(client) }
+        if retries == nil, nextPart < plan.parts.count { sendTogether(client) }
         if retries != nil, flight.isEmpty { sendAlone(client) }
-        for lane in lanes { lane.circuit.flush() }
+        for lane in lanes.indices where lanes[lane].first >= 0 { lanes[lane].circuit.flush() }
         return flight.isEmpty && nextPart == plan.parts.count
     }
 

@@ -17,6 +17,7 @@ final class OutgoingLink {
 
     /// A link that has been quiet for so long gets a ping. If that has no answer for as long again, the link is silent.
     private static let quietMilliseconds: Int64 = 500
+    private static let longestPingPause: Int64 = 1000
     private static let openingMilliseconds: Int64 = 5000
     /// A silent link ends after `gateway-timeout`, but not before this time.
     private static let leastSilenceMilliseconds: Int64 = 10_000
@@ -38,6 +39,8 @@ final class OutgoingLink {
     private var state = State.closed(until: 0)
     private var address = SocketAddress.inProcess
     private var greeting: (any LinkGreeting)?
+    /// Whether a node has answered on this connection. A proxy before a dead node accepts and closes without a word.
+    private var isGreeted = false
     /// The ticks for which the link has wanted to close, because it is unused, or a new one must show the present secret.
     private var retiringTickCount = 0
     private var circuits: [UInt32: Circuit] = [:]
@@ -46,6 +49,7 @@ final class OutgoingLink {
     private var (failureCount, refusalCount) = (0, 0)
     private var (heardAt, usedAt): (Int64, Int64)
     private var pingedAt: Int64?
+    private var nextPingTime: Int64 = 0
 
     /// - Parameter own: the end of a link without a socket, if `node` is this one.
     init(to node: NodeID, token: Poller.Token, own: Multiplexer? = nil, _ gateway: Gateway) {
@@ -108,6 +112,7 @@ final class OutgoingLink {
         multiplexer?.close()
         (hasFailed, failure, failureCount) = (retiringTickCount == 0, reason, failureCount + 1)
         state = .closed(until: gateway.now + min(500, 5 << min(failureCount, 7)))
+        (isGreeted, refusalCount) = (false, 0)
         (greeting, pingedAt, isSilent, retiringTickCount) = (nil, nil, false, 0)
         for circuit in exchange(&circuits, with: [:]).values { circuit.didEnd(.lost(reason: problem)) }
     }
@@ -130,6 +135,7 @@ final class OutgoingLink {
         guard let multiplexer else { return }
         if let greeting, !greeting.isComplete, let link = multiplexer.link {
             multiplexer.read()
+            if !link.unread.isEmpty { isGreeted = true }
             guard let answer = greeting.answer(to: link.unread.array) else { return refuse() }
             link.take(byteCount: link.unread.count)
             link.queue(answer)
@@ -151,12 +157,13 @@ final class OutgoingLink {
 
     private func checkConnection() {
         guard let error = multiplexer?.link?.failure else { return }
-        if isOpen { close(because: error.reason) } else { refuse() }
+        if isOpen || !isGreeted { close(because: error.reason) } else { refuse() }
     }
 
     private func refuse() {
-        refusalCount += 1
+        let count = refusalCount + 1
         close(because: "it refuses gateway links. All members need this version of Apus, and the same cluster-secret")
+        refusalCount = count
     }
 
     private func handle(_ frame: Frame, ending: inout String?) {
@@ -198,8 +205,9 @@ final class OutgoingLink {
 
     private func watchForSilence(on multiplexer: Multiplexer) {
         guard pingedAt != nil else {
-            guard gateway.now - heardAt >= Self.quietMilliseconds else { return }
-            pingedAt = gateway.now
+            // The owner must hear of this node, too, even if it sends messages all the time.
+            guard gateway.now - heardAt >= Self.quietMilliseconds || gateway.now >= nextPingTime else { return }
+            (pingedAt, nextPingTime) = (gateway.now, gateway.now + Self.longestPingPause)
             return multiplexer.send(.ping)
         }
         // This worker may have been the one that stood still.

@@ -50,7 +50,7 @@ enum SharedChange: Sendable {
             }
             self = .library(name: "", source: words[words.count - 1], replaces: words.count > 1)
         case "function|flush":
-            guard words.count <= 1, words.allSatisfy({ ["sync", "async"].contains($0.text.lowercased()) }) else {
+            guard words.allSatisfy({ ["sync", "async"].contains($0.text.lowercased()) }) else {
                 throw Invalid("FUNCTION FLUSH only supports SYNC|ASYNC option")
             }
             self = .libraries([], removesOthers: true)
@@ -61,7 +61,7 @@ enum SharedChange: Sendable {
 
     private static func restoring(_ words: [[UInt8]], _ executor: Executor) throws(Invalid) -> SharedChange {
         let policy = words.count > 1 ? words[1].text.lowercased() : "append"
-        guard words.count <= 2, ["append", "replace", "flush"].contains(policy) else {
+        guard ["append", "replace", "flush"].contains(policy) else {
             throw Invalid("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
         }
         guard let sources = try? words[0].withBytes({ try DumpPayload.decodeLibraries($0, executor.payloadRules) })

@@ -89,6 +89,8 @@ enum GatewayCommands {
 
     /// Applies the command to all members, and replies as a stand-alone server does.
     private static func share(_ call: Call) {
+        let wordLimits = ["function|flush": 3, "function|restore": 4]
+        guard call.arguments.count <= wordLimits[call.command.name] ?? .max else { return call.replySubcommandSyntax() }
         do throws(SharedChange.Invalid) {
             let change = try SharedChange(call.command, call.arguments, call.executor)
             var deletedCount = 0

@@ -151,7 +151,7 @@ package struct ClientFilter: Sendable {
     }
 
     /// The letters of CLIENT LIST's flags, including those of Valkey that no client has here.
-    private static let knownFlags = "ABEIMNOPRSTUbcdeirtux"
+    private static let knownFlags = "ABEIMNOPRSTUbcdegirtux"
 }
 
 // MARK: - Syntax

@@ -32,7 +32,7 @@ extension Worker {
     ) {
         // With a write quorum, the executor must not run a command on its fast path, where it does not ask `canRun`.
         let needsQuorum = replyGate.isOn && configuration.replicaWriteQuorum > 0
-        if !executor.isStalled, needsQuorum || forwarder.expectsPipeline,
+        if !executor.isStalled, needsQuorum || forwarder.expectsForwarding,
             let count = forwarder.take(input, isAdmitted: false)
         {
             executor.forgetLastRun()
