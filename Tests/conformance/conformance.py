@@ -3,10 +3,14 @@
 In the files that are run, each test in record.txt must pass. --update adds newly passing tests to record.txt.
 The tests in later.txt are left out unless --all is given. The suite is not a part of this project. The first run
 downloads it from Debian's source package of redis.
+
+With --gateway, the suite takes the gateway of three shards for an external stand-alone server. That run has its own
+lists: gateway_record.txt and gateway_later.txt.
 """
 
 import argparse
 import concurrent.futures
+import contextlib
 import os
 import pathlib
 import queue
@@ -23,10 +27,13 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 sys.path.append(str(ROOT / "Tests" / "integration"))
 
+from gateways import running_cluster
 from nodes import WORKERS_DIRECTIVE
 
 RECORD = HERE / "record.txt"
 LATER = HERE / "later.txt"
+GATEWAY_RECORD = HERE / "gateway_record.txt"
+GATEWAY_LATER = HERE / "gateway_later.txt"
 # In later.txt, this prefix marks a tag instead of a test's name.
 TAG = "tag "
 SUITE = ROOT / ".cache" / "redis-suite"
@@ -160,6 +167,13 @@ QUICK = [
     "unit/info-command", "unit/other", "unit/pubsub", "unit/pubsubshard", "unit/tracking",
 ]
 
+# The files for --gateway. The others start servers of their own, or test the disk, the memory or the replicas of one.
+GATEWAY_FILES = [name for name in FILES if name.startswith("unit/type/")] + [
+    "unit/expire", "unit/keyspace", "unit/scan", "unit/sort", "unit/bitops", "unit/bitfield", "unit/geo", "unit/hyperloglog",
+    "unit/multi", "unit/protocol", "unit/introspection", "unit/introspection-2", "unit/info-command", "unit/slowlog",
+    "unit/other", "unit/dump", "unit/quit", "unit/pubsub", "unit/scripting", "unit/functions",
+]
+
 # Changes to the suite: the file, a text, and its replacement, in which & stands for the text.
 PATCHES = [
     # Apus has no debugger, and the error would abort the whole file.
@@ -275,10 +289,10 @@ def make_certificates():
         subprocess.run(command, cwd=SUITE, check=True, capture_output=True)
 
 
-def read_later(workers):
+def read_later(path, workers):
     """Returns the tests that later.txt leaves out, as {file: {test name or tag: first column}}."""
     later = {}
-    for line in LATER.read_text().splitlines():
+    for line in path.read_text().splitlines():
         if line and not line.startswith("#"):
             part, file, name = line.split("\t", 2)
             if part != "one worker" or (workers or 1) > 1:
@@ -300,12 +314,13 @@ def cluster_command(suite, name, port):
     return ["tclsh", "tests/cluster/run-at-port.tcl", "--single", name.removeprefix("cluster/")]
 
 
-def run_file(suite, name, limit, port, left_out=(), tls=False):
+def run_file(suite, name, limit, port, left_out=(), tls=False, options=()):
     """Returns the result of each test in a file by name, and how the whole file ended."""
     is_cluster = name.startswith("cluster/")
     command = cluster_command(suite, name, port) if is_cluster else unit_command(name, limit, port)
     if tls and name not in PLAIN_FILES or name == TLS_FILE:
         command.append("--tls")
+    command += options
     log = ROOT / ".cache" / "conformance" / (name.replace("/", "-") + ".log")
     log.parent.mkdir(parents=True, exist_ok=True)
     names = [name for name in left_out if not name.startswith(TAG)]
@@ -333,6 +348,19 @@ def run_file(suite, name, limit, port, left_out=(), tls=False):
     return (parse_cluster(text, left_out) if is_cluster else parse(text, name)), ending
 
 
+@contextlib.contextmanager
+def external_server(folder, port, arguments):
+    """Yields the options of the suite that name its server. With --gateway, three shards run meanwhile."""
+    if not arguments.gateway:
+        yield []
+        return
+    ports = range(port + 1, port + 7)
+    with running_cluster(folder, *server_command(arguments.workers)[1], ports=ports) as cluster:
+        host, port = cluster.primaries[0].gateway.address
+        # The gateway refuses SYNC and REPLICAOF.
+        yield ["--host", host, "--port", str(port), "--tags", "-needs:repl"]
+
+
 def run_files(files, later, arguments):
     """Yields the name, the results, the ending and the seconds of each file. Each job has its own ports and folder."""
     ports = queue.SimpleQueue()
@@ -345,7 +373,9 @@ def run_files(files, later, arguments):
             suite = pathlib.Path(folder)
             shutil.copytree(SUITE / "tests", suite / "tests", ignore=lambda path, names: names if path.endswith("/tmp") else [])
             install_server(suite, *server_command(arguments.workers))
-            results = run_file(suite, file, FILES.get(file, DEFAULT_LIMIT), port, later.get(file, {}), arguments.tls)
+            with external_server(suite / "nodes", port, arguments) as options:
+                limit = FILES.get(file, DEFAULT_LIMIT)
+                results = run_file(suite, file, limit, port, later.get(file, {}), arguments.tls, options)
         ports.put(port)
         return file, *results, time.monotonic() - started
 
@@ -437,20 +467,25 @@ def main():
     parser.add_argument("--update", action="store_true", help="adds the tests that pass now to the record")
     parser.add_argument("--all", action="store_true", help="also runs the tests that later.txt leaves out")
     parser.add_argument("--tls", action="store_true", help="uses TLS for clients, replication and the cluster bus")
-    parser.add_argument("--record", type=pathlib.Path, default=RECORD, help="another record file")
+    parser.add_argument("--gateway", action="store_true", help="tests the gateway of three shards as an external server")
+    parser.add_argument("--record", type=pathlib.Path, help="another record file")
     parser.add_argument("--workers", "--shards", type=int, help="runs the servers with this number of workers")
     parser.add_argument("--jobs", type=int, default=1, help="the number of files that run at the same time")
     parser.add_argument("--port", type=int, default=21200, help=f"the first of {PORT_COUNT} ports for each job")
     arguments = parser.parse_args()
+    if arguments.gateway and (arguments.tls or arguments.quick):
+        parser.error("--gateway goes with neither --tls nor --quick")
+    record = arguments.record or (GATEWAY_RECORD if arguments.gateway else RECORD)
+    later_path = GATEWAY_LATER if arguments.gateway else LATER
 
     fetch_suite()
     patch_suite()
     make_certificates()
 
-    recorded = read_record(arguments.record)
-    later = {} if arguments.all else read_later(arguments.workers)
+    recorded = read_record(record)
+    later = {} if arguments.all else read_later(later_path, arguments.workers)
     passing, lost, total, waiting = set(), [], 0, 0
-    files = arguments.files or (QUICK if arguments.quick else FILES)
+    files = arguments.files or (GATEWAY_FILES if arguments.gateway else QUICK if arguments.quick else FILES)
     for file, outcomes, ending, seconds in run_files(files, later, arguments):
         left_out = later.get(file, {})
         ok = {name for name, outcome in outcomes.items() if outcome == "ok"}
@@ -465,13 +500,13 @@ def main():
             print(f"    failed: {name.splitlines()[0]}")
         for name in left_out:
             if stable(name) not in skipped and not name.startswith(TAG):
-                print(f"    not found, but listed in {LATER.name}: {name}")
+                print(f"    not found, but listed in {later_path.name}: {name}")
 
     for file, name in lost:
         print(f"no longer passes: {file}: {name}")
     new = passing - recorded
     if arguments.update:
-        write_record(arguments.record, recorded | passing)
+        write_record(record, recorded | passing)
     print(
         f"{len(passing)} of {total} tests pass, {waiting} are left for later, "
         f"{len(lost)} no longer pass, {len(new)} are new"
