@@ -184,7 +184,11 @@ public final class Executor {
             let isLarge = end &- offset > settings.largeRequestByteCount
             if isLarge != incidents.isBatchLarge { setBatchLarge(isLarge) }
             defer { call.locatedKeys.removeAll() }
-            prepared.prepare(requests, by: table(of: session), call.preparedKeys)
+            if session.gateway.role == .none {
+                prepared.prepare(requests, by: core.table, call.preparedKeys)
+            } else {
+                prepareRequests(ofGateway: session)
+            }
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
             if settings.notesUseOfData { noteBatch() }
             readCounter()
@@ -210,6 +214,12 @@ public final class Executor {
             }
         }
         return (offset, nil)
+    }
+
+    /// A choice between two tables in `run` would cost each batch a retain and a release.
+    @inline(never)
+    private func prepareRequests(ofGateway session: Session) {
+        prepared.prepare(requests, by: table(of: session), call.preparedKeys)
     }
 
     @inline(never)
