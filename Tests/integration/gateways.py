@@ -29,6 +29,7 @@ SETTINGS = {
     "slowlog-log-slower-than": 10_000,
     "busy-reply-threshold": 5000,
     "client-output-buffer-limit": "normal 0 0 0 pubsub 32mb 8mb 60",
+    "replica-write-quorum": 0,
     "maxmemory": 0,
     "maxmemory-policy": "noeviction",
 }

@@ -408,6 +408,41 @@ class TestFailures:
         assert (reader.read(), latecomer.read(), writer.call("GET", "{b}")) == (b"1", 1, b"1")
         assert counter(node, "unknown_outcomes") == unknown + 1
 
+    def test_wait_confirms_no_write_that_a_failover_may_have_lost(self, cluster):
+        wire = cluster.connect(cluster.primaries[2])
+        assert wire.call("SET", "{b}", 1) == "OK"
+
+        cluster.fail_over(0)
+        cluster.wait_for_rest()
+
+        assert wire.call("WAIT", 1, 0) == 0
+        assert wire.pipeline([("SET", "{b}", 2), ("WAIT", 1, 0)]) == ["OK", 1]
+
+    @pytest.mark.parametrize("entry", [0, 2])
+    def test_a_write_without_its_quorum_fails_and_keeps_the_connection(self, cluster, entry):
+        cluster.configure("replica-write-quorum", 1, "replica-write-quorum-timeout", 200)
+        wire = cluster.connect(cluster.primaries[entry])
+        assert wire.call("SET", "{b}", 1) == "OK"
+
+        cluster.replica(0).pause()
+
+        reply = wire.call("SET", "{b}", 2)
+        assert is_error(reply, "ERR The outcome of the write is unknown") and "NOQUORUM" in reply
+        wire.send(command("GET", "{b}"))
+        cluster.replica(0).resume()
+        assert wire.read() == b"2"
+
+    def test_a_shutdown_with_a_hand_over_gives_no_error(self, cluster):
+        owner, wire = cluster.primaries[0], cluster.connect(cluster.primaries[2])
+
+        def step(number):
+            assert wire.pipeline([("INCR", "{b}"), ("INCR", "{c}")]) == [number + 1] * 2
+
+        with Repeater(step), owner.wire() as admin:
+            admin.send(command("SHUTDOWN", "NOSAVE", "FAILOVER"))
+            cluster.wait_for_promotion(0)
+            owner.process.wait(30)
+
     def test_a_command_waits_no_longer_than_the_timeout(self, cluster):
         node = cluster.primaries[2]
         node.call("CONFIG", "SET", "gateway-timeout", 100)
@@ -419,6 +454,7 @@ class TestFailures:
             assert is_error(wire.call(*words), "CLUSTERDOWN The command has not run within gateway-timeout"), words
         assert counter(node, "timeouts") == timeouts + 4
         assert is_error(wire.call("MSET", "{b}", 1, "{c}", 1), "ERR The outcome of the write is unknown")
+        assert counter(node, "timeouts") == timeouts + 4
         assert b"keyspace_missing_shards:1" in wire.call("INFO", "keyspace")
 
         cluster.fail_over(0, "TAKEOVER")

@@ -22,6 +22,7 @@ pytestmark = pytest.mark.apus_only
 GUIDES = [
     "cluster",
     "cluster-tool",
+    "gateway",
     "moving",
     "single-shard",
     "replication",
