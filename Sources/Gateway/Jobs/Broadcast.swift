@@ -23,15 +23,22 @@ final class Broadcast: Job {
         case member(NodeID)
     }
 
+    private enum Outcome {
+        case answered([UInt8])
+        case failed(GatewayError)
+        /// The recipient is not essential, and could not be reached.
+        case leftOut
+    }
+
     private struct Attempt {
         var retries: Retries
         /// Set while the request is on its way.
         var circuit: Circuit?
-        /// Nil for a recipient that was left out.
-        var result: Result<[UInt8], Failure>??
-    }
+        var outcome: Outcome?
 
-    private struct Failure: Error { let error: GatewayError }
+        var reply: [UInt8]? { if case .answered(let reply) = outcome { reply } else { nil } }
+        var failure: GatewayError? { if case .failed(let error) = outcome { error } else { nil } }
+    }
 
     /// How long a recipient that is not essential may take to become reachable.
     private static let momentMilliseconds: Int64 = 1000
@@ -43,8 +50,8 @@ final class Broadcast: Job {
     private var attempts: [Recipient: Attempt] = [:]
     private var startTime: Int64?
     private var wordCount = 0
-    /// Set by CLIENT UNBLOCK, to its error if it wants one.
-    private var unblocking: String??
+    /// The reply that CLIENT UNBLOCK has chosen.
+    private var unblockingReply: String?
     /// The recipients of the last topology. This node is the first member.
     private var recipients: [(name: Recipient, member: SlotMap.Member?, slot: Int?)] = []
     private var topology: Topology?
@@ -67,26 +74,23 @@ final class Broadcast: Job {
 
     /// The replies that have arrived, and the number of recipients without one.
     var results: (replies: [[UInt8]], missingCount: Int) {
-        let replies = recipients.compactMap { try? attempts[$0.name]?.result??.get() }
+        let replies = recipients.compactMap { attempts[$0.name]?.reply }
         return (replies, recipients.count - replies.count)
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         if blocks { client.noteBlocked() }
-        if let unblocking {
-            if let error = unblocking { reply.error(error) } else { reply.append(zeros) }
+        if let unblockingReply {
+            reply.append(unblockingReply)
             return true
         }
         guard exchange(client) else { return false }
         var replies = results.replies
-        let isPartial = writes && replies.contains { $0.withBytes { !$0.isError } }
-        for recipient in recipients {
-            switch attempts[recipient.name]?.result ?? nil {
-            case .failure(let failure): reply.error(client.gateway.text(of: failure.error, isPartial: isPartial))
-            case .success(let answer) where isPartial && answer.withBytes({ $0.isError }):
-                reply.error(client.gateway.text(of: .passed(answer.withBytes { $0.headLine.text }), isPartial: true))
-            default: continue
-            }
+        let isPartial = writes && attempts.values.contains { $0.reply?.withBytes { !$0.isError } == true }
+        let refusal =
+            isPartial ? replies.lazy.compactMap { $0.withBytes { $0.isError ? $0.headLine.text : nil } }.first : nil
+        if let error = failure ?? refusal.map(GatewayError.passed) {
+            reply.error(client.gateway.text(of: error, isPartial: isPartial))
             return true
         }
         if replies.isEmpty { replies = [Array("-CLUSTERDOWN No node serves slots\r\n".utf8)] }
@@ -102,6 +106,12 @@ final class Broadcast: Job {
         return true
     }
 
+    /// The error that says the most. That of a shard whose slots have changed since counts, too.
+    private var failure: GatewayError? {
+        let failures = attempts.values.compactMap(\.failure)
+        return failures.first(where: \.isUnknownOutcome) ?? failures.first
+    }
+
     /// Whether a node that has taken writes of the client is no primary any more. The replicas of its successor prove
     /// nothing about these writes.
     private func hasLostWrites(_ client: Forwarder) -> Bool {
@@ -112,7 +122,7 @@ final class Broadcast: Job {
     /// The reply of WAIT or WAITAOF if nothing is confirmed. WAITAOF has two counts, and one argument more.
     private var zeros: String { wordCount > 3 ? "*2\r\n:0\r\n:0\r\n" : ":0\r\n" }
 
-    func stopWaiting(error: String?) { unblocking = .some(error) }
+    func stopWaiting(error: String?) { unblockingReply = error.map { "-\($0)\r\n" } ?? zeros }
 
     func end(_ client: Forwarder) {
         for attempt in attempts.values { attempt.circuit?.abandon() }
@@ -129,13 +139,15 @@ final class Broadcast: Job {
             collect(&attempt, of: name, client)
             attempts[name] = attempt
         }
+        // The shard of a failed write may have other slots by now, and must not get the write again.
+        guard failure == nil else { return attempts.values.allSatisfy { $0.circuit == nil } }
         for recipient in recipients {
             var attempt = attempts[recipient.name] ?? Attempt(retries: Retries(at: start))
-            guard attempt.circuit == nil, attempt.result == nil else { continue }
+            guard attempt.circuit == nil, attempt.outcome == nil else { continue }
             send(&attempt, to: recipient, since: start, client)
             attempts[recipient.name] = attempt
         }
-        return recipients.allSatisfy { attempts[$0.name]?.result != nil }
+        return (failure != nil || recipients.allSatisfy { attempts[$0.name]?.outcome != nil })
             && attempts.values.allSatisfy { $0.circuit == nil }
     }
 
@@ -159,7 +171,7 @@ final class Broadcast: Job {
         if audience != .shards {
             let link = recipient.member.map(gateway.link)
             guard let link, !link.hasFailed, !link.isSilent, gateway.now - start < Self.momentMilliseconds else {
-                return attempt.result = .some(nil)
+                return attempt.outcome = .leftOut
             }
             guard link.takesRequests else { return client.wake(at: gateway.now + 1) }
         }
@@ -168,7 +180,7 @@ final class Broadcast: Job {
             case .send: break
             case .wait: return
             case .giveUp(let error):
-                return attempt.result = audience == .shards ? .failure(Failure(error: error)) : .some(nil)
+                return attempt.outcome = audience == .shards ? .failed(error) : .leftOut
             }
         }
         // A circuit may still owe the reply for the slots that its node had before. That reply wakes the client.
@@ -193,21 +205,27 @@ final class Broadcast: Job {
             circuit.abandon(because: circuit.link.problem)
         }
         guard let event = circuit.nextEvent() else { return }
+        // The time for which WAIT has blocked is no wait for a primary.
+        if blocks, !event.isDetour { attempt.retries = Retries(at: gateway.now) }
         switch event {
         case .reply(let range) where blocks && circuit.received[range].begins(with: "-" + Executor.roleChangeText):
             attempt.retries.note("its primary has changed", gateway)
-        case .reply(let range): attempt.result = .success(circuit.received[range].array)
+        case .reply(let range): attempt.outcome = .answered(circuit.received[range].array)
         case .notice(.detour(let detour)): attempt.retries.note(detour, followsHint: false, gateway)
         case .end(.lost(let reason)) where !writes: attempt.retries.note(reason, gateway)
-        case .end(.lost(let reason)): attempt.result = .failure(Failure(error: .unknownOutcome(reason: reason)))
+        case .end(.lost(let reason)): attempt.outcome = .failed(.unknownOutcome(reason: reason))
         case .end(.refused(let error)) where audience == .shards:
-            attempt.result = .failure(Failure(error: .passed(error)))
+            attempt.outcome = .failed(.passed(error))
         case .end, .notice:
             circuit.abandon()
-            attempt.result = .some(nil)
+            attempt.outcome = .leftOut
         }
-        if case .member = name, attempt.result == nil { attempt.result = .some(nil) }
+        if case .member = name, attempt.outcome == nil { attempt.outcome = .leftOut }
         (attempt.circuit, circuit.owesWork) = (nil, false)
         circuit.discardReplies()
     }
+}
+
+extension Circuit.Event {
+    fileprivate var isDetour: Bool { if case .notice(.detour) = self { true } else { false } }
 }
