@@ -7,10 +7,11 @@ import ApusProtocol
 
 /// Runs commands like a worker that has locked all partitions.
 final class Subject: CallHost {
-    private let table = CommandTable(families: [
+    private static let table = CommandTable(families: [
         StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
         HashCommands.all, StreamCommands.all, HyperLogLogCommands.all, KeyCommands.all, SortCommands.all,
     ])
+    private let table = Subject.table
     private let reply = ReplyBuffer()
     private let partitions: Partitions
     private var keyspaces: [Keyspace] { call.keyspaces }

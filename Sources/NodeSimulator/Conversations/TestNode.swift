@@ -60,7 +60,19 @@ public final class TestNode {
         self.init(Self.table(adding: others), workers: workers, cluster: cluster, seed: seed)
     }
 
+    /// Making a table takes longer than most tests, so nodes with the same commands share one.
+    private static let tables = Mutex<[[ObjectIdentifier]: CommandTable]>([:])
+
     static func table(adding others: [Command] = []) -> CommandTable {
+        tables.withLock { tables in
+            let key = others.map(ObjectIdentifier.init)
+            let table = tables[key] ?? makeTable(adding: others)
+            tables[key] = table
+            return table
+        }
+    }
+
+    private static func makeTable(adding others: [Command]) -> CommandTable {
         CommandTable(
             families: [
                 StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
