@@ -26,7 +26,7 @@ DIFFERENCES = Path(__file__).with_name("redis_py_differences.txt")
 FOLDER = ROOT / ".cache/redis-py"
 SOURCE = FOLDER / f"redis-{version('redis')}"
 PORT = 6379
-#: The files for a single server. The others need mocks, modules, clusters, Sentinel, TLS, Azure or client tracking.
+#: The files for a single server. The others need mocks, modules, clusters, Sentinel, TLS or Azure.
 FILES = ["commands", "connection", "connection_pool", "encoding", "function", "hash", "lock", "monitor"]
 FILES += [
     "cache",
