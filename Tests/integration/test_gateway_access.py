@@ -1,4 +1,4 @@
-"""Who may use the gateway and its links, and the changes of users, functions and settings for the whole cluster."""
+"""The rights on the gateway and its links, and the changes of users, functions and settings for the whole cluster."""
 
 import socket
 

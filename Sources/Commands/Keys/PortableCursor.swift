@@ -9,7 +9,7 @@
 internal import ApusKeyspace
 public import ApusProtocol
 
-/// What a node has of a slot, as far as a scan is concerned.
+/// The state of a slot on this node, as a scan needs it.
 public enum SlotPresence: Sendable {
     case served
     /// The slot moves key by key, and this node is its source.
