@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the Promela models of docs/internals/hand-over.md with spin. Needs `spin` and `gcc`.
+"""Checks the Promela models of hand-over.md and transactions.md in docs/internals. Needs `spin` and `gcc`.
 
 Each configuration either holds in an exhaustive search, or must violate one named invariant. The violations show that
 the models find the faults of the old rules, need each new rule, and reach writes after each kind of hand-over.
@@ -24,6 +24,8 @@ NO_LOST_WRITE = "noLostWrite"
 NO_ORPHAN_KEYS = "noOrphanKeys"
 NO_DEAD_END = "noDeadEnd"
 NO_WRITE_AFTER_GOAL = "noWriteAfterGoal"
+ALL_OR_NOTHING = "allOrNothing"
+NO_OPEN_RECORD = "noOpenRecord"
 
 
 @dataclass(frozen=True)
@@ -50,6 +52,7 @@ def old(model: str, name: str, faults: str, violates: str | None = None) -> Conf
 
 THREE = "ELECTIONS=3 RESTARTS=0"
 ONE = "ELECTIONS=1 RESTARTS=0"
+TWO_SHARDS = "PARTICIPANTS=1 ATTEMPTS=1"
 
 SMALL = [
     Configuration("failover", "2 elections, 1 restart", ""),
@@ -87,6 +90,12 @@ SMALL = [
     without("copies", "OLD_PRIMARY_IS_REPLACED", NO_DEAD_END),
     without("copies", "ANY_AGE", NO_DEAD_END),
     without("copies", "OLD_ID_HAS_NO_DATA", NO_DEAD_END),
+    Configuration("transactions", "3 shards, 1 attempt, 2 faults, a reader", "ATTEMPTS=1 READER=1"),
+    Configuration("transactions", "2 shards, 2 attempts, 3 faults", "PARTICIPANTS=1 FAULTS=3"),
+    without("transactions", "NO_TIMEOUT", ALL_OR_NOTHING, TWO_SHARDS),
+    without("transactions", "GENERATION", ALL_OR_NOTHING, TWO_SHARDS),
+    without("transactions", "QUORUM", "repliesAreTrue", TWO_SHARDS),
+    without("transactions", "DRAINING", ALL_OR_NOTHING, TWO_SHARDS),
 ]
 
 LARGE = [
@@ -123,6 +132,16 @@ LARGE = [
     without("migration", "WINNER_KEEPS_VOTES", NO_LOST_WRITE, f"{THREE} CANDIDATES=13"),
     without("migration", "ONLY_CLAIMANT_ENDS_OFFER", NO_LOST_WRITE, "CANDIDATES=12"),
     without("migration", "VOTE_ENDS_WITH_EPOCH", ONE_OWNER, "ELECTIONS=3 CANDIDATES=14"),
+    Configuration("transactions", "3 shards, 2 attempts, 4 faults, a reader", "FAULTS=4 READER=1"),
+    Configuration("transactions", "2 shards, 3 attempts, 3 faults", "PARTICIPANTS=1 ATTEMPTS=3 FAULTS=3"),
+    Configuration("transactions", "reaches a commit after all faults", "PARTICIPANTS=1", "noLateCommit"),
+    without("transactions", "REFUSAL", ALL_OR_NOTHING, TWO_SHARDS),
+    without("transactions", "KEPT_DECISION", ALL_OR_NOTHING, TWO_SHARDS),
+    without("transactions", "ONLY_OWNER_ANSWERS", ALL_OR_NOTHING, TWO_SHARDS),
+    without("transactions", "SINGLE_RESERVE", ALL_OR_NOTHING, TWO_SHARDS),
+    without("transactions", "QUESTION", NO_OPEN_RECORD, TWO_SHARDS),
+    without("transactions", "HOME_FINISHES", NO_OPEN_RECORD, TWO_SHARDS),
+    without("transactions", "FREE_KEYS", "isolation", f"{TWO_SHARDS} READER=1"),
 ]
 
 
