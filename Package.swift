@@ -72,7 +72,7 @@ func tests(of floor: String, with others: String...) -> Target {
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
 let features = ["Arrays", "VectorSets"]
-let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
+let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands", "Transactions"]
 let belowServer = belowEngine + ["Coordination", "Engine", "System", "Link", "Storage", "Gateway"]
 
 let package = Package(
@@ -103,12 +103,13 @@ let package = Package(
         floor("Commands", on: ["CSystem", "Protocol", "Kernels", "Keyspace", "Persistence"]),
         floor("Arrays", on: belowFeatures + ["CRE2"]),
         floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
+        floor("Transactions", on: ["Protocol", "Keyspace", "Cluster", "Commands"]),
         floor("Engine", on: belowEngine + ["CSystem", "COpenSSL", "Scripting"]),
         floor("Features", on: belowFeatures + features + ["COpenSSL"]),
         floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
         floor("Link", on: ["Protocol", "Cluster", "System"]),
         floor("Storage", on: belowEngine + ["Coordination", "Engine", "System", "Link"]),
-        floor("Gateway", on: ["Protocol", "Cluster", "Configuration", "Commands", "Engine", "System", "Link"]),
+        floor("Gateway", on: belowEngine + ["Engine", "System", "Link"]),
         floor("Server", on: belowServer),
         floor("Metrics", on: belowServer + ["Server"]),
         floor("NodeCommands", on: belowServer + ["Features", "Server", "Metrics"], settings: small),
@@ -158,7 +159,17 @@ let package = Package(
             dependencies: modules(features + ["Cluster", "Keyspace", "Persistence", "Protocol"]),
             swiftSettings: rules
         ),
-        tests(of: "Engine", with: "NodeSimulator", "Simulator", "Commands", "Configuration", "Keyspace", "Protocol"),
+        tests(
+            of: "Engine",
+            with: "NodeSimulator",
+            "Simulator",
+            "Commands",
+            "Configuration",
+            "Keyspace",
+            "Protocol",
+            "Cluster",
+            "Transactions"
+        ),
         .testTarget(
             name: "LibraryTests",
             dependencies: ["Apus"] + modules(["Cluster", "CSystem", "Protocol"]),

@@ -9,6 +9,7 @@ public struct GatewaySettings: Equatable, Sendable {
     public var port = 0
     public var timeoutMilliseconds = 30_000
     public var consistency = Consistency.strict
+    public var copyByteLimit = 16 << 20
 
     public init() {}
 }
@@ -22,6 +23,10 @@ extension Directive {
         Directive("gateway-timeout", \.gateway.timeoutMilliseconds, .integer(0...Int(Int32.max)))
             .meaning("The milliseconds for which a command on the gateway waits for a primary."),
         Directive("gateway-consistency", \.gateway.consistency, .choice)
-            .meaning("Whether the gateway keeps the order of all commands of a client, or only that on each key."),
+            .meaning(
+                "Whether the gateway keeps the order of all commands, or splits MGET, MSET and DEL as proxies do."
+            ),
+        Directive("gateway-copy-limit", \.gateway.copyByteLimit, .memory(0...Int(Int32.max)))
+            .meaning("The memory of the values that one command or transaction may copy between shards."),
     ]
 }

@@ -2,6 +2,7 @@
 
 public import ApusCommands
 public import ApusKeyspace
+public import ApusTransactions
 public import Synchronization
 
 /// A counter that measures how long commands and maintenance take. A server uses the processor's counter, which is
@@ -51,6 +52,8 @@ public final class Core: @unchecked Sendable {
     public let broadcasts = Broadcasts()
     public let trackingTotals = TrackingTotals()
     public let scripts = ScriptRegistry()
+    /// The open transactions across shards.
+    public let ledger: Ledger
     let workspaces: Workspaces
     /// The messages for each worker.
     public let inboxes: [Mailbox<Message>]
@@ -60,6 +63,7 @@ public final class Core: @unchecked Sendable {
 
     /// - Parameters:
     ///   - seed: a secret random number.
+    ///   - runSeed: a number that differs from run to run, even if `seed` is configured.
     ///   - wakeups: for each worker, a function that wakes it.
     public init(
         table: CommandTable,
@@ -68,6 +72,7 @@ public final class Core: @unchecked Sendable {
         clusterDatabaseCount: Int = 1,
         isClusterEnabled: Bool,
         seed: UInt64,
+        runSeed: UInt64 = 0,
         hugePages: Bool = false,
         readClock: @escaping @Sendable () -> Int64 = { .max },
         wakeups: [@Sendable () -> Void]
@@ -88,10 +93,17 @@ public final class Core: @unchecked Sendable {
             seed: seed,
             hugePages: hugePages
         )
+        ledger = Ledger(of: partitions, seed: runSeed) { [conditions] isActive in
+            conditions.change { $0.hasTransactions = isActive }
+        } call: { [inboxes] waiter in
+            inboxes[waiter.worker].post(.performWithoutKeys { $0.resumeWaiter(waiter.session) })
+        }
         observers = (0..<partitions.count).map { KeyObservers(partition: $0) }
         figures = FigureBoard(partitionCount: partitions.count)
         let hold = partitions.take(partitions.all, at: 0)
-        for keyspace in hold.all { keyspace.readClock = readClock }
+        for keyspace in hold.all {
+            (keyspace.readClock, keyspace.pinnedKeys) = (readClock, isClusterEnabled ? ledger.pinnedKeys : nil)
+        }
         for (observers, keyspace) in zip(observers, hold.all) { observers.listen(to: keyspace, of: self) }
     }
 

@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 package import ApusProtocol
+internal import ApusTransactions
 
 extension Forwarder {
     /// Begins a job with the first requests of `input`.
@@ -23,6 +24,10 @@ extension Forwarder {
             if first.command.runsTransaction { executor.endTransaction(session) }
             return begin(FixedReply(error: Gateway.refusal(because: obstacle)), for: first)
         }
+        if gateway.isAcrossShards(first.command, first.arguments) {
+            expectsForwarding = true
+            return begin(CrossShardJob(first.command, OwnedArguments(copying: first.arguments), self), for: first)
+        }
         guard first.command.fitsRound else { return beginSingle(first) }
 
         let round = gateway.takeRound()
@@ -31,10 +36,11 @@ extension Forwarder {
             if request.command.flags.contains(.runsScript), case .script(.source) = request.command.scope {
                 executor.rememberScript(request.arguments[1])
             }
-            round.plan.add(request, topology)
+            round.plan.add(request, gateway)
             guard request.end < input.count, session.mayForwardDirectly,
                 pace.allowsMore(after: round.plan.commandCount, byteCount: request.end),
-                let next = parser.next(), next.command.fitsRound, mayForward(next)
+                let next = parser.next(), next.command.fitsRound, mayForward(next),
+                !gateway.isAcrossShards(next.command, next.arguments)
             else { break }
             request = next
         }

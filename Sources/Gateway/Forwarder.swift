@@ -7,6 +7,7 @@ internal import ApusCluster
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusSystem
+internal import ApusTransactions
 
 /// One or more commands that the entry node answers with the help of other nodes.
 protocol Job: AnyObject {
@@ -36,6 +37,8 @@ package final class Forwarder {
 
     @safe unowned(unsafe) let session: Session
     @safe unowned(unsafe) let gateway: Gateway
+    /// Whether it serves the node itself, and its session is no client.
+    let isOfNode: Bool
     var watches = RemoteWatches()
     var pace = RoundPace()
     /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
@@ -58,9 +61,11 @@ package final class Forwarder {
     private var isAlerted = false
     private var isKilled = false
 
-    init(_ session: Session, _ gateway: Gateway) { (self.session, self.gateway) = (session, gateway) }
+    init(_ session: Session, _ gateway: Gateway, isOfNode: Bool = false) {
+        (self.session, self.gateway, self.isOfNode) = (session, gateway, isOfNode)
+    }
 
-    var profile: ClientProfile { gateway.host.profile(of: session) }
+    var profile: ClientProfile { isOfNode ? .ofNode : gateway.host.profile(of: session) }
 
     // MARK: Jobs
 
@@ -98,7 +103,7 @@ package final class Forwarder {
         guard !isKilled else { return gateway.host.close(session) }
         mirror?.deliverMessages(self)
         guard let job else { return }
-        guard replyByteCount <= gateway.executor.settings.replyByteLimit(of: session) else {
+        guard isOfNode || replyByteCount <= gateway.executor.settings.replyByteLimit(of: session) else {
             return gateway.host.closeForOutput(session)
         }
         let reply = gateway.reply
@@ -178,8 +183,15 @@ package final class Forwarder {
         alert()
     }
 
+    /// Notes that the job has dropped received bytes, which are no reply for the client.
+    func didConsume(byteCount: Int) {
+        let count = min(byteCount, replyByteCount)
+        replyByteCount -= count
+        gateway.heldByteCount -= count
+    }
+
     func circuitDidEnd(_ ending: CircuitEnding) {
-        if ending == .killed { isKilled = true }
+        if ending == .killed, !isOfNode { isKilled = true }
         alert()
     }
 

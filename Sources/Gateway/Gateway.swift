@@ -8,6 +8,7 @@ package import ApusEngine
 package import ApusLink
 internal import ApusProtocol
 package import ApusSystem
+package import ApusTransactions
 
 /// Thread: the worker's.
 package final class Gateway {
@@ -17,7 +18,10 @@ package final class Gateway {
     @safe unowned(unsafe) let host: any GatewayHost
     let executor: Executor
     package var counters = GatewayCounters()
-    package var settings = GatewaySettings()
+    package var settings = GatewaySettings() {
+        didSet { (coordination.timeoutMilliseconds, coordination.copyByteLimit) = (timeout, settings.copyByteLimit) }
+    }
+    let coordination = CoordinatorContext(origin: .random(in: 0 ... .max))
     /// The buffer in which a job writes its reply.
     let reply = ReplyBuffer()
     let requests = RequestBatch()
@@ -33,6 +37,7 @@ package final class Gateway {
     private var forwarders: [Int64: Forwarder] = [:]
     private var alerted: [Forwarder] = []
     private var timers = Heap<Forwarder.Timer>()
+    private var recovery: (job: RecoveryJob, forwarder: Forwarder, session: Session)?
     private var spareRounds: [Round] = []
     /// Whether a link has opened or the members have changed, so that subscriptions may be missing somewhere.
     private var mustMirrorAgain = false
@@ -61,7 +66,19 @@ package final class Gateway {
         for link in links.incoming where left.contains(link.entry) { link.close() }
         listLinks()
         mustMirrorAgain = true
+        coordination.forgetTerms()
         for forwarder in forwarders.values { forwarder.topologyDidChange() }
+    }
+
+    /// Closes records of transactions across shards.
+    package func recover(_ errands: [Recovery.Errand]) {
+        if recovery == nil {
+            let (job, session) = (RecoveryJob(), Session(id: 0, worker: executor.index, now: now))
+            let forwarder = Forwarder(session, self, isOfNode: true)
+            forwarder.begin(job, commandCount: 0, byteCount: 0)
+            recovery = (job, forwarder, session)
+        }
+        if let recovery { recovery.job.add(errands, recovery.forwarder) }
     }
 
     // MARK: Links
@@ -184,6 +201,7 @@ package final class Gateway {
     }
 
     package func closeLinks() {
+        recovery?.forwarder.close()
         for link in links.outgoing { link.close(because: "this node stops") }
         for link in links.incoming { link.close() }
         (outgoing, incoming, links, alerted) = ([:], [:], ([], []), [])
@@ -197,9 +215,12 @@ package final class Gateway {
             + links.incoming.reduce(0) { $0 + $1.multiplexer.bufferedByteCount }
     }
 
+    package func resetStatistics() { (counters, coordination.retryCount) = (GatewayCounters(), 0) }
+
     package var figures: GatewayFigures {
         var figures = GatewayFigures()
         (figures.counters, figures.clientCount) = (counters, forwarders.count)
+        figures.transactionRetryCount = coordination.retryCount
         figures.guestCount = links.incoming.reduce(0) { $0 + $1.guestCount }
         figures.linkCount =
             links.outgoing.count { $0.isOpen && $0.multiplexer?.link != nil }

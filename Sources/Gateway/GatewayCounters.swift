@@ -11,7 +11,9 @@ package struct GatewayCounters: Sendable {
     package var retryCount = 0
     package var timeoutCount = 0
     package var unknownOutcomeCount = 0
-    /// The commands that were refused, because they need several shards at once.
+    /// The commands and transactions that have run on several shards at once.
+    package var transactionCount = 0
+    /// Those that were refused for `gateway-copy-limit`, or for the version of a member.
     package var crossShardCount = 0
 
     package init() {}
@@ -20,6 +22,7 @@ package struct GatewayCounters: Sendable {
 /// The present state of one worker's gateway.
 package struct GatewayFigures: Sendable {
     package var counters = GatewayCounters()
+    package var transactionRetryCount = 0
     package var clientCount = 0
     package var guestCount = 0
     /// The open links to other nodes and from them.

@@ -169,7 +169,7 @@ extension Keyspace {
 
     private func isEligible(_ entry: Entry, _ policy: EvictionPolicy) -> Bool {
         // The value of a lent entry is in use by a long command (`Keyspace.lend`).
-        guard !policy.isVolatileOnly || entry.hasExpiry, !entry.isLent else { return false }
+        guard !policy.isVolatileOnly || entry.hasExpiry, !entry.isLent, !isPinned(entry) else { return false }
         // A snapshot may still need a large value. Its removal would then free no memory.
         return !isLargeForSnapshot(entry)
     }

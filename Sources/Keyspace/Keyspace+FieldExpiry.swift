@@ -138,6 +138,7 @@ extension Keyspace {
             let key = self.key(list[place].field)
             // If the key itself has expired, `find` removes and unlists it.
             guard let entry = find(key, in: database, writing: true)?.entry else { continue }
+            guard !isPinned(entry) else { return }
             expireFields(of: entry, key, in: database, budget: &budget)
         }
     }

@@ -58,6 +58,8 @@ public final class Keyspace {
 
     /// How to treat an expired key that a lookup finds.
     public var lazyExpiry = LazyExpiry.remove
+    /// Shared by all keyspaces of a node; nil outside a cluster.
+    public var pinnedKeys: PinnedKeys?
     /// If false, `expireSlice` and `expireFieldsSlice` do nothing.
     public var isActiveExpiryEnabled = true
     /// The number of keys that were removed because they had expired.

@@ -1,6 +1,7 @@
 // The metrics of the gateway.
 
 internal import ApusGateway
+internal import ApusTransactions
 
 extension Metric {
     static let gateway = MetricSection("Gateway", isDefault: false, needs: .workers) {
@@ -34,8 +35,36 @@ extension Metric {
             $0.sum(\.gateway.counters.unknownOutcomeCount)
         }
         .exported(as: "apus_gateway_unknown_outcomes_total")
-        counter("gateway_cross_shard_refusals", "Commands that were refused, because they need several shards at once.")
-        {
+        counter("gateway_transactions", "Commands and transactions that this node has run on several shards at once.") {
+            $0.sum(\.gateway.counters.transactionCount)
+        }
+        .exported(as: "apus_gateway_transactions_total")
+        counter("gateway_transaction_retries", "Their further attempts, after a conflict, a failover or a move.") {
+            $0.sum(\.gateway.transactionRetryCount)
+        }
+        .exported(as: "apus_gateway_transaction_retries_total")
+        gauge("gateway_reservations", "Transactions that have reserved keys of this node.") {
+            $0.ledger.reservationCount
+        }
+        .exported(as: "apus_gateway_reservations")
+        gauge("gateway_decisions", "Transactions that this node has decided, and others must still confirm.") {
+            $0.ledger.decisionCount
+        }
+        .exported(as: "apus_gateway_decisions")
+        gauge("gateway_oldest_transaction_ms", in: .milliseconds, "The age of the oldest of both kinds.") {
+            $0.ledger.oldestMilliseconds
+        }
+        .exported(as: "apus_gateway_oldest_transaction_seconds")
+        gauge("gateway_commands_awaiting_reservations", "Commands and transactions that wait for reserved keys.") {
+            $0.ledger.waitingCount
+        }
+        .exported(as: "apus_gateway_commands_awaiting_reservations")
+        counter(
+            "gateway_recovered_transactions",
+            "Transactions that this node has closed in place of their entry node."
+        ) { $0.ledger.recoveredCount }
+        .exported(as: "apus_gateway_recovered_transactions_total")
+        counter("gateway_cross_shard_refusals", "Refusals for `gateway-copy-limit`, or for the version of a member.") {
             $0.sum(\.gateway.counters.crossShardCount)
         }
         .exported(as: "apus_gateway_cross_shard_refusals_total")

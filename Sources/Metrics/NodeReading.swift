@@ -7,6 +7,7 @@ internal import ApusEngine
 package import ApusServer
 internal import ApusStorage
 internal import ApusSystem
+internal import ApusTransactions
 internal import Synchronization
 
 /// Reads each part of the node when a metric first needs it, so that the metrics of one part fit together.
@@ -86,6 +87,7 @@ package final class NodeReading {
 
     private(set) lazy var memory = MemoryReport(node, keyspaces: partitions.memory, process: .recent)
     private(set) lazy var scripts = core.scripts.totals
+    private(set) lazy var ledger = core.ledger.figures(at: now)
     private(set) lazy var channels = core.channels.counts
     private(set) lazy var denials = core.denials.withLock { $0.counts }
     private(set) lazy var hotKeys = core.hotKeys.report(at: now)

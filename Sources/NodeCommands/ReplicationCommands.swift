@@ -11,6 +11,7 @@ internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
 internal import ApusSystem
+internal import ApusTransactions
 internal import Synchronization
 
 enum ReplicationCommands {
@@ -315,6 +316,7 @@ enum ReplicationCommands {
         let arguments = call.arguments
         guard arguments.count % 2 == 1 else { throw .syntax }
         if arguments.count > 1, arguments[1].isWord("ACK") { return confirm(call) }
+        if arguments.count == 3, arguments[1].isWord("HOLD-DECISIONS") { return try holdDecisions(call) }
         if arguments.count > 1, arguments[1].isWord("GETACK") {
             if call.client?.isPrimary == true { call.worker.primaryFeed.requestConfirmation() }
             return
@@ -382,6 +384,19 @@ enum ReplicationCommands {
             return false
         }
         return true
+    }
+
+    /// Handles `REPLCONF HOLD-DECISIONS <milliseconds>`. It belongs here because the user of a backup may use REPLCONF.
+    private static func holdDecisions(_ call: Call) throws(CommandError) {
+        let (milliseconds, now) = (try call.integer(2, in: 0...60_000), call.executor.now)
+        let counts = call.node.core.ledger.holdDecisions(
+            until: now + Int64(milliseconds),
+            for: call.session.id,
+            at: now
+        )
+        call.reply.array(2)
+        call.reply.integer(counts.open)
+        call.reply.integer(counts.total)
     }
 
     /// Handles `REPLCONF ACK <offset> [FACK <offset>]`, which has no reply.

@@ -83,13 +83,19 @@ struct SeedsTool: AsyncParsableCommand {
             var piloted = AutopilotRun(seed: seed, size: isSmall ? .small : .full)
             if isOnlyAutopilot { return Outcome(seed, piloted.run(), of: [piloted.cluster]) }
             var members = MembershipRun(seed: seed, usesClassicMembership: isClassic)
+            let transactions: DataRun.Transactions = seed % 2 == 0 ? .isolated : .none
             if isSmall {
-                var data = DataRun(seed: seed, size: .small, usesClassicHandOvers: isClassic)
+                var data = DataRun(
+                    seed: seed,
+                    size: .small,
+                    usesClassicHandOvers: isClassic,
+                    transactions: transactions
+                )
                 return Outcome(seed, members.run() ?? data.run(), of: [members.cluster, data.cluster])
             }
             var faults = FaultRun(seed: seed, nodeCount: nodes, duration: .seconds(60 * minutes))
             var failovers = FailoverRun(seed: seed)
-            var data = DataRun(seed: seed, usesClassicHandOvers: isClassic)
+            var data = DataRun(seed: seed, usesClassicHandOvers: isClassic, transactions: transactions)
             let failure =
                 faults.run() ?? failovers.run() ?? data.run() ?? members.run() ?? piloted.run() ?? voting.run()
                 ?? copying.run()

@@ -6,7 +6,8 @@ internal import ApusSystem
 internal import Glibc
 
 extension RemoteCluster {
-    /// Each file shows one moment of its shard. The shards are asked at the same time, but not atomically.
+    /// Each file shows one moment of its shard. The shards are asked at the same time, but not atomically. A transaction
+    /// across shards is in all its files or in none.
     package func backUp(into folder: String, _ reporter: any Reporter) throws -> BackupManifest {
         guard Files.read(BackupManifest.path(in: folder)) == nil else {
             throw AdminError("\(folder) has a backup already. Choose another folder.")
@@ -23,10 +24,16 @@ extension RemoteCluster {
         let startedAt = Clock.unixMilliseconds()
         let tally = Tally(title: "Writing the backup", total: nil, unit: "bytes", reporter)
         let owners = survey.owners.sorted { $0.line.slots.min() ?? 0 < $1.line.slots.min() ?? 0 }
-        let shards = try concurrently(Array(owners.enumerated())) { [self] index, node in
-            try inFolder(folder) { try download(node, to: "shard-\(index + 1).rdb", in: folder, tally) }
+        let hold = try DecisionHold(on: owners, of: self)
+        let shards = try concurrently(Array(owners.enumerated()), width: owners.count) { [self] index, node in
+            try inFolder(folder) { try download(node, to: "shard-\(index + 1).rdb", in: folder, tally, hold) }
         }.map { try $0.get() }
 
+        guard hold.hasHeld else {
+            throw AdminError(
+                "A shard has begun its snapshot too late, so the backup could split a transaction. Run the command again."
+            )
+        }
         // A key that has moved between two snapshots may be in neither file.
         let after = try steadySurvey()
         guard after.openSlots.isEmpty,
@@ -42,9 +49,12 @@ extension RemoteCluster {
         return manifest
     }
 
-    private func download(_ node: Survey.Node, to name: String, in folder: String, _ tally: Tally) throws
+    private func download(_ node: Survey.Node, to name: String, in folder: String, _ tally: Tally, _ hold: DecisionHold)
+        throws
         -> BackupManifest.Shard
     {
+        var waitingHold: DecisionHold? = hold
+        defer { waitingHold?.snapshotDidBegin() }
         let file = unsafe open("\(folder)/\(name)", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw SystemError("open") }
         defer { close(file) }
@@ -52,6 +62,7 @@ extension RemoteCluster {
         var byteCount = 0
         let digest = try FileDigest()
         try stream.read { piece in
+            waitingHold.take()?.snapshotDidBegin()
             try Array(piece).withBytes { try Files.write($0, to: file) }
             digest.update(with: piece)
             byteCount += piece.count

@@ -30,6 +30,8 @@ struct MembershipMark: Equatable, Sendable {
         static let isNew = Status(rawValue: 0x02)
         /// The sender's files may be old, and it has not got the receiver's `Recollection`.
         static let asksForRecollection = Status(rawValue: 0x04)
+        /// The sender keeps the records of transactions across shards, also as a replica.
+        static let knowsTransactions = Status(rawValue: 0x08)
     }
 
     var cluster: ClusterID?

@@ -55,6 +55,8 @@ public final class SlotMap: Sendable {
     public let ownsAllSlots: Bool
     /// Why the gateway cannot work; nil if it can.
     public let gatewayObstacle: String?
+    /// The address of a member whose version has no transactions across shards.
+    public let memberWithoutTransactions: String?
 
     init(_ state: ClusterState) {
         let places = Int(state.nodes.indices.max()?.rawValue ?? 0) + 1
@@ -86,6 +88,7 @@ public final class SlotMap: Sendable {
         servedSlots = isServing ? state.myself.slots.ranges.reduce(into: SlotDigest()) { $0.add($1) } : nil
         ownsAllSlots = state.myself.slots.count == slotCount
         gatewayObstacle = state.isForgotten ? "the cluster has forgotten this node" : state.foreignMemberObstacle
+        memberWithoutTransactions = state.memberWithoutTransactions
 
         var dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
         if state.health == .ok {
@@ -115,6 +118,7 @@ public final class SlotMap: Sendable {
         (members, servedSlots, ownsAllSlots, gatewayObstacle) = (
             map.members, nil, map.ownsAllSlots, map.gatewayObstacle
         )
+        memberWithoutTransactions = map.memberWithoutTransactions
         owners = map.owners
         migrating = map.migrating
         importing = map.importing
@@ -130,7 +134,7 @@ public final class SlotMap: Sendable {
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
         (preferredEndpoint, topologyHash, isForgotten, singleShard) = (.ip, 0, false, SingleShard())
         (members, servedSlots, ownsAllSlots, gatewayObstacle) = ([], nil, false, nil)
-        (undecided, readable) = ((SlotSet(), SlotSet()), SlotSet())
+        (undecided, readable, memberWithoutTransactions) = ((SlotSet(), SlotSet()), SlotSet(), nil)
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
         }

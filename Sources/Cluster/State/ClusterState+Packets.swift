@@ -157,6 +157,11 @@ extension ClusterState {
         }
         adoptEpochs(header, from: index)
         voter.adoptHandOverFlags(header, from: index, &core)
+        let lacksTransactions = header.membership?.status.contains(.knowsTransactions) != true
+        if core.nodes[index].lacksTransactions != lacksTransactions {
+            core.nodes[index].lacksTransactions = lacksTransactions
+            core.schedule(.slotMap)
+        }
         if header.traits.contains(.paused), index == core.myself.replicaOf { failover.primaryPaused(header, &core) }
     }
 

@@ -59,6 +59,8 @@ public struct ClusterNode: Sendable {
 
     /// The lasting flags in the node's last header; nil before its first packet.
     var handOverFlags: HandOverFlags?
+    /// Whether the node's last header has shown a version without transactions across shards.
+    var lacksTransactions = false
     /// The config epoch in which the node has last announced `HandOverFlags.yields`.
     var yieldEpoch: UInt64?
     /// The terms of the node's next request for votes.

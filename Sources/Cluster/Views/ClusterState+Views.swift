@@ -49,6 +49,11 @@ extension ClusterState {
         return "it needs members that are all Apus, and \(core.address(of: stranger)) is another server"
     }
 
+    /// The address of a member that would lose the records of transactions across shards.
+    var memberWithoutTransactions: String? {
+        core.nodes.indices.first { core.nodes[$0].lacksTransactions }.map(core.address)
+    }
+
     /// The number of slots with a known owner.
     public var assignedSlotCount: Int { core.slots.assignedCount }
     /// The slots that are MIGRATING or IMPORTING on this node, ascending.

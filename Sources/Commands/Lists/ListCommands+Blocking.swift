@@ -77,7 +77,7 @@ extension ListCommands {
         keys: .one(at: 1, [.readWrite, .access, .delete]),
         .one(at: 2, [.readWrite, .insert]),
         flags: [.write, .denyoom, .blocking],
-        traits: .notInScriptsOfRedis70,
+        traits: [.notInScriptsOfRedis70, .movesElements],
         group: .list,
         since: "6.2.0",
         syntax: "<source:key> <destination:key> wherefrom(LEFT | RIGHT) whereto(LEFT | RIGHT) <timeout:double>"
@@ -93,7 +93,7 @@ extension ListCommands {
         keys: .one(at: 1, [.readWrite, .access, .delete]),
         .one(at: 2, [.readWrite, .insert]),
         flags: [.write, .denyoom, .blocking],
-        traits: .notInScriptsOfRedis70,
+        traits: [.notInScriptsOfRedis70, .movesElements],
         group: .list,
         since: "2.2.0",
         history: ["6.0.0": "`timeout` may have a fraction."],

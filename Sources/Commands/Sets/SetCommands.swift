@@ -60,6 +60,7 @@ public enum SetCommands {
         keys: .one(at: 1, [.readWrite, .access, .delete]),
         .one(at: 2, [.readWrite, .insert]),
         flags: [.write, .fast],
+        traits: .movesElements,
         group: .set,
         since: "1.0.0",
         syntax: "<source:key> <destination:key> <member>"

@@ -42,6 +42,9 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let inspectsKeys = CommandTraits(rawValue: 1 << 12)
     /// NX or XX after its keys is a condition on all of them, so the gateway cannot split such a call.
     public static let hasConditionAfterKeys = CommandTraits(rawValue: 1 << 20)
+    /// It takes elements from its first key, and only adds them to its second. Between slots, it records these halves
+    /// as two commands. So it can run without the value of the second key.
+    public static let movesElements = CommandTraits(rawValue: 1 << 21)
 
     // MARK: Rights to databases and channels
 

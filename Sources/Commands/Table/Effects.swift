@@ -76,6 +76,15 @@ public final class Effects {
         for effect in effects[lastCommand] { body(effect.database, text.bytes(since: 0)[effect.bytes]) }
     }
 
+    /// Removes those effects of the last command for which `isTaken` returns true. It must not add effects.
+    public func takeOfLastCommand(where isTaken: (_ database: Int, _ command: Bytes) -> Bool) {
+        let kept = effects[lastCommand].filter { !isTaken($0.database, text.bytes(since: 0)[$0.bytes]) }
+        guard kept.count < lastCommand.count else { return }
+        effects.replaceSubrange(lastCommand, with: kept)
+        // Some may have been removals. Too low a count only encloses the effects in a transaction.
+        (lastCommand, removalCount) = (lastCommand.lowerBound..<lastCommand.lowerBound + kept.count, 0)
+    }
+
     public func removeAll() {
         lastCommand = 0..<0
         effects.removeAll(keepingCapacity: true)
@@ -89,6 +98,14 @@ public final class Effects {
     public func add<each Word: EffectWord>(_ name: StaticString, _ words: repeat each Word, in database: Int) {
         let start = begin(name)
         repeat add(each words)
+        end(start, in: database)
+    }
+
+    /// Adds a command whose name is among its words.
+    public func add(_ words: [[UInt8]], in database: Int) {
+        let start = text.openArray()
+        wordCount = 0
+        for word in words { word.withBytes(add) }
         end(start, in: database)
     }
 

@@ -219,6 +219,16 @@ extension Command {
         }
     }
 
+    /// Calls `visit` with the position and the database of every key. The key of MOVE is visited for both databases.
+    public func forEachKey(in arguments: Arguments, selected: Int, databaseCount: Int, _ visit: (Int, Int) -> Void) {
+        guard usesOtherDatabases else { return forEachKey(in: arguments) { visit($0, selected) } }
+        let isMove = traits.contains(.hasDatabaseAfterKey)
+        let place = isMove ? 2 : (0..<arguments.count).dropFirst(4).last { arguments[$0 - 1].isWord("DB") }
+        let number = place.flatMap { parseInteger(arguments[$0]) } ?? -1
+        visit(1, selected)
+        visit(isMove ? 1 : 2, number >= 0 && number < databaseCount ? Int(number) : selected)
+    }
+
     /// Calls `visit` with the position of every key that a writing call may change.
     public func forEachChangedKey(in arguments: Arguments, _ visit: (Int) -> Void) {
         let changed = keys.filter { !$0.access.contains(.notKey) && !$0.access(in: arguments).contains(.readOnly) }

@@ -1,9 +1,11 @@
 // Tells the gateway where a command must run. Redis calls this the request and the response policy.
 
+public import ApusProtocol
+
 public enum Routing: Equatable, Sendable {
     /// On the entry node. This is the default of a command without keys.
     case local
-    /// On the one shard of all its keys, or on any primary if a call names none. This is the default of the others.
+    /// On one shard, which has or gets all its keys, or on any primary if a call names none. This is the default of the others.
     case together
     /// Each shard gets the command with its own keys.
     case split(ReplyMerge)
@@ -60,6 +62,16 @@ public enum ReplyMerge: Equatable, Sendable {
 }
 
 extension Command {
+    /// Whether a call must not be repeated. A script may write unless its command is one that only reads.
+    public var mayChangeAnything: Bool {
+        !flags.contains(.readonly) && !flags.isDisjoint(with: [.write, .mayReplicate, .admin])
+    }
+
+    /// Whether a call that is no script uses keys that it does not name, as SORT does with patterns.
+    public func reachesBeyondKeys(_ arguments: Arguments) -> Bool {
+        if case .keysAndBeyond(let reachesBeyond) = scope { reachesBeyond(arguments) } else { false }
+    }
+
     /// Whether one shard alone would give a wrong reply, in a transaction or a script. WAIT does not wait there.
     public var needsAllShards: Bool {
         switch routing {

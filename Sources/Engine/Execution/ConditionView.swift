@@ -26,6 +26,8 @@ struct ConditionView {
     /// Whether the running commands come from clients of a writable replica.
     private(set) var isWritableReplica = false
 
+    /// Whether this node counts as a primary, but may still get changes from its former primary, or have a successor.
+    private(set) var isChangingRole = false
     private var pauses: [Pause] = []
     /// Whether writes wait for a decision about the cluster (`Conditions.decisionCount`) or the end of a promotion.
     private var awaitsDecision = false
@@ -42,7 +44,7 @@ struct ConditionView {
         // The cluster sends clients to a replica that it has just promoted. Their writes wait until this node has left
         // its former primary.
         let isBeingPromoted = conditions.isReplica && conditions.slotMap?.isPrimary == true
-        self.version = version
+        (self.version, isChangingRole) = (version, isBeingPromoted || conditions.pauses[.failover] != nil)
         (slotMap, publishedSlotMap) = (origin.importMap ?? conditions.slotMap, current.slotMap)
         (monitors, isBroadcasting) = (conditions.monitors, conditions.isBroadcasting)
         isProfilingKeys = conditions.isProfilingKeys && origin.isClient
@@ -66,6 +68,7 @@ struct ConditionView {
         if !slowScripts.isEmpty { obstacles.insert(.besideScript) }
         if !monitors.isEmpty { obstacles.insert(.monitored) }
         if conditions.keysInTransit > 0 { obstacles.insert(.inTransit) }
+        if conditions.hasTransactions, origin.isClient { obstacles.insert(.reserved) }
     }
 
     /// Whether this primary sends Sentinel's clients away. Routing alone would let writes without keys through.

@@ -77,6 +77,9 @@ extension Executor {
             // A command that pauses long commands must renew the pause until it runs.
             return .postponed(core.workspaces.arePaused(at: now) ? .busy : .conditions)
         }
+        if self.obstacles.contains(.reserved), let reason = postponementForReservations(command, arguments, session) {
+            return .postponed(reason)
+        }
         if self.obstacles.contains(.inSnapshot), waitsForSnapshot(command, arguments, session) {
             return .postponed(.busy)
         }
@@ -229,10 +232,11 @@ extension Executor {
         return .closes
     }
 
-    /// Refuses a request whose first word names no command. But a replayed request runs if the command table knows its
-    /// recorded name.
+    /// Refuses a request whose first word names no command. But a guest's step of a transaction runs, and so does a
+    /// replayed request if the command table knows its recorded name.
     func refuseUnknown(_ arguments: Arguments, _ session: Session) -> Interruption? {
         if !session.obstacles.isDisjoint(with: [.killed, .closing]) { return .closes }
+        if session.gateway.role == .guest, let interruption = runStep(arguments, session) { return interruption }
         if isReplaying || session.gateway.role == .guest, let command = core.table.command(recordedAs: arguments),
             isReplaying || session.isForwardingTransaction(with: command), command.arity.allows(arguments.count)
         {

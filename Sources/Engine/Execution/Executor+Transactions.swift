@@ -131,7 +131,7 @@ extension Executor {
         for late in held { if let rest = late.rest { continueTransaction(rest, after: late) } }
     }
 
-    private func hasExpired(_ watch: Watch) -> Bool {
+    func hasExpired(_ watch: Watch) -> Bool {
         watch.items.contains { item in
             item.wasThere
                 && item.key.bytes.withBytes { bytes in
@@ -152,6 +152,11 @@ extension Executor {
     func watch(_ items: [Watch.Item], _ session: Session) {
         let watch = Watch(items: items)
         session.watches.append(watch)
+        register(watch)
+    }
+
+    /// Lists a watch in its partitions, which must be locked.
+    func register(_ watch: Watch) {
         watch.partitions.forEach { partition in
             core.observers[partition].watches.add(watch, partition: partition)
             observersDidChange(of: partition)

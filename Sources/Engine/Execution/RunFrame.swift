@@ -25,6 +25,10 @@ struct RunFrame {
     var dataUse = DataUse.none
     /// In a cluster, the slot of the last script that has used keys. `SlotStatistics` charges the script to it.
     var scriptedSlot: Int?
+    /// Set while commands run on the keys of other shards.
+    var borrowing: Borrowing?
+    /// Whether another node has published the events of the running command.
+    private(set) var isQuiet = false
     // These belong to tracking and to eviction. They are here because they apply to the run's locked partitions.
     var changedKeys = ChangedKeys()
     var allowance = MemoryAllowance()
@@ -60,6 +64,10 @@ struct RunFrame {
         isInScript = false
         (isInTransaction, lateReply, replyStart) = (caller.isInTransaction, caller.lateReply, caller.replyStart)
     }
+
+    /// Lets a guest's next command run as one of a file, because the home of a transaction has recorded it.
+    mutating func beginChange(isQuiet: Bool) { (origin, self.isQuiet) = (.file, isQuiet) }
+    mutating func endChange() { (origin, isQuiet) = (.client, false) }
 
     // MARK: Replies
 

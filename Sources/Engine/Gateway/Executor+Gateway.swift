@@ -29,7 +29,12 @@ extension Executor {
         guard tryLock(needed, for: session) else { return .busy }
         if isClient { return version == adopted.version || canRun(command, arguments, session) ? .taken : .elsewhere }
         guard let map = slotMap, command.routing.needsOwner else { return .taken }
-        return examine(command, arguments, session, by: map)
+        let taking = examine(command, arguments, session, by: map)
+        guard taking == .taken, session.gateway.options.onlyWaits, arguments.count > 1,
+            case let key = core.partitions.key(arguments[1]), call.keyspace(of: key).contains(key, in: call.database)
+        else { return taking }
+        GuestNotice.ready.encoded.withBytes(reply.append)
+        return .refused
     }
 
     // MARK: Clients
@@ -155,15 +160,10 @@ extension Executor {
 
     /// Returns whether the gateway tries again what the state of this node refuses, because a failover may end that.
     func defers(_ command: Command, _ session: Session, refusedWith text: String) -> Bool {
-        guard session.gateway.role != .none, command.routing.needsOwner,
-            ["LOADING", "READONLY", "NOREPLICAS", "MASTERDOWN", "CLUSTERDOWN"].contains(where: text.hasPrefix)
-        else { return false }
-        let isOfCluster = !text.hasPrefix("LOADING") && !text.hasPrefix("NOREPLICAS")
-        return turnAway(
-            command,
-            session,
-            isOfCluster ? Detour(.unavailable, "it has no primary") : Detour(.refused, text)
-        ) == .elsewhere
+        guard session.gateway.role != .none, command.routing.needsOwner, let detour = Detour(refusal: text) else {
+            return false
+        }
+        return turnAway(command, session, detour) == .elsewhere
     }
 
     /// Returns whether a guest has asked the entry node for the script of an EVALSHA.

@@ -3,6 +3,7 @@
 public import ApusCluster
 internal import ApusCommands
 public import ApusProtocol
+internal import ApusTransactions
 
 public struct GatewayState {
     public enum Role: UInt8 {
@@ -20,6 +21,10 @@ public struct GatewayState {
     public var options = GuestOptions()
     /// For a guest: its user as the entry node knows it; nil if that may do everything. Both must allow a command.
     public var entryUser: User?
+    /// For a guest: the last attempt of a transaction for which it has reserved keys.
+    var attempt: TransactionID?
+    /// For a guest: the keys that it observes for a transaction.
+    var observation: Observation?
     /// For a client: its `commandCount` when the other members had the change of subscriptions that runs next.
     fileprivate var mirroredAt: Int64 = -1
 }
@@ -28,6 +33,8 @@ public struct GatewayState {
 public struct GuestOptions: Equatable {
     /// Whether they count as preceded by ASKING.
     public var isAsking: Bool
+    /// Whether a blocking command must not run, but only say when its first key exists.
+    public var onlyWaits = false
     /// If set, they run only while this node serves exactly these slots.
     public var expectedSlots: SlotDigest?
     /// How long their client has been blocked already. A command that must wait again keeps its place in the queue.
@@ -36,7 +43,8 @@ public struct GuestOptions: Equatable {
     public init(isAsking: Bool = false) { self.isAsking = isAsking }
 
     public init(_ bytes: Bytes) {
-        isAsking = !bytes.isEmpty && bytes[0] != 0
+        let flags = bytes.isEmpty ? 0 : bytes[0]
+        (isAsking, onlyWaits) = (flags & 1 != 0, flags & 2 != 0)
         waitedMilliseconds = bytes.count >= 5 ? bytes.word32(at: 1) : 0
         expectedSlots = bytes.count >= 13 ? SlotDigest(value: bytes.word64(at: 5)) : nil
     }
@@ -45,7 +53,8 @@ public struct GuestOptions: Equatable {
         func bytes(of number: some FixedWidthInteger) -> [UInt8] {
             stride(from: 0, to: number.bitWidth, by: 8).map { UInt8(truncatingIfNeeded: number >> $0) }
         }
-        return [isAsking ? 1 : 0] + bytes(of: waitedMilliseconds) + (expectedSlots.map { bytes(of: $0.value) } ?? [])
+        let flags: UInt8 = (isAsking ? 1 : 0) | (onlyWaits ? 2 : 0)
+        return [flags] + bytes(of: waitedMilliseconds) + (expectedSlots.map { bytes(of: $0.value) } ?? [])
     }
 }
 

@@ -33,6 +33,17 @@ public struct Detour: Equatable {
     public init(_ kind: Kind, slot: Int = 0, node: NodeID? = nil, _ text: String = "") {
         (self.kind, self.slot, self.node, self.text) = (kind, slot, node, text)
     }
+
+    /// Returns nil for an error that no failover can end.
+    init?(refusal text: String) {
+        if ["LOADING", "NOREPLICAS"].contains(where: text.hasPrefix) {
+            self.init(.refused, text)
+        } else if ["READONLY", "MASTERDOWN", "CLUSTERDOWN"].contains(where: text.hasPrefix) {
+            self.init(.unavailable, "it has no primary")
+        } else {
+            return nil
+        }
+    }
 }
 
 public enum GuestNotice: Equatable {

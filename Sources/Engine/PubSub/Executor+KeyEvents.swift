@@ -7,8 +7,7 @@ extension Executor {
     /// Publishes an event on the channel of the key and on that of the event, as far as `events` enables them. The
     /// partition of the key is locked, so the messages about the key have the order of the changes.
     func publish(_ event: KeyEvent, of key: Bytes, database: Int, _ events: KeyspaceEvents) {
-        // The keys of a slot that is being moved here do not exist for clients yet.
-        guard events.contains(event.kind.class), !core.channels.isEmpty, origin.importMap == nil else { return }
+        guard events.contains(event.kind.class), publishesEvents(of: key, database: database) else { return }
         let name = unsafe Bytes(base: event.name.utf8Start, count: event.name.utf8CodeUnitCount)
         if events.contains(.keyspaceChannel) {
             (Array("__keyspace@\(database)__:".utf8) + key.array).withBytes { _ = deliver(name, to: $0) }
@@ -21,7 +20,7 @@ extension Executor {
     /// Publishes an event of hash fields on the channels that `events` enables. A name that is followed by more bytes
     /// of a message begins with its length, as in `5:field`.
     func publish(_ event: StaticString, of key: Bytes, fields: [[UInt8]], database: Int, _ events: KeyspaceEvents) {
-        guard events.contains(.hash), !fields.isEmpty, !core.channels.isEmpty, origin.importMap == nil else { return }
+        guard events.contains(.hash), !fields.isEmpty, publishesEvents(of: key, database: database) else { return }
         func counted(_ name: [UInt8]) -> [UInt8] { Array("\(name.count):".utf8) + name }
         func send(_ message: [UInt8], on kind: String, _ subject: [UInt8]) {
             let channel = Array("__\(kind)@\(database)__:".utf8) + subject
@@ -37,6 +36,12 @@ extension Executor {
             for field in fields { send(name, on: "subkeyspaceitem", key + [newline] + field) }
         }
         if events.contains(.subkeyspaceEventChannel) { send(list, on: "subkeyspaceevent", name + bar + key) }
+    }
+
+    private func publishesEvents(of key: Bytes, database: Int) -> Bool {
+        // The keys of a slot that is being moved here do not exist for clients yet.
+        !core.channels.isEmpty && origin.importMap == nil && !frame.isQuiet
+            && frame.borrowing?.isStandIn(key, in: database) != true
     }
 
     /// Sets which events of keys are published. All partitions must be locked.

@@ -23,6 +23,8 @@ final class Program: Sendable {
     /// Whether a run has needed other partitions than those of its declared keys. If so, later runs lock all
     /// partitions.
     let needsAllPartitions = Atomic<Bool>(false)
+    /// Whether a run has used other slots than those of its declared keys. If so, later runs wait for all reserved keys.
+    let usesOtherSlots = Atomic<Bool>(false)
 
     init(script source: Bytes) throws(ScriptError) {
         (kind, name, self.source) = (.scripts, SHA1.hexDigest(of: source), source.array)

@@ -5,6 +5,7 @@ internal import ApusCommands
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusScripting
+internal import ApusTransactions
 internal import Synchronization
 
 extension ScriptRunner: ScriptHost {
@@ -115,8 +116,22 @@ extension ScriptRunner: ScriptHost {
         let isOwnSlot = slot != nil && slot == present.slot && isOneSlot
         let isLocked = if case .everything = command.scope { false } else { isOwnSlot }
         if !isLocked, let refusal = lockMore(for: command, arguments) { return refusal }
+        if !isOwnSlot { noteOtherSlots(of: command, arguments, present) }
         if let refusal = transitRefusal(of: command, arguments) { return refusal }
         guard let slot, let map = executor.slotMap else { return nil }
+        if let borrowing = executor.frame.borrowing {
+            var isOffered = true
+            command.forEachKey(
+                in: arguments,
+                selected: executor.call.database,
+                databaseCount: executor.call.databaseCount
+            ) {
+                isOffered = isOffered && borrowing.offers(KeyName(arguments[$0].array, in: $1), under: map)
+            }
+            // The other keys of a pattern have not come with the copy.
+            return isOffered && (map.servesHere(slot) || !command.reachesBeyondKeys(arguments))
+                ? nil : Self.otherShardText
+        }
         // The script was admitted for its own slot. But keys of a migrating slot may have left, and a cluster that is
         // down allows only reads.
         let mustFinish = present.hasWritten && map.health == .fail
@@ -133,13 +148,28 @@ extension ScriptRunner: ScriptHost {
         return "ERR Script attempted to access keys that do not hash to the same slot"
     }
 
+    private static let otherShardText =
+        "ERR Script attempted to access a key of another shard. Pass it in KEYS, or give it the hash tag of the first key"
+
+    private func noteOtherSlots(of command: Command, _ arguments: Arguments, _ present: Run) {
+        guard !command.keys.isEmpty || command.needsAllShards, let program = script?.program,
+            !program.usesOtherSlots.load(ordering: .relaxed)
+        else { return }
+        let declared =
+            declaredSlots
+            ?? Set(present.command.allKeyPositions(in: present.arguments).map { hashSlot(of: present.arguments[$0]) })
+        declaredSlots = declared
+        var isOther = command.needsAllShards
+        command.forEachKey(in: arguments) { isOther = isOther || !declared.contains(hashSlot(of: arguments[$0])) }
+        if isOther { program.usesOtherSlots.store(true, ordering: .relaxed) }
+    }
+
     private func refusal(for redirection: Redirection) -> String {
         switch redirection.route {
         case .down?: "ERR Script attempted to execute a command while the cluster is down"
         case .downForWrites?: "ERR Script attempted to execute a write command while the cluster is down and readonly"
         case .readOnly?: redirection.text
-        case _ where executor.isForGateway:
-            "ERR Script attempted to access a key of another shard. Give all its keys the same hash tag, and pass one in KEYS"
+        case _ where executor.isForGateway: Self.otherShardText
         default: "ERR Script attempted to access a non local key in a cluster node"
         }
     }
@@ -158,9 +188,11 @@ extension ScriptRunner: ScriptHost {
     }
 
     /// Returns an error if the command uses `KeysInTransit`. A script waits for keys in transit before it begins. So it
-    /// finds such keys only in partitions that it locks later, or after MIGRATE has paused its transaction.
+    /// finds such keys only in partitions that it locks later, or after MIGRATE has paused its transaction. It
+    /// finds reserved keys only in the first run that uses other slots than the declared ones.
     private func transitRefusal(of command: Command, _ arguments: Arguments) -> String? {
         executor.obstacles.contains(.inTransit) && executor.touchesTransit(command, arguments)
+            || executor.touchesReservation(command, arguments)
             ? Self.keysInUseText : nil
     }
 

@@ -31,6 +31,8 @@ final class ScriptRunner {
     @safe unowned(unsafe) let executor: Executor
     var run: Run?
     private(set) var script: Script?
+    /// The slots of the running script's declared keys, once it has used another than the first.
+    var declaredSlots: Set<Int>?
     /// The running script, once it has exceeded `busy-reply-threshold`.
     private(set) var slow: SlowScript?
     /// Holds the client's replies while a script runs, because the script's commands write to the executor's buffer.
@@ -119,7 +121,8 @@ final class ScriptRunner {
             command: command,
             arguments: arguments,
             isReadOnly: command.flags.contains(.readonly) || script.flags?.contains(.noWrites) == true,
-            isOutOfMemory: script.flags == nil && executor.isOutOfMemory,
+            isOutOfMemory: script.flags == nil
+                && (executor.isOutOfMemory || executor.frame.borrowing?.isOutOfMemory == true),
             slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
         )
         slowFrom = executor.meter.lastReading &+ executor.settings.busyTicks
@@ -131,6 +134,7 @@ final class ScriptRunner {
         if isLong { setLong(false) }
         if let slot = run?.slot { executor.frame.scriptedSlot = slot }
         (run, self.script, slow) = (nil, nil, nil)
+        if declaredSlots != nil { declaredSlots = nil }
         if isCounted {
             executor.meter.countFailure(of: command.index)
             executor.reply.hasNewError = false

@@ -127,6 +127,8 @@ open class Session {
         static let paused = Obstacles(rawValue: 1 << 9)
         /// Keys are in transit.
         static let inTransit = Obstacles(rawValue: 1 << 10)
+        /// Transactions across shards may have reserved keys.
+        static let reserved = Obstacles(rawValue: 1 << 27)
         /// Requests are measured for COMMANDLOG, or their keys are counted for HOTKEYS.
         static let measured = Obstacles(rawValue: 1 << 24)
         /// Clients that follow redirections are sent to the primary.

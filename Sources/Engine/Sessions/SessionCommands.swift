@@ -25,7 +25,9 @@ package enum SessionCommands {
             call.reply.bulk("pong")
             if call.arguments.count == 2 { call.reply.bulk(call.arguments[1]) } else { call.reply.bulk("") }
         case 1: call.reply.simple("PONG")
-        case 2: call.reply.bulk(call.arguments[1])
+        case 2:
+            if call.executor.isReplaying { try call.executor.follow(record: call.arguments[1]) }
+            call.reply.bulk(call.arguments[1])
         default: throw .wrongArity
         }
     }

@@ -91,6 +91,7 @@ extension Executor {
         }
         session.transaction = nil
         unwatch(session)
+        leaveTransactions(session)
         endSubscriptions(of: session)
         if session.tracking != nil { setTracking(nil, for: session) }
     }

@@ -53,10 +53,10 @@ extension Executor {
         confirmConditions()
     }
 
-    /// Makes the next `serveReady` retry the blocked commands that were deferred because of keys in transit. All
-    /// partitions must be locked.
+    /// Makes the next `serveReady` retry the blocked commands that were deferred because of keys in transit or
+    /// reserved keys in the locked partitions.
     public func resumeDeferred() {
-        for observers in core.observers where observers.waits.resumeDeferred() { call.mustHandleWaits = true }
+        call.hold.set.forEach { if core.observers[$0].waits.resumeDeferred() { call.mustHandleWaits = true } }
     }
 
     /// Lets commands use `keys` again after `beginTransit`. Their partitions must be locked.

@@ -3,7 +3,7 @@
 //
 // Changed keys are noted while a command runs. After the command, or after the whole transaction, the clients that wait
 // for these keys are served in the order in which they came, before the partitions are unlocked. A client whose command
-// uses keys in transit is served later.
+// uses reserved keys or keys in transit is served later.
 
 internal import ApusCluster
 public import ApusCommands
@@ -111,7 +111,9 @@ extension Executor {
         call.database = wait.database
         // On a replica, only the primary's commands may take elements.
         if isFollowing, wait.command.flags.contains(.write) { return false }
-        if obstacles.contains(.inTransit) && touchesTransit(wait.command, wait.arguments) {
+        if obstacles.contains(.inTransit) && touchesTransit(wait.command, wait.arguments)
+            || touchesReservation(wait.command, wait.arguments)
+        {
             core.observers[partition].waits.putOff(item)
             return false
         }

@@ -3,11 +3,14 @@
 // The keys form groups, each for one shard. The job tries one group at a time. If the command would block there, the
 // guest says so, and later only signals that a key may be ready. The job then tries that group again. So nothing is
 // taken for a client that has been served or has timed out, and a wait can be repeated anywhere after a failover.
+//
+// If the two keys of BLMOVE are on different nodes, the guest only waits, and a `CrossShardJob` moves the element.
 
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusTransactions
 
 final class BlockingJob: Job {
     private struct Group {
@@ -18,6 +21,13 @@ final class BlockingJob: Job {
         var state = State.untried
         /// Set while the group is tried or waits. Each has a circuit of its own, because a guest waits only once.
         var circuit: Circuit?
+    }
+
+    /// How BLMOVE goes on if its keys are on different nodes.
+    private enum Move {
+        case isDue
+        case runs(CrossShardJob)
+        case awaitsSource
     }
 
     /// Each group may need a guest.
@@ -42,6 +52,7 @@ final class BlockingJob: Job {
     private var replies: [[UInt8]] = []
     private var nullReply: [UInt8]?
     private var failure: GatewayError?
+    private var move: Move?
 
     init(_ request: ParsedRequest, _ client: Forwarder) {
         (command, words) = (request.command, request.arguments.arrays)
@@ -55,9 +66,13 @@ final class BlockingJob: Job {
 
     func stopWaiting(error: String?) { (deadline, unblockingError) = (.min, error) }
 
-    func end(_ client: Forwarder) { for group in groups { group.circuit?.abandon() } }
+    func end(_ client: Forwarder) {
+        for group in groups { group.circuit?.abandon() }
+        if case .runs(let job) = move { job.end(client) }
+    }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        if case .runs(let job) = move { collect(from: job, client) }
         // The group that is being tried comes first. Its outcome decides whether the others matter.
         if let index = groups.firstIndex(where: { $0.state == .trying }) { collect(from: index, client) }
         guard !groups.contains(where: { $0.state == .trying }) else { return false }
@@ -92,7 +107,7 @@ final class BlockingJob: Job {
         groups = []
         guard layout != nil else {
             groups = [Group(keys: Array(slots.indices))]
-            if !topology.areOnOneShard(slots) { failure = .crossShard }
+            if !topology.areOnOneShard(slots) { move = move ?? .isDue }
             return
         }
         for key in slots.indices where !doneKeys.contains(key) {
@@ -119,6 +134,10 @@ final class BlockingJob: Job {
             regroup(gateway.topology)
         }
         guard failure == nil, let index = groups.firstIndex(where: { $0.state == .untried }) else { return }
+        if case .isDue = move {
+            (move, groups[index].state) = (.runs(CrossShardJob(command, OwnedArguments(words), client)), .trying)
+            return client.alert()
+        }
         switch retries.nextStep(for: slots[groups[index].keys[0]], client) {
         case .wait: break
         case .giveUp(let error):
@@ -128,6 +147,7 @@ final class BlockingJob: Job {
             client.wake(at: gateway.now + 50)
         case .send(let member, var options):
             if client.isBlocked { options.waitedMilliseconds = UInt32(clamping: gateway.now - startTime) }
+            options.onlyWaits = move != nil
             let circuit = gateway.link(to: member).openCircuit(for: client)
             circuit.prepare(options)
             request(for: groups[index]).withBytes(circuit.queue)
@@ -142,7 +162,8 @@ final class BlockingJob: Job {
             layout.write(owned.arguments, keys: group.keys, to: buffer)
         } else {
             buffer.array(words.count)
-            for word in words { word.withBytes(buffer.bulk) }
+            // A guest that only waits must serve all keys of the request.
+            for position in words.indices { words[position == 2 && move != nil ? 1 : position].withBytes(buffer.bulk) }
         }
         return withExtendedLifetime(owned) { buffer.unsent.array }
     }
@@ -160,11 +181,20 @@ final class BlockingJob: Job {
                 beginWaiting(index, milliseconds, replacements, gateway)
             case .notice(.ready):
                 finish(index, as: .untried)
-                retries = Retries(at: gateway.now)
+                // A source with too few elements is ready at once, again and again.
+                if move == nil || !wasTrying {
+                    retries = Retries(at: gateway.now)
+                } else {
+                    retries.note("it waits", gateway)
+                }
+                if move != nil { move = .isDue }
             case .notice(.detour(let detour)):
                 finish(index, as: .untried)
                 let hasOneSlot = groups[index].keys.allSatisfy { slots[$0] == slot }
-                retries.note(detour, followsHint: hasOneSlot, gateway)
+                retries.note(detour, followsHint: hasOneSlot || move != nil, gateway)
+                if layout == nil, move == nil, detour.kind == .splitSlot || detour.kind == .ask && !hasOneSlot {
+                    move = .isDue
+                }
                 guard detour.kind == .ask || detour.kind == .splitSlot, layout != nil, groups[index].keys.count > 1
                 else { return }
                 openSlots.insert(detour.slot)
@@ -195,6 +225,32 @@ final class BlockingJob: Job {
         }
     }
 
+    private func collect(from job: CrossShardJob, _ client: Forwarder) {
+        let reply = ReplyBuffer(capacity: 256)
+        reply.version = client.session.version
+        guard job.advance(client, reply) else { return }
+        job.end(client)
+        move = .awaitsSource
+        guard reply.unsent.isNull else {
+            replies.append(reply.unsent.array)
+            return groups[0].state = .empty
+        }
+        groups[0].state = .untried
+        if deadline == nil {
+            // The command has checked its timeout. Each argument before it is one word.
+            let position = command.documentedArguments.firstIndex { $0.name == "timeout" }
+            let milliseconds = position.flatMap { words[$0 + 1].withBytes { parseLongDouble($0)?.thousandfold } }
+            setDeadline(after: milliseconds == 0 ? nil : milliseconds)
+        }
+        client.noteBlocked()
+    }
+
+    private func setDeadline(after milliseconds: Int64?) {
+        // The clock counts whole milliseconds, and a command must not time out early.
+        let (time, isEndless) = (startTime + 1).addingReportingOverflow(milliseconds ?? .max)
+        deadline = isEndless ? .max : time
+    }
+
     private func finish(_ index: Int, as state: Group.State) {
         groups[index].circuit.take()?.abandon()
         groups[index].state = state
@@ -204,11 +260,7 @@ final class BlockingJob: Job {
     {
         (groups[index].state, retries) = (.waiting, Retries(at: gateway.now))
         groups[index].circuit?.owesWork = false
-        if deadline == nil {
-            // The clock counts whole milliseconds, and a command must not time out early.
-            let (time, isEndless) = (startTime + 1).addingReportingOverflow(milliseconds ?? .max)
-            deadline = isEndless ? .max : time
-        }
+        if deadline == nil { setDeadline(after: milliseconds) }
         // XREAD has turned `$` into an id, so that no entry is missed when the group is tried again.
         var place = 0
         layout?.forEachPosition(of: groups[index].keys, wordCount: words.count) { position in
@@ -227,23 +279,9 @@ final class BlockingJob: Job {
         if let unblockingError { reply.error(unblockingError) } else { reply.nullArray() }
     }
 
-    /// Joins the streams of several shards in the order of their keys. They are pairs in RESP2, and a map in RESP3.
     private func writeStreams(to reply: ReplyBuffer) {
         guard let layout else { return }
-        let names = slots.indices.map { (words[layout.position(ofKey: $0)], $0) }
-        let numbers = Dictionary(names) { first, _ in first }
-        var streams: [(number: Int, bytes: [UInt8])] = []
-        for answer in replies {
-            answer.withBytes { answer in
-                let (elements, step) = (answer.elements, reply.version == 3 ? 2 : 1)
-                for start in stride(from: 0, through: elements.count - step, by: step) {
-                    let name = step == 2 ? elements[start] : elements[start].elements.first
-                    let number = name.flatMap { numbers[$0.string.array] } ?? 0
-                    streams.append((number, elements[start..<start + step].flatMap(\.array)))
-                }
-            }
-        }
-        if reply.version == 3 { reply.map(streams.count) } else { reply.array(streams.count) }
-        for stream in streams.sorted(by: { $0.number < $1.number }) { stream.bytes.withBytes(reply.append) }
+        let names = slots.indices.map { words[layout.position(ofKey: $0)] }
+        replies.withEachBytes { ReplyMerge.writeStreams($0, named: names, to: reply) }
     }
 }

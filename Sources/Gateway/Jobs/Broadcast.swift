@@ -7,6 +7,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusTransactions
 
 final class Broadcast: Job {
     enum Audience {
@@ -95,14 +96,7 @@ final class Broadcast: Job {
         }
         if replies.isEmpty { replies = [Array("-CLUSTERDOWN No node serves slots\r\n".utf8)] }
         if merge == .minimum, hasLostWrites(client) { replies.append(Array(zeros.utf8)) }
-        let joined = ReplyBuffer(capacity: max(64, replies.reduce(0) { $0 + $1.count }))
-        for part in replies { part.withBytes(joined.append) }
-        var end = 0
-        let parts = replies.map { part in
-            end += part.count
-            return joined.unsent[(end - part.count)..<end]
-        }
-        withExtendedLifetime(joined) { merge.write(parts, to: reply) }
+        replies.withEachBytes { merge.write($0, to: reply) }
         return true
     }
 

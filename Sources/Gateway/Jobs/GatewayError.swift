@@ -1,8 +1,8 @@
 // The errors that the entry node writes itself.
 
 enum GatewayError {
-    /// The command needs keys of several shards at once, and has not run.
-    case crossShard
+    /// The command needs several shards at once, which a limit or a member does not allow. It has not run.
+    case unsupported(String)
     /// The command has not run.
     case timeout(reason: String)
     /// Waiting for the owner is useless. The command has not run.
@@ -11,17 +11,13 @@ enum GatewayError {
     /// The error of an owner.
     case passed(String)
 
-    static let crossShardText =
-        "CROSSSLOT The keys are on several shards, and the gateway cannot use them at once. Give them the same hash tag"
-
     var text: String {
         switch self {
-        case .crossShard: Self.crossShardText
         case .timeout(let reason): "CLUSTERDOWN The command has not run within gateway-timeout: \(reason)"
         case .unavailable(let reason): "CLUSTERDOWN The command has not run: \(reason)"
         case .unknownOutcome(let reason):
             "ERR The outcome of the write is unknown. It may or may not have been applied: \(reason)"
-        case .passed(let text): text
+        case .passed(let text), .unsupported(let text): text
         }
     }
 
@@ -37,7 +33,7 @@ extension Gateway {
     /// - Parameter isPartial: whether other shards have applied their part of the write.
     func text(of error: GatewayError, isPartial: Bool = false) -> String {
         switch error {
-        case .crossShard: counters.crossShardCount += 1
+        case .unsupported: counters.crossShardCount += 1
         case .timeout(let reason), .unavailable(let reason):
             guard !isPartial else { return text(of: .unknownOutcome(reason: reason)) }
             counters.timeoutCount += 1

@@ -2,7 +2,9 @@
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusEngine
 internal import ApusProtocol
+internal import ApusTransactions
 
 struct Plan {
     /// A key of a command with several keys.
@@ -26,6 +28,8 @@ struct Plan {
             case unsent, sent
             /// The reply is in the circuit of this lane.
             case answered(lane: Int, Range<Int>)
+            /// The keys have ended up on several nodes. This is the index of the reply of a `CrossShardJob`.
+            case ranAcrossShards(Int)
             /// The index of the `Round`'s error.
             case failed(Int)
         }
@@ -71,7 +75,7 @@ struct Plan {
 
     // MARK: Adding
 
-    mutating func add(_ request: ParsedRequest, _ topology: Topology) {
+    mutating func add(_ request: ParsedRequest, _ gateway: Gateway) {
         let (command, arguments) = (request.command, request.arguments)
         let (range, writes) = (append(request.bytes), command.mayChangeAnything)
         if command.keyRange.isSingle {
@@ -79,7 +83,7 @@ struct Plan {
             parts.append(Part(operation: operations.count, request: range, slot: slot, writes: writes))
             return operations.append(Operation(command: command, request: range, merge: nil))
         }
-        let start = keys.count
+        let (start, topology) = (keys.count, gateway.topology)
         command.forEachKey(in: arguments) {
             keys.append(Key(number: keys.count - start, slot: hashSlot(of: arguments[$0])))
         }
@@ -87,8 +91,9 @@ struct Plan {
         parts.append(
             Part(operation: operations.count, request: range, slot: slot, keys: start..<keys.count, writes: writes)
         )
-        operations.append(Operation(command: command, request: range, merge: command.merge(for: arguments)))
-        if operations[operations.count - 1].merge != nil {
+        let merge = gateway.splits(command, arguments) ? command.merge(for: arguments) : nil
+        operations.append(Operation(command: command, request: range, merge: merge))
+        if merge != nil {
             split(parts.count - 1, arguments, topology.map, isolating: nil)
         }
     }
@@ -164,21 +169,5 @@ struct Plan {
             parts.insert(part, at: place)
             place += 1
         }
-    }
-}
-
-extension Command {
-    /// Whether a call must not be repeated. A script may write unless its command is one that only reads.
-    var mayChangeAnything: Bool {
-        !flags.contains(.readonly) && !flags.isDisjoint(with: [.write, .mayReplicate, .admin])
-    }
-
-    /// Returns nil if this call cannot be split.
-    fileprivate func merge(for arguments: Arguments) -> ReplyMerge? {
-        if routing == .watch { return .agreement }
-        guard case .split(let merge) = routing else { return nil }
-        guard traits.contains(.hasConditionAfterKeys), let layout = KeyLayout(self, arguments) else { return merge }
-        let options = min(layout.end, arguments.count)..<arguments.count
-        return options.contains { arguments[$0].isWord("NX") || arguments[$0].isWord("XX") } ? nil : merge
     }
 }

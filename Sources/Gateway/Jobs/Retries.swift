@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusEngine
+internal import ApusTransactions
 
 /// The attempts of one request that has not run, or that only reads.
 struct Retries {

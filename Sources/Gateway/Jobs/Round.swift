@@ -12,6 +12,7 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusTransactions
 
 /// Thread: the worker's. The gateway keeps finished rounds for other clients.
 final class Round: Job {
@@ -33,7 +34,13 @@ final class Round: Job {
     /// The first error among the leading replies.
     private(set) var leadingError: String?
 
+    /// Whether the keys of a MULTI have ended up on several nodes. It has not run, and its reply is a null array.
+    private(set) var isParted = false
+
     private var lanes: [Lane] = []
+    /// Runs `nextPart`, whose keys have ended up on several nodes.
+    private var crossShardJob: CrossShardJob?
+    private var crossShardReplies: [[UInt8]] = []
     /// Nil stands for a null array.
     private var errors: [GatewayError?] = []
     /// The topology by which its commands were split.
@@ -42,6 +49,8 @@ final class Round: Job {
     private var retries: Retries?
     /// A slot that moves key by key, as the last detour has shown.
     private var openSlot: Int?
+    /// Whether the last detour has shown that the keys of a command are on both ends of such a move.
+    private var isEntangled = false
     private var progressTime: Int64 = 0
     /// All parts before this one were sent.
     private var nextPart = 0
@@ -64,7 +73,12 @@ final class Round: Job {
         plan.removeAll()
         lanes.removeAll(keepingCapacity: true)
         if !errors.isEmpty || !scripts.isEmpty { (errors, scripts) = ([], []) }
-        if retries != nil || leadingError != nil { (leadingError, retries, openSlot) = (nil, nil, nil) }
+        if retries != nil || leadingError != nil {
+            crossShardJob.take()?.end(client)
+            (leadingError, retries, openSlot, isParted, isEntangled, crossShardReplies) = (
+                nil, nil, nil, false, false, []
+            )
+        }
         if !flight.isEmpty { flight = Flight() }
         (requiredCircuit, topology, nextPart) = (nil, nil, 0)
         client.gateway.giveBack(self)
@@ -88,9 +102,7 @@ final class Round: Job {
         while nextPart < plan.parts.count {
             let part = plan.parts[nextPart]
             if part.keys.count > 1, !part.isPiece, !client.gateway.topology.areOnOneShard(plan.slots(of: part)) {
-                fail(nextPart, .crossShard)
-                nextPart += 1
-                continue
+                break
             }
             guard let circuit = map.owner(of: part.slot).flatMap(client.circuit), requiredCircuit ?? circuit === circuit
             else { break }
@@ -108,8 +120,11 @@ final class Round: Job {
             let (topology, part) = (client.gateway.topology, plan.parts[index])
             if part.keys.count > 1, plan.operations[part.operation].merge != nil {
                 plan.splitAgain(index, topology.map, isolating: openSlot.take())
-            } else if !topology.areOnOneShard(plan.slots(of: part)) {
-                giveUp(.crossShard)
+                isEntangled = false
+            } else if crossShardJob != nil || exchange(&isEntangled, with: false)
+                || !topology.areOnOneShard(plan.slots(of: part))
+            {
+                guard runAcrossShards(client) else { return }
                 continue
             }
             switch retries?.nextStep(for: plan.parts[index].slot, client) {
@@ -123,6 +138,25 @@ final class Round: Job {
             }
         }
         nextPart = plan.parts.count
+    }
+
+    /// Returns whether `nextPart` is done.
+    private func runAcrossShards(_ client: Forwarder) -> Bool {
+        let (part, reply) = (plan.parts[nextPart], ReplyBuffer(capacity: 256))
+        let command = plan.operations[part.operation].command
+        guard !command.runsTransaction else {
+            isParted = true
+            giveUp(nil)
+            return true
+        }
+        let job = crossShardJob ?? CrossShardJob(command, plan.arguments(of: part), client, isApart: true)
+        (crossShardJob, reply.version) = (job, client.session.version)
+        guard job.advance(client, reply) else { return false }
+        crossShardJob.take()?.end(client)
+        plan.parts[nextPart].state = .ranAcrossShards(crossShardReplies.count)
+        crossShardReplies.append(reply.unsent.array)
+        (nextPart, retries) = (nextPart + 1, Retries(at: client.gateway.now))
+        return true
     }
 
     private func giveUp(_ error: GatewayError?) {
@@ -211,6 +245,7 @@ final class Round: Job {
         if takeBackFirst(of: lane) {
             retries?.note(detour, followsHint: plan.hasOneSlot(part), gateway)
             if detour.kind == .ask || detour.kind == .splitSlot { openSlot = detour.slot }
+            isEntangled = detour.kind == .splitSlot || detour.kind == .ask && !plan.hasOneSlot(part)
         }
         while lanes[lane].first >= 0 { takeBackFirst(of: lane) }
         guard detour.kind == .missingScript else { return }
@@ -273,6 +308,7 @@ final class Round: Job {
             switch plan.parts[index].state {
             case .answered(let lane, let range): merger.add(lanes[lane].circuit.received[range])
             case .failed(let error): if failure == nil || errors[error]?.isUnknownOutcome == true { failure = error }
+            case .ranAcrossShards(let reply): return crossShardReplies[reply].withBytes(output.append)
             case .unsent, .sent: preconditionFailure("a part has no reply")
             }
         }

@@ -9,6 +9,7 @@ internal import ApusCommands
 internal import ApusEngine
 internal import ApusLink
 internal import ApusProtocol
+internal import ApusTransactions
 
 /// It is also the job of each command that changes the subscriptions. That job is done when the members have the change.
 final class SubscriptionMirror: Job {

@@ -1,10 +1,11 @@
-// EXEC and WATCH. The entry node queues the commands, and sends the whole transaction to the shard of its keys. The
-// guests keep the watches.
+// EXEC and WATCH. The entry node queues the commands, and sends the whole transaction to the shard of its keys, or
+// leaves it to a `CrossShardJob`. The guests keep the watches.
 
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusTransactions
 
 /// The slots in which a client watches keys, with the circuits of the guests that do so.
 struct RemoteWatches {
@@ -38,7 +39,7 @@ final class WatchJob: Job {
 
     init(_ request: ParsedRequest, _ client: Forwarder) {
         round = client.gateway.takeRound()
-        round.plan.add(request, client.gateway.topology)
+        round.plan.add(request, client.gateway)
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
@@ -55,9 +56,12 @@ final class WatchJob: Job {
 }
 
 final class TransactionJob: Job {
-    private static let abortText = "EXECABORT Transaction discarded because of"
+    static let abortText = "EXECABORT Transaction discarded because of"
 
+    private let transaction: Transaction
     private let round: Round
+    /// Takes over if the keys end up on several nodes.
+    private var successor: (any Job)?
     /// The queued SELECT commands.
     private var selections: [(index: Int, database: Int)] = []
 
@@ -70,31 +74,34 @@ final class TransactionJob: Job {
         guard !client.watches.areBroken(gateway.topology) else { return FixedReply { $0.nullArray() } }
         var slots = Set(client.watches.circuits.keys)
         for queued in transaction.queued {
-            let arguments = queued.arguments.arguments
-            if let obstacle = obstacle(to: queued.command, gateway.topology) {
-                return FixedReply(error: "\(abortText): \(obstacle)")
+            let (command, arguments) = (queued.command, queued.arguments.arguments)
+            if command.group == .connection && command.flags.contains(.noscript) || command.routing == .subscription {
+                return refusal(of: command, "The gateway cannot forward", "with a transaction")
             }
-            queued.command.forEachKey(in: arguments) { slots.insert(hashSlot(of: arguments[$0])) }
+            command.forEachKey(in: arguments) { slots.insert(hashSlot(of: arguments[$0])) }
         }
-        guard gateway.topology.areOnOneShard(slots) else {
-            return FixedReply(error: "\(abortText): \(gateway.text(of: .crossShard))")
-        }
+        let needsAll = gateway.topology.shards.count > 1 && transaction.queued.contains(where: \.command.needsAllShards)
+        guard !needsAll, gateway.topology.areOnOneShard(slots) else { return makeAcrossShards(transaction, client) }
         return TransactionJob(transaction, slots: slots.isEmpty ? [gateway.topology.homeSlot] : slots.sorted(), client)
     }
 
-    /// Returns why a command cannot run in the transaction of a guest.
-    private static func obstacle(to command: Command, _ topology: Topology) -> String? {
-        let name = command.name.uppercased()
-        if command.needsAllShards, topology.shards.count > 1 {
-            return "CROSSSLOT \(name) needs all shards, and the gateway runs a transaction on one"
+    private static func makeAcrossShards(_ transaction: Transaction, _ client: Forwarder) -> any Job {
+        // A cursor belongs to one shard, and the others would wait for a thread in the middle of the transaction.
+        let obstacle = transaction.queued.lazy.map(\.command).first { command in
+            command.routing == .cursor || command.traits.contains(.migratesKeys)
+                || command.needsAllShards && command.flags.isDisjoint(with: [.write, .readonly])
         }
-        let isAboutConnection = command.group == .connection && command.flags.contains(.noscript)
-        return isAboutConnection || command.routing == .subscription
-            ? "The gateway cannot forward \(name) with a transaction. Send it outside of MULTI" : nil
+        return obstacle.map { refusal(of: $0, "The gateway cannot run", "in a transaction on several shards") }
+            ?? CrossShardJob(transaction, client)
+    }
+
+    private static func refusal(of command: Command, _ before: String, _ after: String) -> any Job {
+        FixedReply(error: "\(abortText): \(before) \(command.name.uppercased()) \(after). Send it outside of MULTI")
     }
 
     private init(_ transaction: Transaction, slots: [Int], _ client: Forwarder) {
-        let (requests, scripts) = (ReplyBuffer(capacity: 256), client.gateway.executor.core.scripts)
+        let requests = ReplyBuffer(capacity: 256)
+        self.transaction = transaction
         round = client.gateway.takeRound()
         round.requiredCircuit = client.watches.circuits.first?.value
         requests.append("*1\r\n$5\r\nMULTI\r\n")
@@ -102,13 +109,10 @@ final class TransactionJob: Job {
             let arguments = queued.arguments.arguments
             requests.array(arguments.count)
             for position in 0..<arguments.count { requests.bulk(arguments[position]) }
-            if case .script(.digest) = queued.command.scope, let source = scripts.source(ofScript: arguments[1]) {
-                if !round.scripts.contains(source) { round.scripts.append(source) }
-            } else if case .script(.source) = queued.command.scope {
-                client.gateway.executor.rememberScript(arguments[1])
-            } else if queued.command.name == "script|load" {
-                client.gateway.executor.rememberScript(arguments[2])
-            } else if queued.command.traits.contains(.selectsDatabase), let database = parseInteger(arguments[1]) {
+            for source in client.gateway.scripts(for: queued.command, arguments) where !round.scripts.contains(source) {
+                round.scripts.append(source)
+            }
+            if queued.command.traits.contains(.selectsDatabase), let database = parseInteger(arguments[1]) {
                 selections.append((index, Int(database)))
             }
         }
@@ -124,7 +128,13 @@ final class TransactionJob: Job {
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        if let successor { return successor.advance(client, reply) }
         guard round.exchangeParts(client) else { return false }
+        guard !round.isParted else {
+            round.end(client)
+            successor = Self.makeAcrossShards(transaction, client)
+            return advance(client, reply)
+        }
         if let (answer, circuit) = round.answer(to: round.plan.parts[0]) {
             if answer.isError, let error = round.leadingError {
                 reply.error("\(Self.abortText): \(error)")
@@ -141,5 +151,5 @@ final class TransactionJob: Job {
         return true
     }
 
-    func end(_ client: Forwarder) { round.end(client) }
+    func end(_ client: Forwarder) { (successor ?? round).end(client) }
 }

@@ -64,6 +64,7 @@ final class Circuit: CircuitEnd {
 
     /// Adds requests, which leave with `flush`.
     func queue(_ requests: Bytes) { unsent.append(requests) }
+    func queue(_ write: (ReplyBuffer) -> Void) { write(unsent) }
 
     func flush() {
         guard isOpen, !unsent.isEmpty else { return }
@@ -83,20 +84,22 @@ final class Circuit: CircuitEnd {
     }
 
     func nextEvent() -> Event? {
-        do throws(ReplyScanner.Malformed) {
-            guard let range = try scanner.next(in: received) else { return ending.map(Event.end) }
-            guard received[range.lowerBound] == GuestNotice.typeByte else { return .reply(range) }
-            guard let notice = GuestNotice(received[range].headLine) else { throw ReplyScanner.Malformed() }
-            if case .detour = notice {
-                // The guest drops all bytes up to this frame, also the beginning of a long request.
-                unsent.clear(keeping: Self.keptByteCount)
-                send(.resume)
-            }
-            return .notice(notice)
-        } catch {
-            abandon(because: "a node has sent an invalid reply")
-            return ending.map(Event.end)
+        let range: Range<Int>?
+        do { range = try scanner.next(in: received) } catch { return endAtInvalidReply() }
+        guard let range else { return ending.map(Event.end) }
+        guard received[range.lowerBound] == GuestNotice.typeByte else { return .reply(range) }
+        guard let notice = GuestNotice(received[range].headLine) else { return endAtInvalidReply() }
+        if case .detour = notice {
+            // The guest drops all bytes up to this frame, also the beginning of a long request.
+            unsent.clear(keeping: Self.keptByteCount)
+            send(.resume)
         }
+        return .notice(notice)
+    }
+
+    private func endAtInvalidReply() -> Event? {
+        abandon(because: "a node has sent an invalid reply")
+        return ending.map(Event.end)
     }
 
     /// Removes the replies that `nextEvent` has returned.

@@ -22,6 +22,15 @@ package struct ClientProfile: Equatable {
 
     package init(peer: SocketAddress, local: SocketAddress) { (self.peer, self.local) = (peer, local) }
 
+    /// The profile for the steps that a node takes by itself. They need no rights.
+    static var ofNode: ClientProfile {
+        var profile = ClientProfile(peer: .inProcess, local: .inProcess)
+        (profile.name, profile.user, profile.isNoEvict) = (
+            Array("transaction-recovery".utf8), Array("default".utf8), true
+        )
+        return profile
+    }
+
     /// An array in RESP. Later versions may add elements at its end.
     var encoded: [UInt8] {
         let buffer = ReplyBuffer(capacity: 256)

@@ -14,7 +14,7 @@ enum ClusterCommands {
         since: "3.0.0",
         helpSince: "5.0.0",
         subcommands: ClusterViewCommands.all + ClusterAdministrationCommands.all + ClusterSlotCommands.all
-            + ClusterTopologyCommands.all + ClusterEventsCommand.all
+            + ClusterTopologyCommands.all + ClusterEventsCommand.all + [ClusterTransactionsCommand.transactions]
             + SlotStatsCommand.all + AtomicMigrationCommands.all + MigrationTaskCommands.all + AutopilotCommands.all
             + EverywhereCommand.all
     )

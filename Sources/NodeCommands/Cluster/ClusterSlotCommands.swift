@@ -179,8 +179,12 @@ enum ClusterSlotCommands {
             guard call.executor.isFollowing else { return call.reply.ok() }  // nodes.conf is newer than a file.
             return try call.administer { $0.state.followSetSlot(slot, action, at: $0.now) }
         }
-        // Only NODE depends on the number of keys.
-        let holdsWrites = if case .node = action { true } else { false }
+        // NODE depends on the number of keys, and MIGRATING on the absence of reserved ones.
+        let holdsWrites =
+            switch action {
+            case .node, .migrating: true
+            default: false
+            }
         let followUp = tellReplicas(call, (2..<wordCount).map { call.arguments[$0].text }, timeout: timeout)
         try call.administer(holdsWrites: holdsWrites, followUp: followUp) { (context) throws(ClusterError) in
             // A migration may have begun since the first check.

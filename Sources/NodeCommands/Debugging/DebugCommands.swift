@@ -10,6 +10,7 @@ internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
 internal import ApusSystem
+internal import ApusTransactions
 internal import Glibc
 internal import Synchronization
 
@@ -29,7 +30,7 @@ enum DebugCommands {
             sleep, error, object, setActiveExpire, log, protocols, populate, changeReplicationID,
             digest, digestValue, segfault, reload, loadLog, skipChecksums, allowInScripts, flushSleep, rewriteAll,
             losePackets, closeOnDrop, stringSizes, tableSizes,
-            closeLinks, replicate, pauseTicks, packedThreshold, allocatorFigure, allocatorAction,
+            closeLinks, replicate, pauseTicks, packedThreshold, allocatorFigure, allocatorAction, skipReservations,
         ]
     )
 
@@ -330,6 +331,20 @@ enum DebugCommands {
         syntax: "<flag:integer>"
     ) { call throws(CommandError) in
         call.node.core.scripts.allowsDebugging = try call.integer(2) != 0
+        call.reply.ok()
+    }
+
+    static let skipReservations = Command(
+        "debug skip-reservations",
+        "Sets whether commands ignore reserved keys, which takes the isolation from transactions across shards.",
+        arity: .exactly(3),
+        flags: flags,
+        group: .server,
+        since: "7.0.0",
+        scope: .nothing,
+        syntax: "<flag:integer>"
+    ) { call throws(CommandError) in
+        call.node.core.ledger.skipReservations(try call.integer(2) != 0)
         call.reply.ok()
     }
 

@@ -20,7 +20,7 @@ enum GatewayCommands {
 
     private static func ownVariant(of command: Command) -> Command? {
         switch command.name {
-        case "cluster": return nil
+        case "cluster", "cluster|transactions": return nil
         case _ where command.group == .cluster, "trimslots":
             return refusal(of: command, "ERR This instance has cluster support disabled")
         case "sentinel", "sync", "psync", "replconf", "replicaof", "slaveof", "failover":

@@ -13,6 +13,8 @@ internal import Synchronization
 
 /// Each reading advances this counter by a microsecond, so time limits end at the same point when a seed is repeated.
 private let tickCounter = Atomic<UInt64>(0)
+/// Only the difference between the runs of nodes matters, so it need not follow from a seed.
+private let runCounter = Atomic<UInt64>(0)
 
 /// A node with a simulated clock and seeded random numbers, so that tests can be repeated.
 public final class TestNode {
@@ -90,6 +92,7 @@ public final class TestNode {
             databaseCount: 2,
             isClusterEnabled: cluster,
             seed: seed,
+            runSeed: runCounter.add(1, ordering: .relaxed).newValue << 32,
             wakeups: (0..<workers).map { _ in {} }
         )
         let settings = ExecutionSettings(Configuration(), core.ticks)

@@ -12,12 +12,16 @@ extension DataCluster {
     func check(since start: Moment) -> [String] {
         for number in awake { carryOutEffects(of: number) }
         catchUpReplicas()
-        return keys.flatMap { key in
+        var lists: [(key: ListKey, numbers: [Int])] = []
+        let findings = keys.flatMap { key in
             guard let owner = awake.first(where: { self[$0].accepts("EXISTS \(key.name)") }) else {
                 return ["no node serves \(key.name)"]
             }
+            lists.append((key, self[owner].list(key)))
             return checkWrites(to: key, on: owner, since: start) + checkCopies(of: key, on: owner)
         }
+        // Without a quorum, transactions must only leave no record behind.
+        return findings + (quorum > 0 ? transactions?.check(lists) ?? [] : [])
     }
 
     /// Whether a node waits for no hand-over, and has caught up if it is a replica.

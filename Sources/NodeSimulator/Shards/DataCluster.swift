@@ -56,6 +56,8 @@ final class DataCluster {
     private(set) var doubleOwnership: String?
     /// The effects of the autopilot, which the owner of this cluster takes and carries out.
     var requests: [(node: Int, effect: ClusterEffect)] = []
+    /// Nil if clients send only single writes.
+    var transactions: SimulatedTransactions?
     private var writeCount = 0
 
     init(_ simulation: Simulation, keys: [ListKey], quorum: Int, nodeTimeout: Duration, random: SeededGenerator) {
@@ -86,6 +88,9 @@ final class DataCluster {
         for number in awake { replicate(number, among: awake) }
         for number in awake { release(number) }
         write(to: awake)
+        guard let transactions else { return }
+        transactions.step(in: self, awake: awake)
+        for number in awake { reportPosition(of: number) }
     }
 
     // MARK: Processes
@@ -248,6 +253,11 @@ final class DataCluster {
             return (claim: simulation.claim(of: number), offset: Int64(count))
         }
         return simulation[primary].replicaRoster.offsets(among: confirmations).map(Int.init)
+    }
+
+    /// Whether the write quorum of a primary has so many of its changes.
+    func isConfirmed(_ count: Int, on primary: Int) -> Bool {
+        quorum == 0 || confirmations(to: primary).dropFirst(quorum - 1).first ?? -1 >= count
     }
 
     // MARK: Clients

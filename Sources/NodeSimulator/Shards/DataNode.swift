@@ -6,6 +6,7 @@ internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusTransactions
 
 /// A list that clients append to.
 struct ListKey: Equatable {
@@ -41,7 +42,9 @@ final class DataNode {
 
         func record(_ effects: Effects) {
             guard !isFollowing else { return }
-            effects.forEach { _, command in append(.command(command.array)) }
+            var commands: [UInt8] = []
+            effects.forEach { _, command in commands.append(command) }
+            append(.command(effects.areAtomic ? "MULTI\r\n".utf8 + commands + "EXEC\r\n".utf8 : commands))
         }
 
         func append(_ content: Change.Content) {
@@ -51,7 +54,7 @@ final class DataNode {
         }
     }
 
-    private static let table = TestNode.table()
+    private static let table = TestNode.table(adding: SessionCommands.all)
 
     private let engine = TestNode(table, workers: 1, cluster: true, seed: 1)
     private let recorder = Recorder()
@@ -59,6 +62,8 @@ final class DataNode {
     private var client: TestClient
     /// The keys whose import has begun in the log, and has not ended.
     private var imports: [ListKey] = []
+
+    private var knownTopology: Topology?
 
     /// - Parameter log: the changes that the process finds on its disk, or copies from its primary.
     init(keys: [ListKey], history: UInt64, log: [Change] = []) {
@@ -129,6 +134,30 @@ final class DataNode {
         engine.core.conditions.change { $0.pauses = [:] }
         defer { engine.core.conditions.change { $0.pauses = pauses } }
         return body()
+    }
+
+    // MARK: Transactions
+
+    var executor: Executor { engine.executors[0] }
+    var ledger: Ledger { engine.core.ledger }
+
+    var topology: Topology {
+        let map = engine.core.conditions.current.slotMap ?? SlotMap(importing: SlotSet())
+        let topology = knownTopology.flatMap { $0.map === map ? $0 : nil } ?? Topology(map)
+        knownTopology = topology
+        return topology
+    }
+
+    func makeGuest() -> TestClient {
+        let guest = engine.client()
+        guest.session.gateway.role = .guest
+        return guest
+    }
+
+    static func parse(_ line: String) -> (command: Command, words: OwnedArguments) {
+        let words = OwnedArguments(line.split(separator: " ").map { Array($0.utf8) })
+        guard let command = table.command(for: words.arguments) else { preconditionFailure("unknown: \(line)") }
+        return (command, words)
     }
 
     // MARK: Replication

@@ -16,6 +16,13 @@ public struct DataRun {
         case full = 5
     }
 
+    /// Whether clients also send transactions across shards.
+    public enum Transactions: Sendable {
+        case none, isolated
+        /// No command waits for reserved keys. The checks must notice that.
+        case withoutReservations
+    }
+
     private let data: DataCluster
     private let size: Size
     private let episode: Episode?
@@ -31,7 +38,13 @@ public struct DataRun {
     ///   - episode: the episode to repeat, in three shards with two replicas and a write quorum. By default, the seed
     ///     chooses these.
     ///   - usesClassicHandOvers: whether the nodes follow the rules of Redis, which lose writes.
-    public init(seed: UInt64, size: Size = .full, episode: Episode? = nil, usesClassicHandOvers: Bool = false) {
+    public init(
+        seed: UInt64,
+        size: Size = .full,
+        episode: Episode? = nil,
+        usesClassicHandOvers: Bool = false,
+        transactions: Transactions = .none
+    ) {
         var random = SeededGenerator(seed: seed)
         func choose<Value>(_ usual: Value, _ others: Value...) -> Value {
             episode == nil ? ([usual] + others).randomElement(using: &random) ?? usual : usual
@@ -54,17 +67,25 @@ public struct DataRun {
         let replicas = Array(primaryCount..<nodeCount)
         shards = [[0] + replicas.prefix(replicaCount), [1] + replicas.suffix(replicaCount), Array(2..<primaryCount)]
         (self.size, self.episode) = (size, episode)
+        if transactions != .none {
+            data.transactions = SimulatedTransactions(skipsReservations: transactions == .withoutReservations)
+        }
     }
 
     public var cluster: Simulation { data.simulation }
+
+    /// The transactions whose clients have got their replies.
+    public var transactionCount: Int { data.transactions?.doneCount ?? 0 }
 
     /// Returns the first failure; nil if there was none.
     public mutating func run() -> FaultRun.Failure? {
         guard form() else { return failure("the cluster did not form") }
         for _ in 0..<size.rawValue {
+            data.transactions?.isBusy = true
             run(for: .milliseconds(Int64.random(in: 200...1000, using: &data.random)))
             let (start, episode) = (cluster.now, episode ?? Episode(using: &data.random))
             play(episode)
+            data.transactions?.isBusy = false
             run(for: .seconds(60) + data.nodeTimeout * 20) { $0.isWell }
             if let violation = cluster.violation { return failure(violation.description) }
             let findings =
@@ -96,7 +117,8 @@ public struct DataRun {
 
     private var isWell: Bool {
         shards.prefix(2).allSatisfy { $0.count { data.simulation[$0].myself.isPrimary } == 1 }
-            && migration?.hasEnded != false && data.simulation.running.allSatisfy(data.isSettled)
+            && data.transactions?.isQuiet(in: data) != false && migration?.hasEnded != false
+            && data.simulation.running.allSatisfy(data.isSettled)
             && data.simulation.isServing
             && data.simulation.allKnow(data.simulation.nodeCount) && data.simulation.allNodesAgree
     }

@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusSimulator
+internal import ApusTransactions
 
 /// Moves slots with their lists.
 struct SimulatedMigration {
@@ -32,6 +33,10 @@ struct SimulatedMigration {
     private var step = Step.copy
     private var deadline: Moment
     private var isPaused = false
+    /// Whether the source has closed the slots for transactions.
+    private var isClosed = false
+    /// The length of its log when they had no record left.
+    private var drainedCount: Int?
     /// Whether the target must delete the key if the conversation fails.
     private var isImporting = false
     /// The length of the target's log with the key.
@@ -54,7 +59,7 @@ struct SimulatedMigration {
         deadline = cluster.simulation.now + Self.patience
     }
 
-    var hasEnded: Bool { if case .ended = step { !isPaused && !isImporting } else { false } }
+    var hasEnded: Bool { if case .ended = step { !isPaused && !isClosed && !isImporting } else { false } }
 
     /// Whether the process takes part, and would report so.
     func occupies(_ number: Int, in cluster: DataCluster) -> Bool {
@@ -76,7 +81,7 @@ struct SimulatedMigration {
             if isAwake(source, cluster), !cluster.simulation[source.number].myself.slots.overlaps(slots) {
                 step = .ended
             }
-        case .copy where isConnected: return go(to: copy(in: cluster), cluster)
+        case .copy where isConnected && drain(in: cluster): return go(to: copy(in: cluster), cluster)
         case .confirm where isConnected:
             let confirmations = cluster.confirmations(to: target.number)
             guard confirmations.count >= cluster.quorum, confirmations.allSatisfy({ $0 >= keysEnd }) else {
@@ -108,6 +113,16 @@ struct SimulatedMigration {
     // MARK: Steps
 
     private var release: SlotRelease { SlotRelease(of: slots, name: name, to: target.id) }
+
+    /// Returns whether the slots may move, by the rules of `TransactionDrain`.
+    private mutating func drain(in cluster: DataCluster) -> Bool {
+        let data = cluster[source.number]
+        isClosed = cluster.transactions != nil
+        guard isClosed else { return true }
+        guard data.ledger.close(slots, for: name) else { return false }
+        drainedCount = drainedCount ?? data.log.count
+        return cluster.isConfirmed(drainedCount ?? 0, on: source.number)
+    }
 
     private mutating func copy(in cluster: DataCluster) -> Step {
         let range = ["SLOTSRANGE"] + slots.ranges.flatMap { ["\($0.lowerBound)", "\($0.upperBound - 1)"] }
@@ -163,6 +178,7 @@ struct SimulatedMigration {
             cluster.carryOutEffects(of: source.number)
             resume(in: cluster)
         }
+        if exchange(&isClosed, with: false) { cluster[source.number].ledger.reopen(after: name) }
         if isImporting, isAwake(target, cluster) {
             keys.forEach(cluster[target.number].endImport)
             isImporting = false

@@ -40,6 +40,12 @@ public struct AOFBaseEncoder {
         commands.write(source)
     }
 
+    /// Writes bytes that other servers ignore, as the argument of a PING.
+    public mutating func write(record: Bytes) {
+        commands.begin("PING", argumentCount: 1)
+        commands.write(record)
+    }
+
     /// Begins a database.
     public mutating func begin(database: Int) {
         commands.begin("SELECT", argumentCount: 1)

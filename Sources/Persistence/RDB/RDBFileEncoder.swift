@@ -68,6 +68,13 @@ public struct RDBFileEncoder {
         encoder.write(string: source)
     }
 
+    /// Writes an AUX field whose value is no text.
+    public mutating func write(fact name: String, _ value: Bytes) {
+        encoder.write(byte: RDBOpcode.fact)
+        Array(name.utf8).withBytes { encoder.write(string: $0) }
+        encoder.write(string: value)
+    }
+
     /// Begins a database. The counts are hints for the reader.
     public mutating func begin(database: Int, keyCount: Int, volatileCount: Int) {
         encoder.write(byte: RDBOpcode.database)

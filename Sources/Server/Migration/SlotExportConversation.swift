@@ -9,6 +9,7 @@ internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
+internal import ApusTransactions
 internal import Glibc
 internal import Synchronization
 
@@ -29,6 +30,7 @@ final class SlotExportConversation {
     private var selectedDatabase: Int?
     /// The version of the libraries that the target has got; nil before the first.
     private var libraryVersion: Int?
+    private var drain = TransactionDrain()
     /// Whether a worker was asked to pause all writes.
     private var hasAskedForPause = false
     /// When this thread gives up and ends the pause, in steady milliseconds.
@@ -76,7 +78,8 @@ final class SlotExportConversation {
             if snapshot == nil { connection.flush() }
             noteUnsentChanges()
             guard events.prepareToSleep() else { continue }
-            let isWaiting = migration.current == .waitsForSnapshot || hasAskedForPause
+            let isWaiting =
+                migration.current == .waitsForSnapshot || migration.current == .waitsForPause || hasAskedForPause
             let count = poller.wait(milliseconds: isWaiting ? 5 : 100)
             for index in 0..<count { _ = poller.event(at: index) }
             events.didWake()
@@ -86,7 +89,10 @@ final class SlotExportConversation {
     /// Ends the write pause, the grant, the snapshot and the recording of changes, after success or failure.
     func end() {
         let (export, migrations) = (export, migrations)
-        let resume: @Sendable () -> Void = { migrations.core.endPause(for: .migration(export.migration.name)) }
+        let resume: @Sendable () -> Void = {
+            migrations.core.endPause(for: .migration(export.migration.name))
+            migrations.core.ledger.reopen(after: export.migration.name)
+        }
         if migration.current == .succeeded { resume() }
         migrations.cluster?.tell { context in
             export.release.end(&context.state, at: context.now)
@@ -139,7 +145,9 @@ final class SlotExportConversation {
             sendSnapshot()
         }
         let limit = configuration.slotMigrationPauseByteCount
-        if progress.state == .waitsForPause, !hasAskedForPause, limit < 0 || connection.unsentByteCount <= limit {
+        if progress.state == .waitsForPause, !hasAskedForPause, limit < 0 || connection.unsentByteCount <= limit,
+            try drain.advance(migration, migrations, at: now)
+        {
             pauseWrites()
         }
     }

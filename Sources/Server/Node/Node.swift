@@ -101,6 +101,7 @@ package final class Node: @unchecked Sendable {
             isClusterEnabled: configuration.isClusterEnabled,
             seed: configuration.hashSeed.isEmpty
                 ? .random(in: 0 ... .max) : configuration.hashSeed.withBytes { CRC64.checksum(of: $0) },
+            runSeed: .random(in: 0 ... .max),
             hugePages: !configuration.avoidsHugePages,
             readClock: { Clock.unixMilliseconds() },
             wakeups: pollers.map { poller in { poller.wake() } }

@@ -8,6 +8,7 @@ internal import ApusKeyspace
 package import ApusLink
 package import ApusProtocol
 package import ApusSystem
+internal import ApusTransactions
 internal import Synchronization
 
 extension Worker {
@@ -18,6 +19,12 @@ extension Worker {
         gateway.settings = configuration.gateway
         self.gateway = gateway
         return gateway
+    }
+
+    /// Closes the transactions across shards that their entry nodes have left open. The first worker calls it at each tick.
+    func tendTransactions() {
+        let errands = executor.tendTransactions()
+        if !errands.isEmpty { needGateway().recover(errands) }
     }
 
     /// Makes a new connection a client of the gateway.
@@ -87,7 +94,7 @@ extension Worker {
     }
 
     package var gatewayFigures: GatewayFigures { gateway?.figures ?? GatewayFigures() }
-    package func resetGatewayStatistics() { gateway?.counters = GatewayCounters() }
+    package func resetGatewayStatistics() { gateway?.resetStatistics() }
 }
 
 extension Worker: GatewayHost {

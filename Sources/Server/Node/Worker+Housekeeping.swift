@@ -62,6 +62,7 @@ extension Worker {
             // The pause outlasts the next tick, which may be late.
             node.storage.appendOnlyFile.slowDownWrites(until: housekeeping.nextTick + 50, executor)
             executor.endDuePauses()
+            if core.isClusterEnabled { tendTransactions() }
             core.memory.noteKeys()
             node.encryption.credentials.reloadIfDue(configuration.tls, node.lifecycle, log: node.log)
             maintainWorkspaces()

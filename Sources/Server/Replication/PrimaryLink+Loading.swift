@@ -8,6 +8,7 @@ internal import ApusKeyspace
 internal import ApusLink
 internal import ApusStorage
 internal import ApusSystem
+internal import ApusTransactions
 internal import Synchronization
 
 extension PrimaryLink {
@@ -117,7 +118,12 @@ extension PrimaryLink {
         defer { storage.endLoading(hasNewData: hasNewData) }
         do throws(LinkError) {
             try snapshot.load(isStaged: true)
-            try replaceData { executor in
+            try replaceData { [storage] executor in
+                let (ledger, records) = (
+                    executor.core.ledger, storage.loading.withLock { exchange(&$0.stagedRecords, with: []) }
+                )
+                ledger.removeAll(at: executor.now)
+                for record in records { ledger.apply(record, at: executor.now) }
                 for keyspace in executor.call.keyspaces {
                     keyspace.adoptStaged(lazily: configuration.replicaFlushesLazily)
                 }

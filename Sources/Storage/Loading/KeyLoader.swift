@@ -7,6 +7,7 @@ internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
+internal import ApusTransactions
 internal import Glibc
 internal import Synchronization
 
@@ -73,6 +74,8 @@ package final class KeyLoader {
             storage.loading.withLock { $0.slotImports.append("\(notice.name) \(notice.ranges)") }
         case .fact(let name, let value) where name.text == OpenSlots.fieldName:
             storage.loading.withLock { $0.openSlots = value.text }
+        case .fact(let name, let value) where name.text == Record.name && storage.core.isClusterEnabled:
+            try add(record: value)
         case .slotImport(let job, let slots):
             let ranges = slots.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: " ")
             storage.loading.withLock { $0.slotImports.append("\(job.text) \(ranges)") }
@@ -82,6 +85,12 @@ package final class KeyLoader {
             }
         default: break
         }
+    }
+
+    private func add(record bytes: [UInt8]) throws(RDBFileError) {
+        guard let record = try? bytes.withBytes(Record.init) else { throw .invalidTransaction }
+        guard isStaged else { return storage.core.ledger.apply(record, at: Clock.steadyMilliseconds()) }
+        storage.loading.withLock { $0.stagedRecords.append(record) }
     }
 
     private func add(library source: [UInt8]) throws(RDBFileError) {

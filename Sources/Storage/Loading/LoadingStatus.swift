@@ -3,6 +3,7 @@
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
+package import ApusTransactions
 internal import Synchronization
 
 /// The state of the current loading, or of the last one.
@@ -24,6 +25,8 @@ package struct LoadingStatus: Sendable {
     package var slotImports: [String] = []
     /// The slots that the primary is moving with CLUSTER SETSLOT, as `OpenSlots` reads them.
     package var openSlots = ""
+    /// The open transactions of data that are loaded beside the present ones.
+    package var stagedRecords: [Record] = []
     /// Whether a command of the append-only file has failed.
     package var hasFailedChange = false
     /// Commands for the replicas that continue the history: they remove the keys that have expired meanwhile.

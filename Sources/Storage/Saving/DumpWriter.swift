@@ -7,6 +7,7 @@ internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
+internal import ApusTransactions
 
 /// The auxiliary fields (`facts`) and other metadata of an RDB file. They are collected when the snapshot begins.
 struct DumpHeader: Sendable {
@@ -23,6 +24,8 @@ struct DumpHeader: Sendable {
     let sizes: [Sizes]
     /// The source of each library of functions.
     let libraries: [[UInt8]]
+    /// The open transactions across shards.
+    let records: [[UInt8]]
 
     /// - Parameter call: a call that has locked all partitions.
     init(
@@ -55,7 +58,7 @@ struct DumpHeader: Sendable {
                 volatileCount: keyspaces.reduce(0) { $0 + $1.volatileCount(in: database) }
             )
         }
-        libraries = storage.core.scripts.librarySources
+        (libraries, records) = (storage.core.scripts.librarySources, storage.core.ledger.records.map(\.encoded))
         version = reader.version(configuration, for: DumpContents(call))
         (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)
     }
@@ -116,6 +119,7 @@ struct CommandsWriter<Encoder: CommandEncoder>: DataWriter {
         if let seconds { Array("#TS:\(seconds)\r\n".utf8).withBytes { output($0) } }
         encoder = AOFBaseEncoder(logOffset: 0, serverVersion: Product.version, output: output)
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
+        for record in header.records { record.withBytes { encoder.write(record: $0) } }
     }
 
     /// Writes the keys of moving slots for another node.
@@ -160,6 +164,7 @@ struct DumpWriter: DataWriter {
             facts: header.facts,
             output: output
         )
+        for record in header.records { record.withBytes { encoder.write(fact: Record.name, $0) } }
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
     }
 

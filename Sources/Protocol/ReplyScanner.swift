@@ -1,23 +1,21 @@
-// Finds the ends of replies without decoding them, so that the entry node can pass their bytes on.
-
-internal import ApusProtocol
+// Finds the ends of replies without decoding them, so that the gateway can pass their bytes on.
 
 /// Goes through the replies of a growing buffer. Any line of an unknown type is a reply, too, such as a `GuestNotice`.
-struct ReplyScanner {
-    struct Malformed: Error {}
+public struct ReplyScanner {
+    public struct Malformed: Error {}
 
     /// The start of the reply that is being scanned.
-    private(set) var start = 0
+    public private(set) var start = 0
     /// The start of its next element. It lies beyond the end of the buffer while a long string arrives.
     private var position = 0
     private var missingCount = 1
 
-    init(at offset: Int = 0) { (start, position) = (offset, offset) }
+    public init(at offset: Int = 0) { (start, position) = (offset, offset) }
 
     /// Returns the place of the next reply; nil if it is not complete yet.
     ///
     /// - Parameter bytes: those of the last call, and perhaps more.
-    mutating func next(in bytes: Bytes) throws(Malformed) -> Range<Int>? {
+    public mutating func next(in bytes: Bytes) throws(Malformed) -> Range<Int>? {
         while missingCount > 0 {
             guard let line = Self.line(at: position, in: bytes) else { return nil }
             var (length, childCount) = (0, 0)
@@ -40,7 +38,7 @@ struct ReplyScanner {
     }
 
     /// Notes that the bytes before `start` were removed from the buffer.
-    mutating func dropScanned() { (start, position) = (0, position - start) }
+    public mutating func dropScanned() { (start, position) = (0, position - start) }
 
     /// Returns the line at `offset` without its type and its line break; nil if it is not complete.
     @inline(__always)
@@ -64,33 +62,49 @@ struct ReplyScanner {
 
 /// Operations on one complete reply.
 extension Bytes {
-    var isError: Bool { self[0] == UInt8(ascii: "-") }
-    var isNull: Bool {
+    public var isError: Bool { self[0] == UInt8(ascii: "-") }
+    public var isNull: Bool {
         self[0] == UInt8(ascii: "_") || !isError && count == 5 && self[1] == UInt8(ascii: "-") && !isNumber
     }
     private var isNumber: Bool { self[0] == UInt8(ascii: ":") }
 
     /// The first line without its type.
-    var headLine: Bytes { ReplyScanner.line(at: 0, in: self) ?? self[0..<0] }
+    public var headLine: Bytes { ReplyScanner.line(at: 0, in: self) ?? self[0..<0] }
     /// The number in the first line: an integer's value, or the length of an array or a map.
-    var headNumber: Int64 { parseInteger(headLine) ?? 0 }
+    public var headNumber: Int64 { parseInteger(headLine) ?? 0 }
     /// The bytes after the first line, such as the elements of an array.
-    var body: Bytes { self[Swift.min(count, headLine.count + 3)..<count] }
+    public var body: Bytes { self[Swift.min(count, headLine.count + 3)..<count] }
     /// The content of a bulk string.
-    var string: Bytes { body[0..<Swift.max(0, body.count - 2)] }
+    public var string: Bytes { body[0..<Swift.max(0, body.count - 2)] }
 
     /// Calls `visit` with each element of an array, or with the names and values of a map in turn.
     @inline(__always)
-    func forEachElement(_ visit: (Bytes) -> Void) {
+    public func forEachElement(_ visit: (Bytes) -> Void) {
         var scanner = ReplyScanner(at: count - body.count)
         while let range = try? scanner.next(in: self) { visit(self[range]) }
     }
 
-    var elements: [Bytes] {
+    public var elements: [Bytes] {
         var elements: [Bytes] = []
         forEachElement { elements.append($0) }
         return elements
     }
 
-    func begins(with text: String) -> Bool { self[0..<Swift.min(count, text.utf8.count)].text == text }
+    public func begins(with text: String) -> Bool { self[0..<Swift.min(count, text.utf8.count)].text == text }
+}
+
+extension [[UInt8]] {
+    /// Lends the bytes of all arrays to `body` at once.
+    public func withEachBytes<Result>(_ body: ([Bytes]) -> Result) -> Result {
+        var joined: [UInt8] = []
+        for array in self { joined += array }
+        return joined.withBytes { joined in
+            var end = 0
+            return body(
+                map { array in
+                    end += array.count
+                    return joined[(end - array.count)..<end]
+                })
+        }
+    }
 }

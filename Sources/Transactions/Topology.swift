@@ -1,23 +1,23 @@
 // The shards of one slot map, as the gateway needs them.
 
-internal import ApusCluster
+public import ApusCluster
 internal import ApusProtocol
 
-final class Topology {
-    struct Shard {
-        let primary: NodeIndex
-        let firstSlot: Int
-        var slots = SlotDigest()
+public final class Topology {
+    public struct Shard {
+        public let primary: NodeIndex
+        public let firstSlot: Int
+        public fileprivate(set) var slots = SlotDigest()
     }
 
-    let map: SlotMap
+    public let map: SlotMap
     /// In the order of their first slots.
-    let shards: [Shard]
+    public let shards: [Shard]
     /// Commands on data that name no key run at the owner of this slot. It is the own shard, if that has slots.
-    let homeSlot: Int
+    public let homeSlot: Int
     private let primaries: Set<NodeID>
 
-    init(_ map: SlotMap) {
+    public init(_ map: SlotMap) {
         var (shards, places, start) = ([Shard](), [NodeIndex: Int](), 0)
         for end in 1...slotCount where end == slotCount || map.owner(of: end) != map.owner(of: start) {
             defer { start = end }
@@ -33,11 +33,11 @@ final class Topology {
     }
 
     /// The id of the node that owns a slot.
-    func owner(of slot: Int) -> NodeID? { map.owner(of: slot).flatMap(map.member)?.id }
+    public func owner(of slot: Int) -> NodeID? { map.owner(of: slot).flatMap(map.member)?.id }
 
-    func isPrimary(_ node: NodeID) -> Bool { primaries.contains(node) }
+    public func isPrimary(_ node: NodeID) -> Bool { primaries.contains(node) }
 
-    func areOnOneShard(_ slots: some Collection<Int>) -> Bool {
+    public func areOnOneShard(_ slots: some Collection<Int>) -> Bool {
         guard let first = slots.first.map(map.owner) else { return true }
         return slots.allSatisfy { map.owner(of: $0) == first }
     }

@@ -1,0 +1,177 @@
+// The keys of other shards, while the home runs commands on them.
+//
+// The copies stand in the home's own tables, so every command works on them unchanged. They are removed before the
+// partitions are unlocked. Their changes are taken out of the effects, so the home's replicas and files never see them.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusPersistence
+internal import ApusProtocol
+internal import ApusTransactions
+
+final class Borrowing {
+    let isOutOfMemory: Bool
+    /// The place of the running command in the transaction.
+    var commandIndex = 0
+    private(set) var orders: [Decision.Order]
+    fileprivate let loans: [KeyName: Loan]
+    /// The value of a key of which only the existence is known.
+    fileprivate let placeholder: [UInt8]
+    /// The keys that were in the place of copies, because their slots are being imported.
+    fileprivate var displaced: [KeyName: KeyContent] = [:]
+    fileprivate let requests = RequestBatch()
+    private let ownKeys: [KeyName]
+
+    init(_ request: Step.Decide, ownKeys: [KeyName]) {
+        loans = Dictionary(request.share.loans.map { ($0.key, $0) }) { first, _ in first }
+        (isOutOfMemory, orders, self.ownKeys) = (request.isOutOfMemory, request.seats.map(Decision.Order.init), ownKeys)
+        placeholder = Array("\0borrowed by \(request.id)".utf8)
+    }
+
+    /// Whether the owner of the key publishes its events, because only the owner knows what the command does to it.
+    func isStandIn(_ key: Bytes, in database: Int) -> Bool {
+        loans[KeyName(key.array, in: database)]?.need.isStandIn == true
+    }
+
+    /// Whether a script may use the key.
+    func offers(_ name: KeyName, under map: SlotMap) -> Bool {
+        loans[name].map { $0.need == .value } ?? (map.servesHere(name.slot) || ownKeys.contains(name))
+    }
+
+    fileprivate func add(_ words: OwnedArguments, in database: Int, for loan: Loan) {
+        guard let place = orders.firstIndex(where: { $0.seat.part == loan.part }) else { return }
+        orders[place].changes.append(
+            ShardCommand(index: commandIndex, database: database, words: words, isQuiet: !loan.need.isStandIn)
+        )
+    }
+}
+
+extension Executor {
+    func content(of entry: Entry, in keyspace: Keyspace) -> KeyContent {
+        KeyContent(
+            payload: DumpPayload.encode(entry, in: keyspace, version: .redis88, compressing: false),
+            expiry: entry.expiry
+        )
+    }
+
+    // MARK: Coming and going
+
+    /// `removeCopies` must follow, also after an error.
+    func placeCopies(of borrowing: Borrowing) throws(Setback) {
+        frame.borrowing = borrowing
+        if call.effects == nil { call.effects = Effects() }
+        var isComplete = true
+        for (name, loan) in borrowing.loans {
+            withRawKey(name) { key, keyspace in
+                preserve(key, in: name.database)
+                borrowing.displaced[name] = keyspace.storedEntry(of: key, in: name.database).map {
+                    content(of: $0, in: keyspace)
+                }
+                isComplete = store(loan.content, as: key, in: name.database, keyspace, borrowing) && isComplete
+            }
+        }
+        guard isComplete else { throw .answer(.refused("ERR A node cannot read the value of another shard")) }
+    }
+
+    func removeCopies(of borrowing: Borrowing) {
+        for name in borrowing.loans.keys {
+            withRawKey(name) { key, keyspace in
+                _ = store(borrowing.displaced[name], as: key, in: name.database, keyspace, borrowing)
+                if observers(of: key).hasFeatures { report(.written, of: key, database: name.database) }
+            }
+        }
+        frame.borrowing = nil
+        if recorder == nil { call.effects = nil }
+    }
+
+    /// Lends a key to `body`, in which no key expires.
+    private func withRawKey(_ name: KeyName, _ body: (Key, Keyspace) -> Void) {
+        withKey(name) { key in
+            let keyspace = call.keyspace(of: key)
+            let mode = exchange(&keyspace.lazyExpiry, with: .ignore)
+            body(key, keyspace)
+            keyspace.lazyExpiry = mode
+        }
+    }
+
+    /// Replaces or removes a key, and tells no one. Returns false if the payload cannot be read.
+    private func store(
+        _ content: KeyContent?,
+        as key: Key,
+        in database: Int,
+        _ keyspace: Keyspace,
+        _ borrowing: Borrowing
+    ) -> Bool {
+        keyspace.remove(key, in: database)
+        guard let content else { return true }
+        guard !content.payload.isEmpty else {
+            borrowing.placeholder.withBytes { _ = keyspace.set(key, in: database, to: $0, expiry: .discard, from: nil) }
+            return keyspace.setExpiry(content.expiry, of: key, in: database)
+        }
+        do {
+            let entry = try content.payload.withBytes {
+                try DumpPayload.decode($0, key: key.bytes, expiry: content.expiry, in: keyspace, readingRules)
+            }
+            keyspace.attach(entry, as: key, in: database)
+            return true
+        } catch {
+            return false
+        }
+    }
+
+    // MARK: Changes
+
+    /// Moves the last command's changes of copies from `effects` to the orders. A change that names several keys is
+    /// replaced by its result for each, because no shard has all of them.
+    @inline(never)
+    func divert(_ effects: Effects, to borrowing: Borrowing) {
+        var results: [KeyName] = []
+        effects.takeOfLastCommand { database, bytes in
+            var partial = PartialRequest()
+            _ = borrowing.requests.fill(
+                from: bytes,
+                at: 0,
+                limits: RequestLimits(bulkByteCount: .max),
+                partial: &partial,
+                atMost: 1
+            )
+            guard borrowing.requests.count > 0, case let arguments = borrowing.requests[0],
+                let command = core.table.command(recordedAs: arguments)
+            else { return false }
+            var keys: [(position: Int, name: KeyName)] = []
+            command.forEachKey(in: arguments, selected: database, databaseCount: call.databaseCount) {
+                keys.append(($0, KeyName(arguments[$0].array, in: $1)))
+            }
+            guard let loan = keys.lazy.compactMap({ borrowing.loans[$0.name] }).first else { return false }
+            if keys.count == 1 {
+                borrowing.add(OwnedArguments(copying: arguments), in: database, for: loan)
+            } else {
+                var changed: Set<Int> = []
+                command.forEachChangedKey(in: arguments) { changed.insert($0) }
+                results += keys.filter { changed.contains($0.position) }.map(\.name)
+            }
+            return true
+        }
+        for name in results { addResult(of: name, to: effects, borrowing) }
+    }
+
+    private func addResult(of name: KeyName, to effects: Effects, _ borrowing: Borrowing) {
+        var words: [[UInt8]]? = [Array("DEL".utf8), name.bytes]
+        withRawKey(name) { key, keyspace in
+            guard let entry = keyspace.storedEntry(of: key, in: name.database) else { return }
+            if entry.type == .string,
+                entry.string.withBytes({ $0.count == borrowing.placeholder.count && $0.array == borrowing.placeholder })
+            {
+                return words = nil
+            }
+            let payload = DumpPayload.encode(entry, in: keyspace, version: payloadVersion)
+            words =
+                [Array("RESTORE".utf8), name.bytes, Array("\(entry.expiry ?? 0)".utf8), payload]
+                + ["REPLACE", "ABSTTL"].map { Array($0.utf8) }
+        }
+        guard let words else { return }
+        guard let loan = borrowing.loans[name] else { return effects.add(words, in: name.database) }
+        borrowing.add(OwnedArguments(words), in: name.database, for: loan)
+    }
+}

@@ -1,0 +1,122 @@
+// Runs a command or a MULTI whose keys lie on several shards (docs/internals/transactions.md).
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import ApusTransactions
+
+final class CrossShardJob: Job {
+    private let coordinator: Coordinator
+    private let courier: CircuitCourier
+    /// The number of queued commands; nil for a single command.
+    private let queuedCount: Int?
+
+    /// - Parameter isApart: whether another job uses the client's circuits meanwhile.
+    convenience init(_ command: Command, _ words: OwnedArguments, _ client: Forwarder, isApart: Bool = false) {
+        self.init([(command, words)], queuedCount: nil, CircuitCourier(for: client, isApart: isApart), client)
+    }
+
+    convenience init(_ transaction: Transaction, _ client: Forwarder) {
+        let commands = transaction.queued.map { ($0.command, $0.arguments) }
+        self.init(
+            commands,
+            queuedCount: commands.count,
+            CircuitCourier(for: client, isApart: false, isWatching: true),
+            client
+        )
+    }
+
+    private init(
+        _ commands: [(Command, OwnedArguments)],
+        queuedCount: Int?,
+        _ courier: CircuitCourier,
+        _ client: Forwarder
+    ) {
+        let gateway = client.gateway
+        let request = TransactionRequest(
+            commands,
+            in: client.session.database,
+            of: gateway.executor.core.partitions.databaseCount
+        )
+        (self.queuedCount, self.courier) = (queuedCount, courier)
+        coordinator = Coordinator(request, gateway.coordination, at: gateway.now)
+        for (command, words) in commands { courier.scripts += gateway.scripts(for: command, words.arguments) }
+    }
+
+    func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        let (gateway, mark) = (client.gateway, reply.mark)
+        if let queuedCount { reply.array(queuedCount) }
+        let outcome = coordinator.advance(courier, reply)
+        if case .done(let database, let nodes) = outcome {
+            nodes.forEach(client.noteWrite)
+            select(database, client)
+            gateway.counters.transactionCount += 1
+            return true
+        }
+        reply.rewind(to: mark)
+        let prefix = queuedCount == nil ? "" : "\(TransactionJob.abortText): "
+        switch outcome {
+        case nil, .done: return false
+        case .brokenWatch: reply.nullArray()
+        case .refused(let error): reply.error(prefix + error)
+        case .unsupported(let error): reply.error(prefix + gateway.text(of: .unsupported(error)))
+        case .timeout(let reason): reply.error(gateway.text(of: .timeout(reason: reason)))
+        case .unreachable(let reason): reply.error(gateway.text(of: .unavailable(reason: reason)))
+        case .unknown(let reason): reply.error(gateway.text(of: .unknownOutcome(reason: reason)))
+        case .repliesLost(let reason, let database):
+            select(database, client)
+            reply.error("ERR The transaction is committed, but a shard has not given its replies: \(reason)")
+        }
+        return true
+    }
+
+    func end(_ client: Forwarder) { courier.end() }
+
+    private func select(_ database: Int, _ client: Forwarder) {
+        if client.session.database != database { client.session.database = database }
+    }
+}
+
+extension Gateway {
+    /// Whether a command needs a `CrossShardJob`.
+    func isAcrossShards(_ command: Command, _ arguments: Arguments) -> Bool {
+        guard topology.shards.count > 1, !command.keyRange.isSingle else { return false }
+        switch command.routing {
+        case .shards: return command.flags.contains(.write)
+        case .together: if command.flags.contains(.blocking) { return false }
+        case .split, .allReady: if splits(command, arguments) { return false }
+        default: return false
+        }
+        var (owner, spans): (NodeIndex??, Bool) = (nil, false)
+        command.forEachKey(in: arguments) { position in
+            guard !spans else { return }
+            let next = topology.map.owner(of: hashSlot(of: arguments[position]))
+            (spans, owner) = (owner ?? next != next, .some(next))
+        }
+        return spans
+    }
+
+    /// Whether each shard runs its part of a call by itself.
+    func splits(_ command: Command, _ arguments: Arguments) -> Bool {
+        switch command.routing {
+        case .allReady:
+            let options = 1..<(KeyLayout(command, arguments)?.first ?? 1)
+            return settings.consistency == .perKey || options.contains { arguments[$0].isWord("BLOCK") }
+        case .watch: return true
+        default: return settings.consistency == .perKey && command.merge(for: arguments) != nil
+        }
+    }
+
+    /// Returns the source that the node of a command needs besides it. Also stores a script that the command brings.
+    func scripts(for command: Command, _ arguments: Arguments) -> [[UInt8]] {
+        switch command.scope {
+        case .script(.digest): return executor.core.scripts.source(ofScript: arguments[1]).map { [$0] } ?? []
+        case .script(.source): executor.rememberScript(arguments[1])
+        default: if command.group == .scripting, command.name == "script|load" { executor.rememberScript(arguments[2]) }
+        }
+        return []
+    }
+}

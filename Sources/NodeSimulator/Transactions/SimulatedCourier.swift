@@ -1,0 +1,107 @@
+// Carries the steps of a transaction between simulated nodes, with delays, and holds answers for the write quorum.
+
+internal import ApusCluster
+internal import ApusEngine
+internal import ApusProtocol
+internal import ApusSimulator
+internal import ApusTransactions
+
+/// A circuit and its guest.
+final class SimulatedCircuit {
+    let (entry, owner): (Int, Int)
+    /// After the loss, the requests that are on their way may still run.
+    var isLost = false
+    var requests: [[UInt8]] = []
+    var answer: [UInt8]?
+    private let data: DataNode
+    private let guest: TestClient
+    /// An answer that leaves when the replicas have so many changes.
+    private var held: (bytes: [UInt8], position: Int)?
+    private var heardAt: Moment
+
+    init(from entry: Int, to owner: Int, in cluster: DataCluster) {
+        (self.entry, self.owner, data, heardAt) = (entry, owner, cluster[owner], cluster.simulation.now)
+        guest = data.makeGuest()
+    }
+
+    /// Moves a request or an answer, or none. Returns false when the circuit has ended.
+    func advance(in cluster: DataCluster) -> Bool {
+        guard cluster[owner] === data, cluster.simulation.running.contains(owner) else {
+            isLost = true
+            return false
+        }
+        if isLost, requests.isEmpty || Int.random(in: 0..<50, using: &cluster.random) == 0 {
+            guest.leave()
+            return false
+        }
+        guard isLost ? cluster.awake.contains(owner) : cluster.canExchangeData(entry, owner) else {
+            if cluster.simulation.now > heardAt + cluster.nodeTimeout * 2 { isLost = true }
+            return true
+        }
+        heardAt = cluster.simulation.now
+        if held == nil, Bool.random(using: &cluster.random) { runRequest() }
+        if let held { release(held, in: cluster) }
+        return true
+    }
+
+    private func runRequest() {
+        // A request that has had to wait is still in the guest's input.
+        let request = guest.session.input.isEmpty && !requests.isEmpty ? requests.removeFirst() : []
+        guard !request.isEmpty || !guest.session.input.isEmpty else { return }
+        let reply = request.withBytes(guest.send)
+        if !reply.isEmpty { held = (reply, data.executor.hasUsedData ? data.log.count : 0) }
+    }
+
+    private func release(_ reply: (bytes: [UInt8], position: Int), in cluster: DataCluster) {
+        if reply.position == 0 || cluster.isConfirmed(reply.position, on: owner) && !data.hasLeaseEnded {
+            (answer, held) = (reply.bytes, nil)
+        } else if data.hasLeaseEnded || cluster.simulation[owner].myself.isReplica {
+            (isLost, requests, held) = (true, [], nil)
+        }
+    }
+}
+
+final class SimulatedCourier: Courier {
+    let entry: Int
+    private unowned let cluster: DataCluster
+    private let data: DataNode
+    private var circuits: [NodeID: SimulatedCircuit] = [:]
+
+    init(on entry: Int, in cluster: DataCluster) { (self.entry, self.cluster, data) = (entry, cluster, cluster[entry]) }
+
+    /// Whether the process that it belongs to still exists.
+    var isAlive: Bool { cluster[entry] === data && cluster.simulation.running.contains(entry) }
+    var topology: Topology { data.topology }
+    var now: Int64 { data.executor.now }
+    var watches: [Int: NodeID]? { [:] }
+
+    func obstacle(to node: NodeID) -> Obstacle? {
+        let owner = cluster.simulation.running.first { cluster.simulation[$0].myself.id == node }
+        guard let owner, cluster.canExchangeData(entry, owner) else { return Obstacle("it does not answer") }
+        guard circuits[node]?.isLost != false else { return nil }
+        let circuit = SimulatedCircuit(from: entry, to: owner, in: cluster)
+        circuits[node] = circuit
+        cluster.transactions?.circuits.append(circuit)
+        return nil
+    }
+
+    func send(_ step: Step, to node: NodeID) {
+        guard let circuit = circuits[node], !circuit.isLost else { return }
+        let request = ReplyBuffer(capacity: 256)
+        step.write(to: request)
+        circuit.requests.append(request.unsent.array)
+    }
+
+    func receive(from node: NodeID) -> Delivery? {
+        guard let circuit = circuits[node], !circuit.isLost else { return .lost(reason: "the link is closed") }
+        guard let bytes = circuit.answer.take() else { return nil }
+        guard let (answer, replies) = try? bytes.withBytes(Answer.read) else {
+            preconditionFailure("a guest has given no answer")
+        }
+        return .answer(answer, replies: replies)
+    }
+
+    func hangUp(on node: NodeID) { circuits[node]?.isLost = true }
+    func wake(at time: Int64) {}
+    func end() { circuits.keys.forEach(hangUp) }
+}

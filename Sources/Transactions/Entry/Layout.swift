@@ -1,0 +1,167 @@
+// The shares of all shards in one attempt, and the way from their replies to those of the client.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusProtocol
+
+struct Layout {
+    struct Part {
+        let node: NodeID
+        /// A slot of its keys.
+        let slot: Int
+        var share = Share()
+    }
+
+    /// A command, or what one shard gets of it.
+    private struct Piece {
+        let part: Int
+        /// The numbers of its keys, if the command was split.
+        var keys: [Int] = []
+    }
+
+    /// The home is the first.
+    private(set) var parts: [Part] = []
+    private let placement: Placement
+    private var places: [NodeIndex: Int] = [:]
+    private var pieces: [[Piece]] = []
+    private var needs: [KeyName: Loan.Need] = [:]
+
+    var database: Int { placement.database }
+
+    init(_ request: TransactionRequest, _ findings: Findings, watches: [Int: NodeID], _ topology: Topology)
+        throws(LayoutError)
+    {
+        placement = try Placement(request, findings, watches: watches, topology)
+        let map = topology.map
+        let homeSlot = topology.shards.first { $0.primary == placement.home }?.firstSlot
+        _ = try part(of: placement.home, slot: homeSlot ?? topology.homeSlot, map)
+        if !placement.copied.isEmpty { findNeeds() }
+        for index in placement.commands.indices { try add(index, topology) }
+        for slot in watches.keys.sorted() {
+            guard let owner = map.owner(of: slot) else { throw .unowned(slot: slot) }
+            let part = try part(of: owner, slot: slot, map)
+            parts[part].share.isWatched = true
+        }
+    }
+
+    private mutating func part(of node: NodeIndex, slot: Int, _ map: SlotMap) throws(LayoutError) -> Int {
+        if let place = places[node] { return place }
+        guard let id = map.member(node)?.id else { throw .unowned(slot: slot) }
+        places[node] = parts.count
+        parts.append(Part(node: id, slot: slot))
+        return parts.count - 1
+    }
+
+    private mutating func findNeeds() {
+        for command in placement.commands {
+            let blind = command.blindPositions
+            for key in command.keys where placement.copied.contains(command.name(of: key)) {
+                let isBlind = blind.contains(key.position) && needs[command.name(of: key)] != .value
+                needs[command.name(of: key)] = isBlind ? .presence : .value
+            }
+        }
+    }
+
+    // MARK: Shares
+
+    private mutating func add(_ index: Int, _ topology: Topology) throws(LayoutError) {
+        let (placed, map) = (placement.commands[index], topology.map)
+        let whole = ShardCommand(index: index, database: placed.database, words: placed.words)
+        var own: [Piece] = []
+        switch placed.kind {
+        case .onAllShards:
+            guard placed.command.flags.contains(.write) || placement.copied.isEmpty else {
+                let name = placed.command.name.uppercased()
+                throw .refused("ERR \(name) cannot share a transaction with a command that copies keys between shards")
+            }
+            for shard in topology.shards {
+                let part = try part(of: shard.primary, slot: shard.firstSlot, map)
+                parts[part].share.expectedSlots = shard.slots
+                own.append(Piece(part: part))
+            }
+        case .split:
+            for (number, key) in placed.keys.enumerated() {
+                let part = try part(of: placement.location(of: key, in: placed), slot: key.slot, map)
+                if !own.contains(where: { $0.part == part }) { own.append(Piece(part: part)) }
+                for place in own.indices where own[place].part == part { own[place].keys.append(number) }
+            }
+        case .atHome, .together:
+            guard let key = placed.keys.first else { own = [Piece(part: 0)]; break }
+            guard key.owner == placement.home || !placed.command.reachesBeyondKeys(placed.words.arguments) else {
+                throw .refused("ERR A transaction can use the patterns of SORT on one shard only")
+            }
+            own = [Piece(part: try part(of: placement.location(of: key, in: placed), slot: key.slot, map))]
+        }
+        for piece in own { parts[piece.part].share.commands.append(own.count == 1 ? whole : cut(piece, of: whole)) }
+        pieces.append(own)
+        try lendKeys(of: placed, whole, map)
+    }
+
+    private func cut(_ piece: Piece, of whole: ShardCommand) -> ShardCommand {
+        guard case .split(let layout) = placement.commands[whole.index].kind else { return whole }
+        return ShardCommand(
+            index: whole.index,
+            database: whole.database,
+            words: layout.words(whole.words, keys: piece.keys)
+        )
+    }
+
+    private mutating func lendKeys(of placed: PlacedCommand, _ whole: ShardCommand, _ map: SlotMap) throws(LayoutError)
+    {
+        for key in placed.keys where key.hasDeparted || !placement.copied.isEmpty || placed.fillsStandIn {
+            let (name, part) = (placed.name(of: key), try part(of: key.owner, slot: key.slot, map))
+            if key.hasDeparted { parts[part].share.imports.append(name) }
+            let isStandIn = placed.fillsStandIn && key.position == placed.keys[1].position
+            guard isStandIn || placement.copied.contains(name) else { continue }
+            if parts[part].share.checks.last?.index != whole.index { parts[part].share.checks.append(whole) }
+            let filling: Loan.Need = placed.command.group == .set ? .setToFill : .listToFill
+            guard let need = isStandIn ? filling : needs.removeValue(forKey: name) else { continue }
+            parts[part].share.loans.append(Loan(key: name, need: need, part: part))
+        }
+        guard case .together = placed.kind, !placed.fillsStandIn, !placement.copied.isEmpty,
+            placed.changedKeys.contains(where: { placement.copied.contains(placed.name(of: $0)) })
+        else { return }
+        let blind = placed.blindPositions
+        parts[0].share.exports += placed.keys.filter { $0.owner == placement.home && !blind.contains($0.position) }
+            .map(placed.name)
+    }
+
+    // MARK: Replies
+
+    /// Writes the reply of each command. Returns false, and writes nothing, if some are missing.
+    ///
+    /// - Parameter arrays: the replies of each part.
+    func writeReplies(_ arrays: [[UInt8]], to output: ReplyBuffer) -> Bool {
+        arrays.withEachBytes { arrays in
+            var replies = arrays.map { $0.elements[...] }
+            guard replies.map(\.count) == parts.map(\.share.commands.count) else { return false }
+            for (placed, own) in zip(placement.commands, pieces) {
+                Self.merge(own.map { replies[$0.part].removeFirst() }, of: own, placed, to: output)
+            }
+            return true
+        }
+    }
+
+    private static func merge(_ replies: [Bytes], of pieces: [Piece], _ placed: PlacedCommand, to output: ReplyBuffer) {
+        guard replies.count > 1 else { return output.append(replies[0]) }
+        let error = replies.first(where: \.isError)
+        switch placed.command.routing {
+        case .allReady:
+            // Entries that XREADGROUP has taken must reach the client, even if another shard lacks the group.
+            let found = replies.filter { !$0.isError && !$0.isNull }
+            guard !found.isEmpty, error == nil || placed.command.mayChangeAnything else {
+                return output.append(error ?? replies[0])
+            }
+            ReplyMerge.writeStreams(found, named: placed.keys.map { placed.name(of: $0).bytes }, to: output)
+        case .split(.inKeyOrder) where error == nil:
+            var elements = [Bytes?](repeating: nil, count: placed.keys.count)
+            for (piece, reply) in zip(pieces, replies) {
+                for (number, element) in zip(piece.keys, reply.elements) { elements[number] = element }
+            }
+            output.array(elements.count)
+            for element in elements { if let element { output.append(element) } else { output.null() } }
+        case .split(let merge), .shards(let merge): merge.write(replies, to: output)
+        default: output.append(replies[0])
+        }
+    }
+}

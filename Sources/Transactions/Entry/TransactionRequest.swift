@@ -1,0 +1,66 @@
+// What a `Coordinator` gets and returns.
+
+public import ApusCluster
+public import ApusCommands
+public import ApusProtocol
+
+/// The commands of a MULTI, or a single one. Each has a valid number of arguments.
+public struct TransactionRequest {
+    let commands: [(command: Command, words: OwnedArguments)]
+    let database: Int
+    let databaseCount: Int
+
+    public init(_ commands: [(command: Command, words: OwnedArguments)], in database: Int, of databaseCount: Int) {
+        (self.commands, self.database, self.databaseCount) = (commands, database, databaseCount)
+    }
+
+    public var writes: Bool { commands.contains { $0.command.mayChangeAnything } }
+}
+
+public enum TransactionOutcome {
+    /// The reply of each command was written.
+    case done(database: Int, writtenNodes: [NodeID])
+    // In the next five cases, nothing has changed.
+    case brokenWatch
+    /// The error of a node.
+    case refused(String)
+    /// The copy limit or the version of a member stands against it. The text is an error.
+    case unsupported(String)
+    case timeout(reason: String)
+    /// Waiting for a node is useless.
+    case unreachable(reason: String)
+    /// It is whole or absent.
+    case unknown(reason: String)
+    /// It is or will be whole.
+    case repliesLost(reason: String, database: Int)
+}
+
+/// What earlier attempts have shown.
+struct Findings {
+    /// The keys that have left their MIGRATING slot, with its target.
+    var departures: [KeyName: NodeID] = [:]
+    /// The nodes that had too much to copy. The last one is the next home.
+    var homes: [NodeID] = []
+}
+
+/// The state that the coordinators of one worker share.
+public final class CoordinatorContext {
+    public var timeoutMilliseconds: Int64 = 30_000
+    public var copyByteLimit = 16 << 20
+    /// The attempts after the first.
+    public var retryCount = 0
+    var terms: [NodeID: Term] = [:]
+    private let origin: UInt64
+    private var attemptCount: UInt64 = 0
+
+    /// - Parameter origin: a number that no other worker of any run has.
+    public init(origin: UInt64) { self.origin = origin }
+
+    /// The slot map has changed, and with it probably the terms of all homes.
+    public func forgetTerms() { terms = [:] }
+
+    func nextID() -> TransactionID {
+        attemptCount += 1
+        return TransactionID(origin: origin, number: attemptCount)
+    }
+}

@@ -1,0 +1,144 @@
+// The work of one shard in a transaction: its commands, and the keys that it lends or borrows.
+
+public import ApusCluster
+public import ApusProtocol
+
+public struct Share: Sendable {
+    public var commands: [ShardCommand] = []
+    /// At a participant, the keys that the home needs. At the home, the keys of all participants.
+    public var loans: [Loan] = []
+    /// The home's commands on the lent keys. The participant only checks the user's rights to them.
+    public var checks: [ShardCommand] = []
+    /// The home's keys whose values may end up on another shard.
+    public var exports: [KeyName] = []
+    /// The keys that have left their MIGRATING slot for this shard.
+    public var imports: [KeyName] = []
+    /// Set if a command covers the whole shard, such as FLUSHALL. The shard must serve exactly these slots.
+    public var expectedSlots: SlotDigest?
+    /// Whether the guest must have watches, and all must be intact.
+    public var isWatched = false
+}
+
+/// A command in a transaction, or a change that the home has made to a copy.
+public struct ShardCommand: @unchecked Sendable {
+    /// The place in the transaction of the command, or of the one that has made the change.
+    public let index: Int
+    public let database: Int
+    /// Never changed, so threads can share it.
+    public let words: OwnedArguments
+    /// Whether the home has published its events already.
+    public let isQuiet: Bool
+
+    public init(index: Int, database: Int, words: OwnedArguments, isQuiet: Bool = false) {
+        (self.index, self.database, self.words, self.isQuiet) = (index, database, words, isQuiet)
+    }
+}
+
+public struct KeyName: Hashable, Sendable {
+    public let database: Int
+    public let bytes: [UInt8]
+
+    public init(_ bytes: [UInt8], in database: Int) { (self.bytes, self.database) = (bytes, database) }
+
+    public var slot: Int { bytes.withBytes { hashSlot(of: $0) } }
+}
+
+/// A participant's key on which the home runs commands.
+public struct Loan: Sendable {
+    public enum Need: Int, Sendable {
+        case value
+        /// The commands only overwrite or count the key.
+        case presence
+        /// The commands only add elements, so it is enough to know whether the key has another type.
+        case listToFill, setToFill
+
+        public var isStandIn: Bool { self == .listToFill || self == .setToFill }
+    }
+
+    public let key: KeyName
+    public let need: Need
+    /// The number of the participant.
+    public let part: Int
+    /// Filled in by the participant; nil if the home needs no key.
+    public var content: KeyContent?
+}
+
+public struct KeyContent: Sendable {
+    /// As DUMP writes it; empty if any string will do.
+    public let payload: [UInt8]
+    public let expiry: Int64?
+
+    public init(payload: [UInt8], expiry: Int64?) { (self.payload, self.expiry) = (payload, expiry) }
+}
+
+// MARK: - Encoding
+
+extension Share: WireValue {
+    init(from reader: inout WireReader) throws(MalformedMessage) {
+        (commands, loans, checks) = try (reader.list(), reader.list(), reader.list())
+        (exports, imports) = try (reader.list(), reader.list())
+        (expectedSlots, isWatched) = try (reader.optional(), reader.flag())
+    }
+
+    func write(to writer: inout WireWriter) {
+        writer.list(commands)
+        writer.list(loans)
+        writer.list(checks)
+        writer.list(exports)
+        writer.list(imports)
+        writer.optional(expectedSlots)
+        writer.flag(isWatched)
+    }
+}
+
+extension ShardCommand: WireValue {
+    init(from reader: inout WireReader) throws(MalformedMessage) {
+        (index, database, isQuiet, words) = try (reader.number(), reader.number(), reader.flag(), reader.arguments())
+    }
+
+    func write(to writer: inout WireWriter) {
+        writer.number(index)
+        writer.number(database)
+        writer.flag(isQuiet)
+        let arguments = words.arguments
+        writer.number(arguments.count)
+        for position in 0..<arguments.count { writer.string(arguments[position]) }
+    }
+}
+
+extension KeyName: WireValue {
+    init(from reader: inout WireReader) throws(MalformedMessage) {
+        (database, bytes) = try (reader.number(), reader.string().array)
+    }
+
+    func write(to writer: inout WireWriter) {
+        writer.number(database)
+        writer.string(bytes)
+    }
+}
+
+extension Loan: WireValue {
+    init(from reader: inout WireReader) throws(MalformedMessage) {
+        (key, need, part, content) = try (reader.value(), reader.choice(), reader.number(), reader.optional())
+    }
+
+    func write(to writer: inout WireWriter) {
+        writer.value(key)
+        writer.number(need.rawValue)
+        writer.number(part)
+        writer.optional(content)
+    }
+}
+
+extension KeyContent: WireValue {
+    init(from reader: inout WireReader) throws(MalformedMessage) {
+        payload = try reader.string().array
+        expiry = try reader.flag() ? reader.time() : nil
+    }
+
+    func write(to writer: inout WireWriter) {
+        writer.string(payload)
+        writer.flag(expiry != nil)
+        if let expiry { writer.time(expiry) }
+    }
+}

@@ -1,0 +1,69 @@
+// The keys that a command or a transaction may touch on one node, and the sum of several such sets.
+
+public import ApusKeyspace
+internal import ApusProtocol
+
+/// Keys are named by their hashes, in all databases. If two keys share a hash, a command waits needlessly.
+public struct Footprint: Equatable, Sendable {
+    private(set) var hashes: [UInt64] = []
+    /// The slot of each hash.
+    private(set) var keySlots: [Int] = []
+    /// The slots of which any key may be touched.
+    private(set) var wholeSlots: [Int] = []
+    public var isEverything = false
+
+    public init() {}
+
+    public var isEmpty: Bool { hashes.isEmpty && wholeSlots.isEmpty && !isEverything }
+    /// The slots that are named. Each may appear several times.
+    public var slots: [Int] { wholeSlots.isEmpty ? keySlots : keySlots + wholeSlots }
+
+    public mutating func add(_ key: Key) {
+        hashes.append(key.hash)
+        keySlots.append(key.slot)
+    }
+
+    public mutating func add(slot: Int) { wholeSlots.append(slot) }
+
+    public func partitions(of partitions: Partitions) -> PartitionSet {
+        guard !isEverything else { return partitions.all }
+        var set = PartitionSet.none
+        for slot in slots { set.insert(partitions.partition(ofSlot: slot)) }
+        return set
+    }
+}
+
+/// Counts footprints, and finds out whether another one overlaps any of them.
+struct Claims {
+    private var hashes: [UInt64: Int] = [:]
+    private var keySlots: [Int: Int] = [:]
+    private var wholeSlots: [Int: Int] = [:]
+    private var (count, everythingCount) = (0, 0)
+
+    var isEmpty: Bool { count == 0 }
+
+    func overlaps(_ footprint: Footprint) -> Bool {
+        guard count > 0, !footprint.isEmpty else { return false }
+        return footprint.isEverything || everythingCount > 0 || footprint.hashes.contains { hashes[$0] != nil }
+            || !wholeSlots.isEmpty && footprint.slots.contains { wholeSlots[$0] != nil }
+            || footprint.wholeSlots.contains { keySlots[$0] != nil }
+    }
+
+    mutating func add(_ footprint: Footprint) { change(by: 1, footprint) }
+    mutating func remove(_ footprint: Footprint) { change(by: -1, footprint) }
+
+    private mutating func change(by change: Int, _ footprint: Footprint) {
+        func apply<Item>(to counts: inout [Item: Int], _ items: [Item]) {
+            for item in items {
+                let count = counts[item, default: 0] + change
+                counts[item] = count > 0 ? count : nil
+            }
+            if counts.isEmpty, counts.capacity > 1024 { counts = [:] }
+        }
+        apply(to: &hashes, footprint.hashes)
+        apply(to: &keySlots, footprint.keySlots)
+        apply(to: &wholeSlots, footprint.wholeSlots)
+        count += change
+        if footprint.isEverything { everythingCount += change }
+    }
+}

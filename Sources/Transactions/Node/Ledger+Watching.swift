@@ -1,0 +1,93 @@
+// Finds the records that an entry node has left open, and shows all of them to an operator.
+
+internal import ApusCluster
+internal import Synchronization
+
+/// An open transaction, as CLUSTER TRANSACTIONS shows it.
+public struct OpenTransaction: Sendable {
+    public let id: TransactionID
+    /// `reserved`, `held` or `decided`.
+    public let state: String
+    public let ageMilliseconds: Int64
+    public let keyCount: Int
+    public let slots: String
+    public let waitsFor: String
+}
+
+public struct LedgerFigures: Sendable {
+    public let reservationCount: Int
+    public let decisionCount: Int
+    public let waitingCount: Int
+    /// The records that `Recovery` has closed.
+    public let recoveredCount: Int
+    public let oldestMilliseconds: Int64
+}
+
+extension Ledger {
+    /// The pause before `Recovery` tries a record again.
+    private static let retryMilliseconds: Int64 = 200
+
+    /// Called about ten times per second while the ledger is active.
+    ///
+    /// - Returns: the held reservations that have had their time, and the work for `Recovery`.
+    public func tick(at now: Int64) -> (overdue: [Reservation], errands: [Recovery.Errand]) {
+        change { state in
+            state.idleTickCount += 1
+            state.turnstile.dropLatecomers(at: now)
+            if !state.keptReplies.isEmpty { state.keptReplies.dropOld(at: now) }
+            let due = state.reservations.values.filter { $0.dueTime <= now }.sorted { $0.intent.id < $1.intent.id }
+            var errands = due.filter { $0.heldUnder == nil }.map {
+                Recovery.Errand(id: $0.intent.id, homeSlot: $0.intent.homeSlot, isDecidedHere: false)
+            }
+            for errand in errands { state.reservations[errand.id]?.dueTime = now + Self.retryMilliseconds }
+            for (id, open) in state.home.decisions.filter({ $0.value.dueTime <= now }).sorted(by: { $0.key < $1.key }) {
+                errands.append(Recovery.Errand(id: id, homeSlot: open.homeSlot, isDecidedHere: true))
+                state.home.postpone(id, until: now + Self.retryMilliseconds)
+            }
+            return (due.filter { $0.heldUnder != nil }, errands)
+        }
+    }
+
+    public func noteRecovery() { state.withLock { $0.recoveredCount += 1 } }
+
+    public func figures(at now: Int64) -> LedgerFigures {
+        state.withLock { state in
+            let starts = state.reservations.values.map(\.start) + state.home.decisions.values.map(\.start)
+            return LedgerFigures(
+                reservationCount: state.reservations.count,
+                decisionCount: state.home.decisions.count,
+                waitingCount: state.turnstile.waitingCount,
+                recoveredCount: state.recoveredCount,
+                oldestMilliseconds: max(0, now - (starts.min() ?? now))
+            )
+        }
+    }
+
+    /// The oldest comes first.
+    public func openTransactions(at now: Int64) -> [OpenTransaction] {
+        let (reservations, decisions) = state.withLock { ($0.reservations, $0.home.decisions) }
+        let reserved = reservations.map { id, open in
+            OpenTransaction(
+                id: id,
+                state: open.heldUnder == nil ? "reserved" : "held",
+                ageMilliseconds: max(0, now - open.start),
+                keyCount: Set(open.intent.keys).count,
+                slots: open.footprint.isEverything ? "all" : SlotSet(open.footprint.slots).description,
+                waitsFor: open.heldUnder == nil
+                    ? "the decision of the owner of slot \(open.intent.homeSlot)" : "its entry node"
+            )
+        }
+        let decided = decisions.map { id, open in
+            let slots = SlotSet(open.decision?.orders.map(\.seat.slot) ?? [])
+            return OpenTransaction(
+                id: id,
+                state: "decided",
+                ageMilliseconds: max(0, now - open.start),
+                keyCount: 0,
+                slots: "\(open.homeSlot)",
+                waitsFor: slots.isEmpty ? "its own commands" : "the confirmation of the owners of slots \(slots)"
+            )
+        }
+        return (reserved + decided).sorted { $0.ageMilliseconds > $1.ageMilliseconds }
+    }
+}
