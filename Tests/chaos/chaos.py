@@ -1,7 +1,8 @@
 """Kills, stops and separates the nodes of real clusters during failovers and slot migrations, while clients write.
 
 It checks that no acknowledged write is lost, doubled or reordered, that no value vanishes after a read has shown it,
-and that the cluster recovers by itself. Other clients use the gateway, with pipelines and blocking pops.
+and that the cluster recovers by itself. Other clients use the gateway, with pipelines and blocking pops,
+and with transactions across shards, which must be atomic and isolated.
 A seed repeats the choice of faults, but not the timing of the servers.
 With --autopilot, the nodes run the cluster themselves, and return from their faults with other files than their own.
 """
@@ -20,6 +21,8 @@ from dataclasses import replace
 from functools import partial
 
 from autopilot_trial import AutopilotTrial
+from control_trial import ControlTrial
+from history import ISOLATION
 from mishaps import KINDS
 from network import Network
 from settings import Goal, Settings
@@ -34,6 +37,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--seconds", type=float, help="how long each cluster begins new rounds (60, or no limit with a goal)")
     add("--faults", type=int, default=0, help="goal: run until all clusters together had this many faults")
     add("--writes", type=int, default=0, help="goal: run until they have acknowledged this many writes")
+    add("--transactions", type=int, default=0, help="goal: run until they have completed this many across shards")
     add("--seed", type=int, default=random.randrange(10**9), help="of the first cluster (random)")
     add("--replicas", type=int, choices=[1, 2], help="per shard (2, or 1 with --autopilot)")
     add("--workers", type=int, default=1, help="per node (1)")
@@ -42,11 +46,14 @@ def parse_arguments() -> argparse.Namespace:
     add("--matrix", action="store_true", help="1 and 2 replicas, 1 and 4 workers, with and without append-only file")
     add("--jobs", type=int, default=1, help="how many clusters run side by side (1)")
     add("--rate", type=int, default=300, help="requests per second and cluster, apart from short bursts (300)")
+    add("--transaction-rate", type=int, help="transactions per second and cluster (100, or 1000 with the next)")
+    add("--skip-reservations", action="store_true", help="fails unless each check of isolation finds an anomaly")
     add("--recovery-seconds", type=float, help="how long a recovery may take (120, or 40 with --autopilot)")
     add("--keep-going", action="store_true", help="replace a cluster that has failed by a new one")
     add("--autopilot", nargs="*", choices=KINDS, metavar="KIND", help=f"with these faults, or all: {', '.join(KINDS)}")
     add("--single", action="store_true", help="with --autopilot: no pairs of faults, and no growing or draining")
     arguments = parser.parse_args()
+    parser.set_defaults(transaction_rate=1000 if arguments.skip_reservations else 100)
     if arguments.autopilot is None:
         parser.set_defaults(replicas=2, append_only="off", recovery_seconds=120)
     else:
@@ -55,10 +62,12 @@ def parse_arguments() -> argparse.Namespace:
     arguments.kinds = () if arguments.autopilot is None else tuple(arguments.autopilot or KINDS)
     if arguments.kinds and arguments.quorum == 0:
         parser.error("--autopilot needs a write quorum")
+    if arguments.skip_reservations and (arguments.kinds or arguments.quorum == 0):
+        parser.error("--skip-reservations needs a write quorum, and no autopilot")
     if arguments.quorum > (1 if arguments.matrix else arguments.replicas):
         parser.error("the quorum is greater than the number of replicas")
-    if min(arguments.jobs, arguments.rate, arguments.workers) < 1:
-        parser.error("--jobs, --rate and --workers must be at least 1")
+    if min(arguments.jobs, arguments.rate, arguments.transaction_rate, arguments.workers) < 1:
+        parser.error("--jobs, --rate, --transaction-rate and --workers must be at least 1")
     return arguments
 
 
@@ -70,7 +79,7 @@ def settings_of_jobs(arguments: argparse.Namespace) -> list[Settings]:
         variants = [*itertools.product([1, 2], [1, 4], ["off"]), *with_file]
     shared = (arguments.quorum, arguments.rate, arguments.recovery_seconds, arguments.kinds, arguments.single)
     return [
-        Settings(seed, replicas, workers, append_only, *shared)
+        Settings(seed, replicas, workers, append_only, *shared, arguments.transaction_rate, arguments.skip_reservations)
         for seed, (replicas, workers, append_only) in enumerate(variants, arguments.seed)
     ]
 
@@ -84,15 +93,15 @@ def run_job(settings: Settings, goal: Goal, keeps_going: bool) -> Tally:
     network, total, start = Network(), Tally(), time.monotonic()
 
     def is_enough(running: Tally) -> bool:
-        counts = total.counts + running.counts
-        return time.monotonic() - start >= goal.seconds or goal.is_reached(counts["faults"], counts["writes"])
+        return time.monotonic() - start >= goal.seconds or goal.is_reached(total.counts + running.counts)
 
     seed, later_seeds = settings.seed, random.Random(settings.seed)
+    kind = AutopilotTrial if settings.kinds else ControlTrial if settings.skips_reservations else HandOverTrial
     while True:
-        trial = (AutopilotTrial if settings.kinds else HandOverTrial)(replace(settings, seed=seed), network)
+        trial = kind(replace(settings, seed=seed), network)
         trial.run(is_enough)
         total.add(trial.tally)
-        has_result = total.counts["failures"] or total.counts["lost"]
+        has_result = total.counts["failures"] or total.counts["lost"] or settings.skips_reservations
         if is_enough(Tally()) or (has_result and not keeps_going) or not trial.tally.counts["rounds"]:
             break
         seed = later_seeds.randrange(10**9)
@@ -106,7 +115,10 @@ def verdict(total: Tally, arguments: argparse.Namespace) -> tuple[bool, str]:
     if arguments.quorum == 0:
         has_losses = total.counts["lost"] > 0
         return has_losses, "passed, as losses are expected" if has_losses else "failed, as losses are expected"
-    if total.counts["faults"] < arguments.faults or total.counts["writes"] < arguments.writes:
+    if arguments.skip_reservations:
+        missing = sorted(kind.value for kind in ISOLATION if not total.counts[kind.name])
+        return not missing, f"failed, as it has not found {missing}" if missing else "passed, as anomalies are expected"
+    if any(total.counts[name] < getattr(arguments, name) for name in ("faults", "writes", "transactions")):
         return False, "failed to reach the goal in time"
     return True, "passed"
 
@@ -121,7 +133,8 @@ def main() -> int:
         return 0
 
     jobs = settings_of_jobs(arguments)
-    goal = Goal(math.inf, math.ceil(arguments.faults / len(jobs)), math.ceil(arguments.writes / len(jobs)))
+    counts = (arguments.faults, arguments.writes, arguments.transactions)
+    goal = Goal(math.inf, *(math.ceil(count / len(jobs)) for count in counts))
     if arguments.seconds is not None or not goal.has_counts:
         goal = replace(goal, seconds=60 if arguments.seconds is None else arguments.seconds)
     print(f"seed {arguments.seed}", flush=True)

@@ -24,10 +24,11 @@ REFUSALS = (
     "NOREPLICAS",
     "LOADING",
     "EXECABORT",
-    "CROSSSLOT",
     "ERR The gateway is not available",
 )
 UNKNOWN_OUTCOME = "ERR The outcome of the write is unknown"
+#: The transaction is whole, but its reply is lost.
+COMMITTED = "ERR The transaction is committed, but"
 #: A refusal of one shard ends like this if the write was split, and has changed other shards.
 PARTIAL = "(Other shards have applied their part of the command.)"
 POPS = ("BLPOP", "BRPOP")
@@ -60,8 +61,8 @@ class Exchange:
         """Whether the reply can belong to this command."""
         (name, *arguments), reply = self.words, self.reply
         if isinstance(reply, Error):
-            is_for_writes = reply.startswith(UNKNOWN_OUTCOME) and name in ("LRANGE", "MGET", "ECHO")
-            return not is_for_writes and (name == "EXEC" or not reply.startswith(("CROSSSLOT", "EXECABORT")))
+            is_for_writes = reply.startswith((UNKNOWN_OUTCOME, COMMITTED)) and name in ("LRANGE", "MGET", "ECHO")
+            return not is_for_writes and "CROSSSLOT" not in reply and not reply.startswith("EXECABORT")
         match name, reply:
             case (_, None) | ("MSET" | "MULTI", "OK") | ("RPUSH" | "DEL", int()) | ("BLPOP" | "BRPOP", Null()):
                 return True
@@ -95,7 +96,7 @@ def without_transactions(pipeline: Sequence[Exchange]) -> Iterator[Exchange]:
         replies = [last.reply] * len(queued)
         if isinstance(last.reply, list) and len(last.reply) == len(queued):
             replies = last.reply
-        elif isinstance(last.reply, Error) and last.reply.startswith(("CROSSSLOT", "EXECABORT")):
+        elif isinstance(last.reply, Error) and last.reply.startswith("EXECABORT"):
             replies = [Error(f"{REFUSALS[0]}: {last.reply}")] * len(queued)
         elif not isinstance(last.reply, Error | None):
             replies = [[last.reply]] * len(queued)  # This fits no command.
@@ -157,9 +158,19 @@ class Strings:
     def __init__(self) -> None:
         #: Whether each key must exist, with the write that has decided it. It has no entry after an unknown outcome.
         self.expected: dict[str, tuple[bool, Exchange]] = {}
+        #: The MSETs of the strict mode with an unknown outcome, by their first key, unless a DEL may have followed.
+        self._open: dict[str, Exchange] = {}
 
-    def record(self, exchange: Exchange) -> Iterator[Anomaly]:
+    @property
+    def keys(self) -> list[str]:
+        return [*self.expected, *(key for write in self._open.values() for key in write.words[1::2])]
+
+    def record(self, exchange: Exchange, is_strict: bool) -> Iterator[Anomaly]:
         (name, *keys), outcome = exchange.words, exchange.outcome
+        if name == "MSET" and outcome is Outcome.UNKNOWN and is_strict:
+            self._open[keys[0]] = exchange
+        elif name == "DEL":
+            self._open = {key: write for key, write in self._open.items() if keys[0] not in write.words}
         known = {key: self.expected[key][0] for key in keys if key in self.expected}
         if name == "MSET" and outcome is not Outcome.UNKNOWN:
             self.expected |= dict.fromkeys(keys, (outcome is Outcome.ACKNOWLEDGED, exchange))
@@ -181,6 +192,9 @@ class Strings:
             if list(final[key]) != [key.encode()] * exists:
                 kind = Kind.UNEXPECTED if write.outcome is Outcome.REFUSED else Kind.LOST
                 yield write.anomaly(kind, f"{key} is {list(final[key])}")
+        for write in self._open.values():
+            if len({bool(final[key]) for key in write.words[1::2]}) > 1:
+                yield write.anomaly(Kind.PARTIAL)
 
 
 class GatewayHistory:
@@ -202,7 +216,7 @@ class GatewayHistory:
     @property
     def keys(self) -> list[str]:
         """The queues and strings whose final values `anomalies` needs, besides those of the lists."""
-        return [*self.queue_keys, *self._strings.expected]
+        return [*self.queue_keys, *self._strings.keys]
 
     def anomalies(self, final: Mapping[str, Sequence[bytes]]) -> list[Anomaly]:
         """Returns the anomalies apart from those that the histories of the lists find. A string is a list of one."""
@@ -233,7 +247,7 @@ class GatewayHistory:
                 elif name == "LRANGE" and exchange.outcome is Outcome.ACKNOWLEDGED:
                     self._record_read(exchange, exchanges[:index], exchanges[index + 1 :])
                 elif STRING in key:
-                    self._found += self._strings.record(exchange)
+                    self._found += self._strings.record(exchange, is_strict)
 
     def _check_strict_order(self, final: Mapping[str, Sequence[bytes]]) -> Iterator[Anomaly]:
         """Finds a push that had certainly run when an earlier one of its pipeline had certainly not."""
@@ -255,7 +269,7 @@ class GatewayHistory:
             self._found.append(exchange.anomaly(Kind.REDIRECTED))
         elif not exchange.has_fitting_reply:
             self._found.append(exchange.anomaly(Kind.MISMATCHED))
-        elif isinstance(reply, Error) and not reply.startswith((*REFUSALS, UNKNOWN_OUTCOME, "NOQUORUM")):
+        elif isinstance(reply, Error) and not reply.startswith((*REFUSALS, UNKNOWN_OUTCOME, COMMITTED, "NOQUORUM")):
             self.other_errors[f"{reply} (on the gateway)"] += 1
 
     def _record_push(self, push: Exchange, earlier: Sequence[Exchange]) -> None:

@@ -11,12 +11,12 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
+from connection import Connection, Pipeline
 from gateway_history import POPS, QUEUE, STRING, Exchange, GatewayHistory
 from history import Outcome
 from servers import Server, Unsettled
-from wire import Closed, Wire, command
+from wire import Closed
 from workload import Lists
 
 PRODUCER_COUNT = 6
@@ -24,62 +24,17 @@ CONSUMER_COUNT = 3
 #: The mean number of commands in a producer's pipeline.
 PIPELINE_LENGTH = 6
 BURST_PAUSE_SECONDS = 0.02
-NEW_NODE_SHARE = 0.04
-#: This share of the connections give up after `IMPATIENT_SECONDS`, while the gateway still works for them.
-IMPATIENT_SHARE = 0.15
-IMPATIENT_SECONDS = 0.5
-
-Pipeline = list[Sequence[str]]
 
 
-class Connection:
-    """Sends pipelines to one node after the other, and records them."""
-
-    def __init__(
-        self, nodes: Sequence[Server], history: GatewayHistory, patience: float, chance: random.Random
-    ) -> None:
-        self._nodes = nodes
-        self._history = history
-        self._patience = patience
-        self._chance = chance
-        self._open: tuple[Server, Wire] | None = None
-
-    def close(self) -> None:
-        if self._open:
-            self._open[1].close()
-        self._open = None
-
-    def exchange(self, pipeline: Pipeline) -> list[Exchange]:
-        """Returns nothing if the chosen node does not accept the connection."""
-        if not self._open:
-            node = self._chance.choice(self._nodes)
-            seconds = IMPATIENT_SECONDS if self._chance.random() < IMPATIENT_SHARE else self._patience
-            try:
-                self._open = node, node.connect_to_gateway(seconds)
-            except OSError:
-                time.sleep(0.01)
-                return []
-        (node, wire), start = self._open, time.monotonic()
-        exchanges: list[Exchange] = []
-
-        def add(reply: Any) -> None:
-            exchanges.append(Exchange(pipeline[len(exchanges)], reply, node.name, start, time.monotonic()))
-
-        try:
-            wire.send(b"".join(command(*words) for words in pipeline))
-            for _ in pipeline:
-                add(wire.read())
-        except (OSError, Closed) as error:
-            add(None)
-            if isinstance(error, TimeoutError) and wire.socket.gettimeout() == self._patience:
-                self._history.note_unanswered(exchanges[-1])
-            while len(exchanges) < len(pipeline):
-                add(None)
-        self._history.record(exchanges, node.is_strict)
-        has_failed = any(each.outcome is not Outcome.ACKNOWLEDGED for each in exchanges if each.reply != "QUEUED")
-        if exchanges[-1].reply is None or self._chance.random() < NEW_NODE_SHARE * (3 if has_failed else 1):
-            self.close()
-        return exchanges
+def exchange(connection: Connection, history: GatewayHistory, pipeline: Pipeline) -> list[Exchange]:
+    """Sends and records a pipeline. Returns nothing if the chosen node does not accept the connection."""
+    if not connection.open():
+        return []
+    exchanges = connection.send(pipeline)
+    history.record(exchanges, connection.node.is_strict)
+    answered = [each for each in exchanges if each.reply != "QUEUED"]
+    connection.close_by_chance(has_failed=any(each.outcome is not Outcome.ACKNOWLEDGED for each in answered))
+    return exchanges
 
 
 class Producer:
@@ -96,7 +51,7 @@ class Producer:
         slots = chance.sample(urgent, min(2, len(urgent))) + chance.sample(self._lists, 2)
         kinds = [self._append, self._read, self._transaction, self._strings, self._job, self._echo]
         parts = chance.choices(kinds, [8, 3, 1, 2, 4, 1], k=chance.randint(1, 9))
-        connection.exchange([words for part in parts for words in part(slots)])
+        exchange(connection, self._history, [words for part in parts for words in part(slots)])
         time.sleep((BURST_PAUSE_SECONDS if urgent else pause_seconds) * chance.uniform(0.5, 1.5))
 
     def _list_key(self, slots: Sequence[Lists]) -> str:
@@ -114,7 +69,6 @@ class Producer:
         return [("ECHO", next(self._values))]
 
     def _transaction(self, slots: Sequence[Lists]) -> Pipeline:
-        """The gateway refuses it if the two lists are on different shards."""
         return [("MULTI",), *self._append(slots), *self._append(slots), ("EXEC",)]
 
     def _strings(self, slots: Sequence[Lists]) -> Pipeline:
@@ -138,7 +92,7 @@ def consume(connection: Connection, history: GatewayHistory, chance: random.Rand
         keys = chance.sample(history.queue_keys, chance.randint(2, 5))
         return (chance.choice(POPS), *keys, chance.choice(["0.01", "0.1", "1", "5"]))
 
-    pops = connection.exchange([pop() for _ in range(chance.choice([1, 1, 1, 2]))])
+    pops = exchange(connection, history, [pop() for _ in range(chance.choice([1, 1, 1, 2]))])
     if any(each.outcome is not Outcome.ACKNOWLEDGED for each in pops):
         time.sleep(0.05)
 
@@ -166,7 +120,8 @@ class GatewayWorkload:
         stop_producers, stop_consumers = threading.Event(), threading.Event()
 
         def repeat(step: Callable[[Connection], None], stop: threading.Event, chance: random.Random) -> None:
-            with contextlib.closing(Connection(self._nodes, history, self._patience, chance)) as connection:
+            connection = Connection(self._nodes, history.note_unanswered, self._patience, chance)
+            with contextlib.closing(connection):
                 while not stop.is_set():
                     step(connection)
 

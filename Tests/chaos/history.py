@@ -35,6 +35,14 @@ class Kind(enum.Enum):
     REDIRECTED = "redirected by the gateway"
     MISMATCHED = "given the reply to another command"
     UNANSWERED = "not answered by the gateway"
+    PARTIAL = "transactions applied in part"
+    UNBALANCED = "wrong sums of the accounts"
+    CYCLE = "transactions without a serial order"
+    BEHIND = "old values after another part of the transaction was seen"
+
+
+#: One kind for each check of isolation.
+ISOLATION = {Kind.UNBALANCED, Kind.CYCLE, Kind.BEHIND}
 
 
 @dataclass(frozen=True, slots=True)

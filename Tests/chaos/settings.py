@@ -1,5 +1,6 @@
 """The settings of one cluster and of its run."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 NODE_TIMEOUT_MILLISECONDS = 1000
@@ -32,9 +33,14 @@ class Settings:
     kinds: tuple[str, ...] = ()
     #: Whether these faults come one at a time, and only while the autopilot has nothing else to do.
     is_single: bool = False
+    #: The greatest number of transactions per second, apart from short bursts.
+    transaction_rate: int = 100
+    #: Whether the nodes ignore their reservations.
+    skips_reservations: bool = False
 
     def __str__(self) -> str:
         mode = f" --autopilot {' '.join(self.kinds)}{' --single' * self.is_single}" if self.kinds else ""
+        mode += " --skip-reservations" * self.skips_reservations
         return (
             f"--seed {self.seed} --replicas {self.replicas} --workers {self.workers} "
             f"--append-only {self.append_only} --quorum {self.quorum}{mode}"
@@ -65,6 +71,7 @@ class Settings:
             "io-threads": self.workers,
             "appendonly": "no" if self.append_only == "off" else "yes",
             "appendfsync": "always" if self.append_only == "always" else "everysec",
+            "enable-debug-command": "yes" if self.skips_reservations else "no",
             "save": "",
             "protected-mode": "no",
         } | (self._autopilot_directives() if self.kinds else {})
@@ -85,15 +92,17 @@ class Settings:
 
 @dataclass(frozen=True)
 class Goal:
-    """A run ends when it has these faults and acknowledged writes, or when `seconds` have passed."""
+    """A run ends when it has these faults, acknowledged writes and transactions, or when `seconds` have passed."""
 
     seconds: float
     faults: int
     writes: int
+    transactions: int
 
     @property
     def has_counts(self) -> bool:
-        return self.faults > 0 or self.writes > 0
+        return self.faults > 0 or self.writes > 0 or self.transactions > 0
 
-    def is_reached(self, faults: int, writes: int) -> bool:
-        return self.has_counts and faults >= self.faults and writes >= self.writes
+    def is_reached(self, counts: Mapping[str, int]) -> bool:
+        goals = {"faults": self.faults, "writes": self.writes, "transactions": self.transactions}
+        return self.has_counts and all(counts[name] >= goal for name, goal in goals.items())

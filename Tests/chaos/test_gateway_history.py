@@ -19,11 +19,11 @@ def transaction(reply):
     return [("MULTI", "OK"), ("RPUSH list a", "QUEUED"), ("RPUSH list b", "QUEUED"), ("EXEC", reply)]
 
 
-def kinds(pipeline, final):
+def kinds(pipeline, final, is_strict=True):
     """Returns the kinds of the anomalies. `final` has each key's values as words."""
     history = GatewayHistory(["queue:1", "queue:2"])
     shared = history.lists["list"] = History("list")
-    history.record([Exchange(text.split(), reply, "a1", 0, 1) for text, reply in pipeline], is_strict=True)
+    history.record([Exchange(text.split(), reply, "a1", 0, 1) for text, reply in pipeline], is_strict)
     values = {key: final.get(key, "").encode().split() for key in ("list", *history.keys)}
     return {anomaly.kind for anomaly in history.anomalies(values) + shared.anomalies(values["list"])}
 
@@ -32,13 +32,12 @@ CORRECT = {
     "appends and reads": ([("RPUSH list a", 1), ("LRANGE list 0 -1", [b"a"]), ("RPUSH list b", 2)], {"list": "a b"}),
     "an unknown append comes late": ([("RPUSH list a", UNKNOWN), ("RPUSH list b", 1)], {"list": "b a"}),
     "a refused append": ([("RPUSH list a", NOT_RUN), ("ECHO e", b"e")], {}),
-    "a closed connection": ([("RPUSH list a", None), (MSET, None)], {"list": "a", "string:a": "string:a"}),
+    "a closed connection": ([("RPUSH list a", None), (MSET, None)], {"list": "a", **BOTH}),
     "a transaction": (transaction([1, 2]), {"list": "a b"}),
-    "a transaction on two shards": (transaction(Error("CROSSSLOT The keys are on several shards")), {}),
+    "a refused transaction": (transaction(Error("EXECABORT Transaction discarded because of: OOM")), {}),
     "a transaction without replies": ([(text, None) for text, _ in transaction(None)], {"list": "a b"}),
     "an unknown transaction": (transaction(UNKNOWN), {"list": "a b"}),
-    "half of an unknown MSET": ([(MSET, UNKNOWN), ("DEL string:a string:b", 1)], {}),
-    "an MSET that says it is partial": ([(MSET, Error(f"NOREPLICAS {PARTIAL}"))], {"string:a": "string:a"}),
+    "an unknown MSET and a DEL": ([(MSET, UNKNOWN), ("DEL string:a", 1)], {"string:b": "string:b"}),
     "strings": (
         [(MSET, "OK"), ("DEL string:a", 1), ("MGET string:b string:a", [b"string:b", NIL])],
         {"string:b": "string:b"},
@@ -59,7 +58,8 @@ FAULTY = {
     "a number for EXEC": (transaction(1), {}, Kind.MISMATCHED),
     "an element of another queue": ([("BLPOP queue:1 1", [b"queue:2", b"y"])], {}, Kind.MISMATCHED),
     "a read that is not repeated": ([("LRANGE list 0 -1", UNKNOWN)], {}, Kind.MISMATCHED),
-    "an MSET that is not split": ([(MSET, Error("CROSSSLOT The keys are on several shards"))], {}, Kind.MISMATCHED),
+    "a transaction that is refused for its slots": (transaction(Error("CROSSSLOT Keys")), {}, Kind.MISMATCHED),
+    "an MSET that is refused for its slots": ([(MSET, Error("CROSSSLOT Keys"))], {}, Kind.MISMATCHED),
     "an overtaken append": ([("RPUSH list a", 2), ("RPUSH list b", 1)], {"list": "b a"}, Kind.REORDERED),
     "an early read": ([("RPUSH list a", 1), ("LRANGE list 0 -1", [])], {"list": "a"}, Kind.REORDERED),
     "a late read": ([("LRANGE list 0 -1", [b"a"]), ("RPUSH list a", 1)], {"list": "a"}, Kind.REORDERED),
@@ -95,6 +95,12 @@ def test_a_fault_is_found(name):
     pipeline, final, kind = FAULTY[name]
 
     assert kinds(pipeline, final) == {kind}
+
+
+@pytest.mark.parametrize("reply", [None, UNKNOWN, Error(f"NOREPLICAS {PARTIAL}")])
+@pytest.mark.parametrize("is_strict, expected", [(True, {Kind.PARTIAL}), (False, set())])
+def test_the_strict_mode_forbids_half_of_an_mset(reply, is_strict, expected):
+    assert kinds([(MSET, reply)], {"string:a": "string:a"}, is_strict) == expected
 
 
 @pytest.mark.parametrize("is_strict, pop_end, expected", [(True, 2, [Kind.REORDERED]), (True, 4, []), (False, 2, [])])

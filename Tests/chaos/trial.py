@@ -21,6 +21,8 @@ from plans import Planner
 from schedule import Journal, Schedule
 from servers import Exited, Server, Unsettled, Violation
 from settings import Settings
+from transaction_history import TransactionHistory
+from transaction_workload import TransactionWorkload
 from workload import SLOTS, Workload
 
 SHOWN_ANOMALIES = 5
@@ -46,7 +48,8 @@ class Tally:
         return (
             "{rounds} rounds, {faults} faults, {primaries} new primaries, {slots} moved slots, {reads} reads, "
             "{writes} writes acknowledged, {unknown} unknown, {gateway} commands on the gateway, {pops} pops, "
-            "{gateway unknown} unknown there, {lost} lost, {failures} failed clusters"
+            "{gateway unknown} unknown there, {transactions} transactions across shards, "
+            "{transactions unknown} unknown, {lost} lost, {failures} failed clusters"
         ).format_map(self.counts)
 
 
@@ -56,6 +59,7 @@ class Trial(abc.ABC, Generic[AnyLayout]):
     _cluster: Servers
     _workload: Workload
     _gateway: GatewayWorkload
+    _transactions: TransactionWorkload
 
     def __init__(self, settings: Settings, network: Network) -> None:
         self.tally = Tally()
@@ -71,10 +75,10 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         """Runs at least one round, and reports a failure."""
         try:
             layout = self._round(self._form())
-            while not self._anomalies and not is_enough(self.tally):
+            while not self._has_result() and not is_enough(self.tally):
                 layout = self._round(layout)
             # A round checks only its own lists, but may have damaged older ones.
-            self._check(self._workload.histories(), self._gateway.histories)
+            self._check(self._workload.histories(), [*self._gateway.histories, *self._transactions.histories])
         except (Unsettled, Exited, Violation) as problem:
             self._problem = str(problem)
         finally:
@@ -87,6 +91,10 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         rate, patience = self._settings.rate, self._settings.recovery_seconds
         self._workload = Workload(nodes, rate, self._chance, others)
         self._gateway = GatewayWorkload(nodes, self._workload.lists, rate / 2, patience, self._chance)
+        self._transactions = TransactionWorkload(nodes, self._workload.lists, self._settings, self._chance)
+
+    def _has_result(self) -> bool:
+        return bool(self._anomalies)
 
     @abc.abstractmethod
     def _form(self) -> AnyLayout: ...
@@ -107,7 +115,7 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         counts["rounds"] += 1
         self._journal.note(f"round {counts['rounds']} begins with the primaries {list(before.primaries)}")
         older = {history.key for history in self._workload.histories()}
-        with self._workload.running(before), self._gateway.running():
+        with self._workload.running(before), self._gateway.running(), self._transactions.running(before):
             counts["faults"] += self._cause_faults(before)
             healed = time.monotonic()
             self._cluster.wait_until(lambda: self._workload.require_writes_since(healed))
@@ -116,17 +124,26 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         counts["unknown"] += sum(history.count(Outcome.UNKNOWN) for history in histories)
         counts["reads"] += sum(len(history.reads) for history in histories)
         counts.update(self._gateway.histories[-1].counts)
+        counts.update(self._transactions.histories[-1].counts)
 
-        after = self._check(histories, self._gateway.histories[-1:])
+        self._cluster.wait_until(self._transactions.require_no_records)
+        after = self._check(histories, [self._gateway.histories[-1], self._transactions.histories[-1]])
         self._cluster.wait_until(self._gateway.require_service)
         counts["primaries"] += len(set(after.primaries) - set(before.primaries))
         counts["slots"] += sum(self._has_moved(slot, before, after) for slot in SLOTS)
         return after
 
-    def _check(self, histories: Sequence[History], rounds: Sequence[GatewayHistory]) -> AnyLayout:
+    def _check(self, histories: Sequence[History], rounds: Sequence[GatewayHistory | TransactionHistory]) -> AnyLayout:
         """Waits until the cluster is healthy, and compares its lists with the histories."""
         keys = [history.key for history in histories] + [key for each in rounds for key in each.keys]
-        layout, lists = self._cluster.wait_until(lambda: self._read_lists(keys))
+
+        def read_at_rest() -> tuple[AnyLayout, dict[str, list[bytes]]]:
+            # A transaction whose client has given up may still run between the reads of two shards.
+            if (result := self._read_lists(keys)) != self._read_lists(keys):
+                raise Unsettled("the keys keep changing")
+            return result
+
+        layout, lists = self._cluster.wait_until(read_at_rest)
         self._anomalies = [anomaly for history in histories for anomaly in history.anomalies(lists[history.key])]
         self._anomalies += [anomaly for each in rounds for anomaly in each.anomalies(lists)]
         for history in histories:
@@ -135,9 +152,11 @@ class Trial(abc.ABC, Generic[AnyLayout]):
 
     def _conclude(self) -> None:
         self.tally.counts["lost"] = sum(anomaly.kind is Kind.LOST for anomaly in self._anomalies)
-        gateway_errors = (history.other_errors for history in self._gateway.histories)
+        gateway_errors = [history.other_errors for history in self._gateway.histories]
+        gateway_errors += [history.other_errors for history in self._transactions.histories]
         self.tally.other_errors = sum(gateway_errors, self._workload.other_errors())
-        expected = () if self._settings.quorum > 0 else set(Kind) - NEVER_EXPECTED
+        is_control = self._settings.quorum == 0 or self._settings.skips_reservations
+        expected = set(Kind) - NEVER_EXPECTED if is_control else ()
         if self._problem or any(anomaly.kind not in expected for anomaly in self._anomalies):
             self.tally.counts["failures"] = 1
             (self._folder / "schedule.txt").write_text("\n".join(self._journal.lines) + "\n")

@@ -1,0 +1,225 @@
+"""Clients of the gateway that run transactions across shards, and one that watches them on the ordinary ports."""
+
+import contextlib
+import itertools
+import random
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import Layout
+from connection import Connection, Pipeline
+from gateway_history import Exchange
+from serial_order import Operation
+from servers import Server, Unsettled
+from settings import Settings
+from transaction_history import TransactionHistory, amounts
+from wire import Closed, Error, Null, Wire
+from workload import Lists, slot_of
+
+#: These clients use all slots.
+GENERAL_CLIENT_COUNT = 5
+#: These use only the journals of two shards, so that some go on while another shard is down.
+PAIR_CLIENT_COUNT = 6
+CLIENT_COUNT = GENERAL_CLIENT_COUNT + PAIR_CLIENT_COUNT
+ACCOUNT_COUNT = 6
+COUNTER_COUNT = 3
+BURST_PAUSE_SECONDS = 0.01
+OBSERVER_PAUSE_SECONDS = 0.02
+
+TRANSFER = "return {redis.call('DECRBY', KEYS[1], ARGV[1]), redis.call('INCRBY', KEYS[2], ARGV[1])}"
+AUDIT = "local all = {} for i, key in ipairs(KEYS) do all[i] = redis.call('GET', key) end return all"
+#: An empty argument reads its key, and any other is appended.
+JOURNALS = """local replies = {} for i, key in ipairs(KEYS) do
+    replies[i] = ARGV[i] == '' and redis.call('LRANGE', key, 0, -1) or redis.call('RPUSH', key, ARGV[i])
+end return replies"""
+
+
+class Client:
+    def __init__(
+        self,
+        name: str,
+        connection: Connection,
+        lists: Sequence[Lists],
+        history: TransactionHistory,
+        has_autopilot: bool,
+        chance: random.Random,
+    ) -> None:
+        self._values = (f"{name}-{number}".encode() for number in itertools.count())
+        self._connection = connection
+        self._lists = lists
+        self._history = history
+        self._has_autopilot = has_autopilot
+        self._chance = chance
+        self._round_start = time.monotonic()
+
+    def run(self, uses_strings: bool, pause_seconds: float, stop: threading.Event) -> None:
+        kinds = [self._transfer, self._watched_transfer, self._audit, self._increment, self._use_journals]
+        weights = [3, 2, 3, 2, 4] if uses_strings else [0, 0, 0, 0, 1]
+        with contextlib.closing(self._connection):
+            while not stop.is_set():
+                start = time.monotonic()
+                if self._connection.open():
+                    self._chance.choices(kinds, weights)[0]()
+                    self._connection.close_by_chance(has_failed=time.monotonic() - start > 1)
+                pause = min(BURST_PAUSE_SECONDS, pause_seconds) if self._urgent_slots() else pause_seconds
+                time.sleep(max(0, start + pause * self._chance.uniform(0.5, 1.5) - time.monotonic()))
+
+    def _urgent_slots(self) -> list[Lists]:
+        """Returns the slots of a running hand-over."""
+        now = time.monotonic()
+        return [lists for lists in self._lists if now < lists.burst_end]
+
+    def _begin(self, *commands: Sequence[str]) -> list[Exchange] | None:
+        """Sends the commands and MULTI. If one fails, nothing more may be sent, because it could run on its own."""
+        exchanges = self._connection.send([*commands, ("MULTI",)])
+        if any(isinstance(each.reply, Error | None) for each in exchanges):
+            self._connection.close()
+            return None
+        return exchanges
+
+    def _execute(self, commands: Pipeline) -> Exchange:
+        last = self._connection.send([*commands, ("EXEC",)])[-1]
+        words = ["MULTI", *(word for each in commands for word in each), "EXEC"]
+        return Exchange(words, last.reply, last.node, last.start, last.end)
+
+    def _script(self, source: str, keys: Sequence[str], *arguments: str, name: str = "EVAL") -> Exchange:
+        return self._connection.send([(name, source, str(len(keys)), *keys, *arguments)])[0]
+
+    def _transfer(self) -> None:
+        keys, amount = self._chance.sample(self._history.accounts, 2), str(self._chance.randint(1, 1000))
+        if self._chance.random() < 0.5:
+            self._history.record_transfer(keys, self._script(TRANSFER, keys, amount))
+        elif self._begin():
+            commands: Pipeline = [("DECRBY", keys[0], amount), ("INCRBY", keys[1], amount)]
+            self._history.record_transfer(keys, self._execute(commands))
+
+    def _watched_transfer(self) -> None:
+        """A change that WATCH misses is overwritten, and so changes the sum."""
+        keys, amount = self._chance.sample(self._history.accounts, 2), self._chance.randint(1, 1000)
+        if exchanges := self._begin(("WATCH", *keys), ("GET", keys[0]), ("GET", keys[1])):
+            source, target = amounts([each.reply for each in exchanges[1:3]])
+            commands: Pipeline = [("SET", keys[0], str(source - amount)), ("SET", keys[1], str(target + amount))]
+            self._history.record_transfer(keys, self._execute(commands), was_watched=True)
+
+    def _audit(self) -> None:
+        keys = self._chance.sample(self._history.accounts, ACCOUNT_COUNT)
+        way = self._chance.choice(["MULTI", "EVAL", "EVAL_RO"] + ["MGET"] * 3 * self._connection.node.is_strict)
+        if way == "MGET":
+            self._history.record_audit(self._connection.send([("MGET", *keys)])[0])
+        elif way != "MULTI":
+            self._history.record_audit(self._script(AUDIT, keys, name=way))
+        elif self._begin():
+            self._history.record_audit(self._execute([("GET", key) for key in keys]))
+
+    def _increment(self) -> None:
+        keys = self._chance.sample(self._history.counters, COUNTER_COUNT)
+        if self._begin():
+            self._history.record_increment(self._execute([("INCR", key) for key in keys]))
+
+    def _use_journals(self) -> None:
+        chance, urgent = self._chance, self._urgent_slots()
+        slots = [chance.choice(urgent or self._lists), *chance.choices(self._lists, k=chance.randint(1, 4))]
+        chance.shuffle(slots)
+        append_share = chance.choice([0, 0.5, 0.5, 0.8])
+        values = [next(self._values) if chance.random() < append_share else None for _ in slots]
+        keys = [self._history.journal(lists.tag, bool(value)) for lists, value in zip(slots, values, strict=True)]
+        texts = [(value or b"").decode() for value in values]
+        if chance.random() < 0.3:
+            exchange = self._script(JOURNALS, keys, *texts)
+        elif self._begin():
+            pairs = zip(keys, texts, strict=True)
+            exchange = self._execute([("RPUSH", k, text) if text else ("LRANGE", k, "0", "-1") for k, text in pairs])
+        else:
+            return
+        # A read of one shard can be stale during a hand-over, as docs/internals/write-quorum.md says.
+        had_hand_over = self._has_autopilot or all(lists.burst_end > self._round_start for lists in slots)
+        self._history.record_journals(list(map(Operation, keys, values)), exchange, had_hand_over and not any(values))
+
+
+class Observer:
+    """Reads the counters one after the other on the ordinary ports."""
+
+    def __init__(self, nodes: Sequence[Server], layout: Layout, history: TransactionHistory, chance: random.Random):
+        self._nodes = nodes
+        self._owners = {key: layout.owner(slot_of(key)) for key in history.counters}
+        self._history = history
+        self._chance = chance
+        self._wires: dict[Server, Wire] = {}
+
+    def run(self, pause_seconds: float, stop: threading.Event) -> None:
+        while not stop.wait(pause_seconds):
+            for key in self._chance.sample(self._history.counters, COUNTER_COUNT):
+                self._read(key)
+        for wire in self._wires.values():
+            wire.close()
+
+    def _read(self, key: str) -> None:
+        node = self._owners[key]
+        try:
+            if node not in self._wires:
+                self._wires[node] = node.connect(1)
+            # A replaced primary may still answer a read, but never the write after it.
+            value, proof = self._wires[node].pipeline([("GET", key), ("DEL", f"{key}:absent")])
+        except (OSError, Closed):
+            value = proof = None
+            if node in self._wires:
+                self._wires.pop(node).close()
+        if proof == 0 and isinstance(value, bytes | Null):
+            self._history.record_counter(key, amounts([value])[0], node.name, time.monotonic())
+        else:
+            named = [each for each in self._nodes if f" {each.host}:" in str(proof)]
+            self._owners[key] = self._chance.choice(named or self._nodes)
+
+
+class TransactionWorkload:
+    def __init__(self, nodes: Sequence[Server], lists: Sequence[Lists], settings: Settings, chance: random.Random):
+        #: One for each round.
+        self.histories: list[TransactionHistory] = []
+        self._nodes = nodes
+        self._lists = lists
+        self._settings = settings
+        self._chance = random.Random(chance.random())
+
+    @contextlib.contextmanager
+    def running(self, layout: Layout) -> Iterator[None]:
+        """Runs the clients on new keys. Afterwards every request is recorded."""
+        name, settings, stop = str(len(self.histories)), self._settings, threading.Event()
+        shards = {lists.tag: layout.owner(lists.slot) for lists in self._lists}
+        accounts, counters = (self._spread_tags(shards, count) for count in (ACCOUNT_COUNT, COUNTER_COUNT))
+        history = TransactionHistory(name, shards, accounts, counters)
+        self.histories.append(history)
+        pairs = itertools.cycle(itertools.combinations(layout.primaries, 2))
+        with ThreadPoolExecutor(CLIENT_COUNT + 1) as threads:
+            try:
+                observer = Observer(self._nodes, layout, history, random.Random(self._chance.random()))
+                # Without reservations, an old value shows only for a moment.
+                runs = [
+                    threads.submit(observer.run, 0 if settings.skips_reservations else OBSERVER_PAUSE_SECONDS, stop)
+                ]
+                for index in range(CLIENT_COUNT):
+                    chance = random.Random(self._chance.random())
+                    connection = Connection(self._nodes, history.note_unanswered, settings.recovery_seconds, chance)
+                    is_general = index < GENERAL_CLIENT_COUNT
+                    owners = layout.primaries if is_general else next(pairs)
+                    lists = [each for each in self._lists if shards[each.tag] in owners] or self._lists
+                    client = Client(f"t{name}.{index}", connection, lists, history, bool(settings.kinds), chance)
+                    runs.append(threads.submit(client.run, is_general, CLIENT_COUNT / settings.transaction_rate, stop))
+                yield
+            finally:
+                stop.set()
+        for run in runs:
+            run.result()
+
+    def require_no_records(self) -> None:
+        """Raises Unsettled while a running node has a reservation or a decision."""
+        for node in filter(lambda node: node.is_running, self._nodes):
+            if records := node.call("CLUSTER", "TRANSACTIONS"):
+                raise Unsettled(f"{node} has open transactions: {records}")
+
+    def _spread_tags(self, shards: dict[str, Server], count: int) -> list[str]:
+        """Returns random tags, and among them one of each shard."""
+        tags = self._chance.sample(list(shards), len(shards))
+        one_of_each = list({shards[tag]: tag for tag in tags}.values())
+        return [*one_of_each, *(tag for tag in tags if tag not in one_of_each)][:count]
