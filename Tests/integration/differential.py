@@ -31,6 +31,19 @@ FLOATS = INTEGERS + [
 VALUES = ["", "a", "foobar", "ohmytext", "mynewtext", "x" * 44, "y" * 45, "z" * 200, "\x00\x01\xff", "\xff" * 9] + INTEGERS
 
 
+def read_reply(file):
+    """Returns the bytes of the next reply."""
+    line = file.readline()
+    assert line.endswith(b"\r\n"), f"the connection broke off after {line!r}"
+    kind, count = line[:1], line[1:-2]
+    if kind in b"$=":
+        return line + file.read(max(0, int(count) + 2)) if count != b"-1" else line
+    if kind in b"*~>%":
+        elements = int(count) * (2 if kind == b"%" else 1)
+        return line + b"".join(read_reply(file) for _ in range(elements))
+    return line
+
+
 class Stream:
     """A connection that returns replies as bytes."""
 
@@ -59,15 +72,7 @@ class Stream:
         return replies
 
     def reply(self):
-        line = self.file.readline()
-        assert line.endswith(b"\r\n"), f"the connection broke off after {line!r}"
-        kind, count = line[:1], line[1:-2]
-        if kind in b"$=":
-            return line + self.file.read(max(0, int(count) + 2)) if count != b"-1" else line
-        if kind in b"*~>%":
-            elements = int(count) * (2 if kind == b"%" else 1)
-            return line + b"".join(self.reply() for _ in range(elements))
-        return line
+        return read_reply(self.file)
 
     def close(self):
         self.file.close()

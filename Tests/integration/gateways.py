@@ -23,6 +23,7 @@ TAGS = ("{b}", "{c}", "{a}")
 SETTINGS = {
     "gateway-timeout": 30_000,
     "gateway-consistency": "strict",
+    "gateway-copy-limit": "16mb",
     "cluster-node-timeout": 10_000,
     "notify-keyspace-events": "",
     "rdb-key-save-delay": 0,
@@ -67,6 +68,18 @@ class Entry:
             return wire.call(*words)
 
 
+class ReadOnly:
+    """A replica whose connections may read."""
+
+    def __init__(self, node: Any) -> None:
+        self.node = node
+
+    def wire(self) -> Any:
+        wire = self.node.wire()
+        wire.call("READONLY")
+        return wire
+
+
 def start_member(start: Callable[..., Any], *options: object, gateway_port: int = 0, **keywords: Any) -> Any:
     """Starts a node. Its attribute `gateway` is the `Entry` of `gateway_port`, or of a free port."""
     port = gateway_port or free_port()
@@ -83,6 +96,18 @@ def role(node: Any) -> dict[str, str]:
 
 def counter(node: Any, name: str) -> int:
     return int(fields(node.call("INFO", "gateway"))[f"gateway_{name}"])
+
+
+def transactions(node: Any) -> list[dict[str, Any]]:
+    """Returns the reply to CLUSTER TRANSACTIONS."""
+    with node.wire() as wire:
+        wire.call("HELLO", 3)
+        return [{name.decode(): value for name, value in entry} for entry in wire.call("CLUSTER", "TRANSACTIONS")]
+
+
+def multi(*calls: str | Sequence[object]) -> list[Sequence[object]]:
+    """Returns the commands of a transaction. A text is split into words."""
+    return [("MULTI",), *(call.split() if isinstance(call, str) else call for call in calls), ("EXEC",)]
 
 
 class Cluster:
@@ -128,6 +153,24 @@ class Cluster:
     def configure(self, *words: object) -> None:
         for node in self.nodes:
             assert node.call("CONFIG", "SET", *words) == "OK"
+
+    @contextlib.contextmanager
+    def undecided(self, wire: Any) -> Iterator[None]:
+        """Increments {b} and {c} twice in a script, and stops the home before the second decision.
+
+        The last reply can be read afterwards. The first run tells the entry node the home's generation.
+        """
+        home, participant, _ = self.primaries
+        words = ("EVAL", "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}", 2, "{b}", "{c}")
+        self.configure("cluster-node-timeout", 60_000)
+        assert wire.call(*words) == [1, 1]
+        home.pause()
+        try:
+            wire.send(command(*words))
+            wait_for(lambda: counter(participant, "reservations"), what="the participant has an intent")
+            yield
+        finally:
+            home.resume()
 
     # Failovers
 
@@ -288,9 +331,10 @@ class SharedCluster:
 class Repeater(threading.Thread):
     """Calls `step` with 0, 1, 2 and so on during a `with` block, and raises its exception at the end."""
 
-    def __init__(self, step: Callable[[int], object]) -> None:
+    def __init__(self, step: Callable[[int], object], step_count: int = 3) -> None:
+        """At least `step_count` steps end before the block, and as many after it."""
         super().__init__(daemon=True)
-        self.step, self.count = step, 0
+        self.step, self.count, self.step_count = step, 0, step_count
         self.must_end = threading.Event()
         self.failure: Exception | None = None
 
@@ -303,7 +347,7 @@ class Repeater(threading.Thread):
             self.failure = failure
 
     def wait_for_steps(self) -> None:
-        goal = self.count + 3
+        goal = self.count + self.step_count
         wait_for(lambda: self.count >= goal or self.failure, 40, 0.005, "the load goes on")
 
     def __enter__(self) -> "Repeater":

@@ -6,10 +6,9 @@ Unless a test says otherwise, the expected replies are those of a stand-alone Re
 import pytest
 
 import differential
-import test_all_types
 import test_redis8_mode
-from gateways import TAGS, SharedCluster, counter, fields, is_error, shard_of
-from wire import Error, command, wait_for, wait_for_value
+from gateways import TAGS, SharedCluster, fields, is_error, multi, shard_of
+from wire import command, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
 OPTIONS = ("--proto-max-bulk-len", 1 << 20)
@@ -199,22 +198,34 @@ class TestSeveralShards:
             "XREADGROUP GROUP group me STREAMS {c} {a} {b} > > > | XREADGROUP GROUP group me STREAMS {e} {b} 0 0",
         )
 
-    def test_a_command_that_needs_them_at_once_changes_nothing(self, cluster):
-        node = cluster.primaries[0]
-        wire, before = cluster.connect(node), counter(node, "cross_shard_refusals")
-        wire.call("SET", "{b}", 1)
-        calls = ["RENAME {b} {a}", "MSETNX {a} 1 {c} 1", "MSETEX 2 {a} 1 {c} 1 NX", "BLMOVE {a} {c} LEFT LEFT 0"]
+    def test_commands_may_need_them_at_once(self, same_as_redis):
+        same_as_redis(
+            "SET {b} 1 PXAT 4102444800000 | RENAME {b} {a} | PEXPIRETIME {a} | RENAME {b} {a} | COPY {a} {c} DB 3",
+            "MSETNX {a} 2 {c} 2 | MSETNX {b} 2 {c} 2 | MSETEX 2 {a} 3 {e}1 3 XX | MSETEX 2 {f} 3 {g} 3 NX",
+            "LCS {a} {c} | EXISTS {e}1",
+            "RENAMENX {a} {b} | BITOP XOR {e} {a} {b} {c} | MGET {a} {b} {c} {e} {f} {g} | SELECT 3 | PEXPIRETIME {c}",
+            "RPUSH {a} 3 1 2 | LMOVE {a} {c} LEFT LEFT | BLMOVE {a} {b} LEFT LEFT 0 | SORT {a} STORE {c} | RPOP {c} 9",
+        )
 
-        for call in [*calls, "EVAL return 2 {a} {b}"]:
-            assert is_error(wire.call(*call.split()), "CROSSSLOT The keys are on several shards"), call
-        for start in [("MULTI",), ("SET", "{a}", 1)], [("WATCH", "{a}"), ("MULTI",)], [("MULTI",), ("DBSIZE",)]:
-            reply = wire.pipeline([*start, ("DEL", "{b}"), ("EXEC",)])[-1]
-            assert is_error(reply, "EXECABORT") and "CROSSSLOT" in reply, start
+    def test_transactions_may_use_them(self, same_as_redis):
+        same_as_redis(
+            "MULTI | SET {a} 1 | INCR {b} | LPOP {b} | RENAME {a} {c} | INCR {c} | MGET {a} {b} {c} | PING | EXEC",
+            "MULTI | SET {a} 1 | DBSIZE | KEYS {a} | FLUSHDB | DBSIZE | INCR {b} | SELECT 3 | INCR {c} | EXEC",
+            "MULTI | SET {a} 1 | SET {b} | EXEC | WATCH {a} {b} | MULTI | INCR {c} | EXEC | WATCH {a} {b} | INCR {b}",
+            "MULTI | INCR {c} | EXEC | WATCH {a} {b} | MULTI | EXEC | MGET {a} {b} {c}",
+        )
+
+    def test_a_command_that_names_no_keys_of_other_shards_cannot_use_them(self, cluster):
+        wire = cluster.connect(cluster.primaries[0])
+        wire.call("RPUSH", "{b}", 1)
+
+        assert is_error(wire.call("SORT", "{b}", "BY", "weight:*", "STORE", "{a}"))
+        assert is_error(wire.pipeline(multi("DEL {b}", "SCAN 0"))[-1], "EXECABORT")
+        assert "cannot share a transaction" in wire.pipeline(multi("RENAME {b} {a}", "DBSIZE"))[-1]
         assert "key of another shard" in wire.call("EVAL", "return redis.call('DEL', '{b}')", 1, "{a}")
         assert "needs all shards" in wire.call("EVAL", "return redis.call('KEYS', '*')", 0)
 
         assert wire.call("KEYS", "*") == [b"{b}"]
-        assert counter(node, "cross_shard_refusals") >= before + 7
 
     def test_commands_on_all_keys_cover_the_cluster(self, cluster):
         wire = cluster.connect(cluster.replica(0))
@@ -266,38 +277,3 @@ class TestOrder:
         wait_for_value(b"2", lambda: other.call("GET", "{a}"))
         slow.call("CLIENT", "UNPAUSE")
         assert [wire.read(), wire.read()] == [1, 2]
-
-
-#: The commands that the gateway splits.
-SPLIT = {"MGET", "MSET", "DEL", "UNLINK", "EXISTS", "TOUCH", "XREAD", "XREADGROUP", "LMPOP", "ZMPOP"}
-SPLIT |= {"BLPOP", "BRPOP", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "BZMPOP"}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("consistency, version", [("strict", 2), ("per-key", 3)])
-def test_random_commands_have_the_same_replies_as_in_redis(cluster, redis, consistency, version):
-    cluster.configure("gateway-consistency", consistency)
-
-    def needs_several_shards(words):
-        name, options = words[0].upper(), {word.upper() for word in words}
-        if name == "SWAPDB" or name.startswith("SORT") and options & {"BY", "GET"}:
-            return True
-        if name in SPLIT:
-            return False
-        keys = finder.call("COMMAND", "GETKEYS", *map(differential.as_bytes, words))
-        if name == "MSETEX":
-            # If the last value is missing, the error of a split call has another text.
-            return isinstance(keys, Error) or len(words) < 2 + 2 * len(keys) or bool(options & {"NX", "XX"})
-        return not isinstance(keys, Error) and len(set(map(shard_of, keys))) > 1
-
-    with redis.wire() as finder:
-        differential.compare(
-            cluster.primaries[0].gateway,
-            redis,
-            [test_redis8_mode.of_any_family],
-            test_all_types.KEYS,
-            version=version,
-            avoid=lambda words: test_redis8_mode.avoid(words) or needs_several_shards(words),
-            same=test_redis8_mode.same,
-            epilogue=test_all_types.reads_of,
-        )

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from gateways import TAGS, Repeater, SharedCluster, counter, is_error, slot_of, start_member
+from gateways import TAGS, ReadOnly, Repeater, SharedCluster, counter, is_error, slot_of, start_member
 from replicas import contents
 from shards import form, is_primary
 from wire import command, wait_for, wait_for_value
@@ -108,10 +108,12 @@ class TestCommands:
             assert wire.call("DBSIZE") == len(wire.call("KEYS", "*")) == 8
             assert wire.call("DEL", "{b}new", "{f}new") == 2
 
-        wire.send(command("RENAME", keys[0], keys[1]))
-        assert wire.is_quiet(0.1), "a command that needs keys of both nodes waits"
+        assert wire.pipeline([("RENAME", keys[0], keys[1]), ("RENAME", keys[3], keys[2])]) == ["OK", "OK"]
+        expected = {keys[1]: keys[0], keys[2]: keys[3], keys[4]: keys[4], keys[5]: keys[5]}
+        assert wire.call("MGET", *expected) == [value.encode() for value in expected.values()]
         cluster.close_slot("{b}", 1)
-        assert wire.read() == "OK"
+        assert wire.call("MGET", *expected) == [value.encode() for value in expected.values()]
+        assert wire.call("DBSIZE") == 4
 
     def test_a_hiccup_of_the_target_of_a_move_gives_no_error(self, cluster):
         _, target, node = cluster.primaries
@@ -187,18 +189,6 @@ class TestCommands:
                 name: value for name, value in expected.items() if name[1].startswith(moving.encode()) == has_moved
             }
             wait_for_value(share, lambda shard=shard: contents(ReadOnly(cluster.replica(shard))))
-
-
-class ReadOnly:
-    """A replica whose connections may read."""
-
-    def __init__(self, node):
-        self.node = node
-
-    def wire(self):
-        wire = self.node.wire()
-        wire.call("READONLY")
-        return wire
 
 
 class TestScans:
@@ -450,11 +440,13 @@ class TestFailures:
         blocked = cluster.block(node, "BLPOP", "{b}list", "{c}list", 0)
         cluster.primaries[0].kill()
 
-        for words in ("GET", "{b}"), ("SET", "{b}", 1), ("MGET", *TAGS), ("DBSIZE",):
+        for words in ("GET", "{b}"), ("SET", "{b}", 1), ("MGET", *TAGS), ("DBSIZE",), ("MSET", "{b}", 1, "{a}", 1):
             assert is_error(wire.call(*words), "CLUSTERDOWN The command has not run within gateway-timeout"), words
-        assert counter(node, "timeouts") == timeouts + 4
+        assert counter(node, "timeouts") == timeouts + 5
+        assert wire.call("EXISTS", "{a}") == 0
+        node.call("CONFIG", "SET", "gateway-consistency", "per-key")
         assert is_error(wire.call("MSET", "{b}", 1, "{c}", 1), "ERR The outcome of the write is unknown")
-        assert counter(node, "timeouts") == timeouts + 4
+        assert counter(node, "timeouts") == timeouts + 5
         assert b"keyspace_missing_shards:1" in wire.call("INFO", "keyspace")
 
         cluster.fail_over(0, "TAKEOVER")
@@ -503,9 +495,7 @@ from django.contrib.sessions.backends.cache import SessionStore
 from django.core.cache import cache
 
 values = {f"key:{number}": [number] for number in range(30)}
-for key, value in values.items():
-    cache.set(key, value)
-cache.set_many({"{b}one": 1, "{f}two": 2})
+cache.set_many(values | {"one": 1, "two": 2})
 sessions = [SessionStore() for _ in range(30)]
 for number, session in enumerate(sessions):
     session["user"] = number
@@ -513,7 +503,7 @@ for number, session in enumerate(sessions):
 input("ready\\n")
 
 assert cache.get_many([*values, "none"]) == values
-assert (cache.incr("{b}one"), cache.add("{f}two", 0), cache.touch("{f}two", 60)) == (2, False, True)
+assert (cache.incr("one"), cache.add("two", 0), cache.touch("two", 60)) == (2, False, True)
 for number, session in enumerate(sessions):
     session.cycle_key()
     assert SessionStore(session.session_key)["user"] == number
