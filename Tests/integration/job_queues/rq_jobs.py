@@ -1,0 +1,44 @@
+"""Runs a round of rq's jobs for each line of the input. The argument is the URL of the server."""
+
+import subprocess
+import sys
+import time
+from datetime import timedelta
+from pathlib import Path
+
+import rq
+from redis import Redis
+
+
+def count(name: str, failure_count: int = 0) -> int:
+    """Returns how often a job of this name has run. The first runs fail."""
+    job = rq.get_current_job()
+    assert job
+    run_count = int(job.connection.incr(name))
+    if run_count <= failure_count:
+        raise RuntimeError("this run fails on purpose")
+    return run_count
+
+
+def main() -> None:
+    connection = Redis.from_url(sys.argv[1])
+    single, high, low = (rq.Queue(name, connection) for name in ("single", "high", "low"))
+    # The worker of one queue takes its jobs with BLMOVE, and that of two with BLPOP.
+    worker = [sys.executable, "-m", "rq.cli", "worker", "--quiet", "--url", sys.argv[1]]
+    for queues in ["single"], ["high", "low", "--with-scheduler"]:
+        subprocess.Popen([*worker, *queues], cwd=Path(__file__).parent, stdin=subprocess.DEVNULL, stdout=sys.stderr)
+    for number, _ in enumerate(sys.stdin):
+        first = single.enqueue("rq_jobs.count", f"first:{number}")
+        jobs = [first, high.enqueue("rq_jobs.count", f"first:{number}", depends_on=first)]
+        jobs.append(low.enqueue("rq_jobs.count", f"retried:{number}", 1, retry=rq.Retry(1)))
+        jobs.append(low.enqueue_in(timedelta(), "rq_jobs.count", f"scheduled:{number}"))
+        while not all(job.is_finished for job in jobs):
+            time.sleep(0.05)
+        assert [job.return_value() for job in jobs] == [1, 2, 2, 1]
+        jobs[-1].delete()
+        assert single.finished_job_registry.count == number + 1 and not low.failed_job_registry.count
+        print("done", flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,83 @@
+"""Job queues and locks that know no cluster run on three shards, through failovers and a reshard.
+
+Each program in job_queues/ runs its usual jobs once for each line of its input, checks the results, and prints a line.
+"""
+
+import contextlib
+import os
+import select
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import tool
+from gateways import Cluster, Repeater, counter, start_member
+
+pytestmark = pytest.mark.apus_only
+PROGRAMS = ["celery_jobs.py", "rq_jobs.py", "sidekiq_jobs.rb", "lock_jobs.py", "bullmq_jobs.py"]
+
+
+class Application:
+    def __init__(self, name, url, folder):
+        self.name, self.log = name, folder / f"{name}.log"
+        arguments = [
+            "ruby" if name.endswith(".rb") else sys.executable,
+            Path(__file__).parent / "job_queues" / name,
+            url,
+        ]
+        with self.log.open("w") as log:
+            pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log}
+            self.process = subprocess.Popen(arguments, **pipes, bufsize=0, start_new_session=True)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        os.killpg(self.process.pid, signal.SIGKILL)  # The group includes the workers.
+        self.process.communicate()
+
+    def begin_round(self):
+        self.process.stdin.write(b"\n")
+
+    def end_round(self):
+        line = select.select([self.process.stdout], [], [], 60)[0] and self.process.stdout.readline()
+        assert line == b"done\n", f"{self.name} has not completed its jobs:\n{self.log.read_text()[-3000:]}"
+
+    def run_round(self, _):
+        self.begin_round()
+        self.end_round()
+
+
+def run_one_round(applications):
+    for application in applications:
+        application.begin_round()
+    for application in applications:
+        application.end_round()
+
+
+@pytest.mark.slow
+def test_jobs_run_once_through_failovers_and_a_reshard(start, workers, tmp_path):
+    cluster = Cluster([start_member(start, workers=workers) for _ in range(6)])
+    entry = cluster.replica(2)
+    with cluster.connections as stack:
+        urls = [f"redis://127.0.0.1:{entry.gateway.port}/{database}" for database in range(len(PROGRAMS))]
+        applications = [stack.enter_context(Application(*each, tmp_path)) for each in zip(PROGRAMS, urls, strict=True)]
+        run_one_round(applications)
+
+        with contextlib.ExitStack() as loads:
+            for application in applications:
+                loads.enter_context(Repeater(application.run_round, step_count=1))
+            cluster.fail_over(0)
+            cluster.wait_for_rest()
+            for slots, target in ("0-2999", 1), ("8000-10922", 2), ("13000-15000", 0):
+                tool.run("move", "--node", entry, slots, "--to", cluster.primaries[target], "--yes")
+
+        # A crash can leave the outcome of a write unknown, as on one server. So it meets workers that wait for jobs.
+        cluster.crash(1)
+        run_one_round(applications)
+
+    assert counter(entry, "transactions") > 100
+    assert counter(entry, "cross_shard_refusals") == 0
