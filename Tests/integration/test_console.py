@@ -11,8 +11,9 @@ import pytest
 
 from browser import ENTER, ESCAPE, TAB, UP, Browser
 from fleets import Fleet
+from gateways import Cluster, start_member, transactions
 from nodes import ROOT, free_port, join, wait_for_cluster
-from web import start_with_web
+from web import Web, start_with_web
 from wire import Wire, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
@@ -332,6 +333,23 @@ def test_the_page_of_a_node_shows_what_its_gateway_forwards(start, browser):
             return re.search(r"Forwarded commands per second\s*[1-9].*of forwarded commands\s*[\d.]+ [µm]s", text, re.S)
 
         wait_for(has_figures, 40, 0.05)
+
+
+def test_the_page_of_a_node_shows_its_open_transactions(start, browser):
+    webs = [Web(free_port()) for _ in range(3)]
+    shards = Cluster([start_member(start, "--http-port", web.port) for web in webs])
+    _, participant, entry = shards.nodes
+    browser.open(f"{webs[2].url}/#/node/{participant.id}")
+    browser.wait_for("h1", name(participant))
+
+    with entry.gateway.wire() as client, shards.undecided(client):
+        (expected,) = transactions(participant)
+        browser.wait_for(".transactions .badge.warn")
+        identifier, state, age, keys, slots, cause = browser.texts(".transactions td")
+
+    assert (identifier, cause) == (expected["id"].decode(), expected["waits-for"].decode())
+    assert (state, keys, slots) == ("reserved", "1", "7365") and re.fullmatch(r"[\d.]+ s", age)
+    browser.wait_for(".transactions", "No transaction across shards is open")
 
 
 def test_the_map_of_200_nodes_is_readable(pair, browser):

@@ -7,7 +7,7 @@ import { bytes, compact, count, counted, microseconds } from "../base/format.js"
 import { repeat } from "../base/repeat.js";
 import { badge, button, card, empty, problem, segments, table } from "../base/widgets.js";
 import { chart } from "./chart.js";
-import { GatewaySampler } from "./gateway.js";
+import { GatewaySampler, transactionCard } from "./gateway.js";
 import { LatencySampler } from "./latency.js";
 import { reports } from "./reports.js";
 
@@ -22,12 +22,15 @@ export function nodePage(watch, id, signal) {
   const place = id ? { node: id } : {};
   const [latency, gateway] = [new LatencySampler(place), new GatewaySampler(place)];
   const [heading, charts] = [html("div"), html("div", { class: "charts" })];
+  const transactions = html("div", { class: "transactions", hidden: true });
   repeat(
     signal,
     () => 2000,
     async () => {
       await latency.sample();
       if (id) await gateway.sample();
+      transactions.hidden = !gateway.transactions;
+      update(transactions, gateway.transactions && transactionCard(gateway.transactions));
     },
   );
   watch.observe(signal, () => {
@@ -52,7 +55,7 @@ export function nodePage(watch, id, signal) {
       ],
     );
   });
-  return [html("div", { class: "stack" }, heading, charts, reportCard(place))];
+  return [html("div", { class: "stack" }, heading, charts, transactions, reportCard(place))];
 }
 
 /**
