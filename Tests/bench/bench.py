@@ -29,6 +29,7 @@ from rebalancing import Rebalancing
 from replication import Replication
 from scripts import Scripts
 from space import Space
+from transactions import transactions
 from vectors import vectors
 from writes_while_saving import writes_while_saving
 
@@ -59,6 +60,7 @@ PARTS = {
     "rebalance": lambda *setting: Rebalancing(*setting).rebalance(),
     "autopilot": autopilot,
     "gateway": gateway,
+    "transactions": transactions,
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),
     "info": lambda *setting: CPU(*setting).info(),
