@@ -78,8 +78,10 @@ def settings_of_jobs(arguments: argparse.Namespace) -> list[Settings]:
         with_file = [(1, 1, "everysec"), (1, 4, "always"), (2, 1, "always"), (2, 4, "everysec")]
         variants = [*itertools.product([1, 2], [1, 4], ["off"]), *with_file]
     shared = (arguments.quorum, arguments.rate, arguments.recovery_seconds, arguments.kinds, arguments.single)
+    per_fault = arguments.transactions / arguments.faults if arguments.faults else 0
+    of_transactions = (arguments.transaction_rate, arguments.skip_reservations, per_fault)
     return [
-        Settings(seed, replicas, workers, append_only, *shared, arguments.transaction_rate, arguments.skip_reservations)
+        Settings(seed, replicas, workers, append_only, *shared, *of_transactions)
         for seed, (replicas, workers, append_only) in enumerate(variants, arguments.seed)
     ]
 

@@ -37,6 +37,8 @@ class Settings:
     transaction_rate: int = 100
     #: Whether the nodes ignore their reservations.
     skips_reservations: bool = False
+    #: After its faults, a round goes on until the cluster has had this many transactions for each fault.
+    transactions_per_fault: float = 0
 
     def __str__(self) -> str:
         mode = f" --autopilot {' '.join(self.kinds)}{' --single' * self.is_single}" if self.kinds else ""

@@ -36,7 +36,7 @@ class TransactionHistory:
         self.other_errors: Counter[str] = Counter()
         self._name = name
         self._shards = shards
-        self._uses_of_tag: Counter[str] = Counter()
+        self._append_counts: Counter[tuple[str, str]] = Counter()
         self._journals: set[str] = set()
         self._transactions: list[Transaction] = []
         self._increments: Counter[Outcome] = Counter()
@@ -54,11 +54,11 @@ class TransactionHistory:
         journals = {key: final[key] for key in self._journals}
         return [*self._found, *self._check_strings(final), *serial_order.anomalies(self._transactions, journals)]
 
-    def journal(self, tag: str, is_append: bool) -> str:
-        """Returns the present journal of a slot."""
+    def journal(self, tag: str, team: str, is_append: bool) -> str:
+        """Returns the present journal that a team of clients has in a slot."""
         with self._lock:
-            self._uses_of_tag[tag] += is_append
-            key = f"{tag}journal:{self._name}.{self._uses_of_tag[tag] // JOURNAL_LENGTH}"
+            self._append_counts[tag, team] += is_append
+            key = f"{tag}journal:{team}:{self._name}.{self._append_counts[tag, team] // JOURNAL_LENGTH}"
             self._journals.add(key)
             return key
 

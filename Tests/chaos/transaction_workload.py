@@ -16,11 +16,11 @@ from servers import Server, Unsettled
 from settings import Settings
 from transaction_history import TransactionHistory, amounts
 from wire import Closed, Error, Null, Wire
-from workload import Lists, slot_of
+from workload import SLOTS, Lists, slot_of
 
 #: These clients use all slots.
 GENERAL_CLIENT_COUNT = 5
-#: These use only the journals of two shards, so that some go on while another shard is down.
+#: These have journals of their own on two shards, so that some go on while another shard is down.
 PAIR_CLIENT_COUNT = 6
 CLIENT_COUNT = GENERAL_CLIENT_COUNT + PAIR_CLIENT_COUNT
 ACCOUNT_COUNT = 6
@@ -47,6 +47,8 @@ class Client:
         chance: random.Random,
     ) -> None:
         self._values = (f"{name}-{number}".encode() for number in itertools.count())
+        #: Clients with the same slots share their journals.
+        self._team = str(sum(1 << SLOTS.index(each.slot) for each in lists))
         self._connection = connection
         self._lists = lists
         self._history = history
@@ -124,7 +126,10 @@ class Client:
         chance.shuffle(slots)
         append_share = chance.choice([0, 0.5, 0.5, 0.8])
         values = [next(self._values) if chance.random() < append_share else None for _ in slots]
-        keys = [self._history.journal(lists.tag, bool(value)) for lists, value in zip(slots, values, strict=True)]
+        keys = [
+            self._history.journal(lists.tag, self._team, bool(value))
+            for lists, value in zip(slots, values, strict=True)
+        ]
         texts = [(value or b"").decode() for value in values]
         if chance.random() < 0.3:
             exchange = self._script(JOURNALS, keys, *texts)

@@ -26,6 +26,7 @@ from transaction_workload import TransactionWorkload
 from workload import SLOTS, Workload
 
 SHOWN_ANOMALIES = 5
+LONGEST_EXTENSION_SECONDS = 30
 SHOWN_JOURNAL_LINES = 40
 #: Lost writes do not explain these, so they also fail a run without the quorum.
 NEVER_EXPECTED = {Kind.REDIRECTED, Kind.MISMATCHED, Kind.UNANSWERED}
@@ -119,6 +120,9 @@ class Trial(abc.ABC, Generic[AnyLayout]):
             counts["faults"] += self._cause_faults(before)
             healed = time.monotonic()
             self._cluster.wait_until(lambda: self._workload.require_writes_since(healed))
+            self._wait_for_transactions(
+                counts["faults"] * self._settings.transactions_per_fault - counts["transactions"]
+            )
         histories = [history for history in self._workload.histories() if history.key not in older]
         counts["writes"] += sum(history.count(Outcome.ACKNOWLEDGED) for history in histories)
         counts["unknown"] += sum(history.count(Outcome.UNKNOWN) for history in histories)
@@ -132,6 +136,11 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         counts["primaries"] += len(set(after.primaries) - set(before.primaries))
         counts["slots"] += sum(self._has_moved(slot, before, after) for slot in SLOTS)
         return after
+
+    def _wait_for_transactions(self, count: float) -> None:
+        deadline = time.monotonic() + LONGEST_EXTENSION_SECONDS
+        while self._transactions.histories[-1].counts["transactions"] < count and time.monotonic() < deadline:
+            time.sleep(0.1)
 
     def _check(self, histories: Sequence[History], rounds: Sequence[GatewayHistory | TransactionHistory]) -> AnyLayout:
         """Waits until the cluster is healthy, and compares its lists with the histories."""
