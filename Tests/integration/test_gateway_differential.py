@@ -92,6 +92,8 @@ class Program(differential.Generator):
             return True
         if name == "XREADGROUP" and len(self.keys_of(words)) > 1:
             return True  # One shard delivers its entries although another lacks the group.
+        if name.endswith(("MPOP", "MSETEX")) and self.keys_of(words)[-1:] == [as_bytes(words[-1])]:
+            return True  # If nothing follows the last key, the error of a split call has another text.
         if name == "SORT" and words[1:2] and words[1] in TYPED["list"] + TYPED["zset"]:
             return False
         return test_redis8_mode.avoid(words)
@@ -122,11 +124,12 @@ class Program(differential.Generator):
             return [self.step()]
         watching = []
         if self.random.random() < 0.4:
-            watching = [["WATCH", *self.random.sample(KEYS, self.random.randint(1, 8))], self.step(), self.step()]
+            watching = [["WATCH", *self.random.sample(KEYS, self.random.randint(1, 8))]]
+            watching += [from_templates(templates)(self) for templates in (FILLING, SPANNING)]
         steps = [self.step() for _ in range(self.random.randint(0, 6))]
         if any(words[0].upper() in ("DBSIZE", "KEYS") for words in steps):
             # The gateway refuses these beside a command that copies keys.
-            steps = [words for words in steps if words[0] in ("MGET", "MSET", "DEL") or len(self.keys_of(words)) < 2]
+            steps = [words for words in steps if words[0] in ("MGET", "DEL") or len(self.keys_of(words)) < 2]
         return [*watching, ["MULTI"], *steps, ["EXEC" if self.random.random() < 0.95 else "DISCARD"]]
 
 

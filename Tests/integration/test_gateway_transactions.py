@@ -178,6 +178,18 @@ class TestCopies:
         assert wire.pipeline([("LLEN", tag + "l") for tag in TAGS]) == [3000] * 3
         assert wire.pipeline([("SCARD", tag + "s") for tag in TAGS]) == [2999, 3000, 3001]
 
+    def test_a_move_has_the_events_of_both_keys(self, cluster, wire):
+        cluster.configure("notify-keyspace-events", "Kls")
+        subscriber = cluster.connect(cluster.replica(0))
+        subscriber.pipeline([("PSUBSCRIBE", "__keyspace@0__:*"), ("SUBSCRIBE", "end")])
+
+        calls = ["LMOVE {b}l {c}l LEFT RIGHT", "SMOVE {b}s {a}s member:1", "SMOVE {c}s {e} member:1"]
+        assert wire.pipeline([call.split() for call in calls]) == [b"member:0", 1, 1]
+
+        events = {"{b}l": "lpop", "{c}l": "rpush", "{b}s": "srem", "{c}s": "srem", "{e}": "sadd"}
+        expected = {(f"__keyspace@0__:{key}", event): 1 for key, event in events.items()}
+        assert messages_until_end(cluster, subscriber) == expected
+
     def test_a_command_within_one_shard_needs_no_copy(self, wire):
         assert execute(wire, *(("RPUSH", tag + "l", "x") for tag in TAGS), "DEL {b}s {c}s {a}s") == [3001] * 3 + [3]
 
