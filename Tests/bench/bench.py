@@ -17,6 +17,7 @@ from commands import commands
 from comparison import PEERS, SERVERS, Report
 from cpu import CPU
 from delays import Delays
+from documents import documents
 from durability import Durability
 from encryption import Encryption
 from gateway import gateway
@@ -50,6 +51,7 @@ PARTS = {
     "types": lambda *setting: CPU(*setting).types(),
     "commands": commands,
     "vectors": vectors,
+    "documents": documents,
     "eviction": lambda *setting: Space(*setting).eviction(),
     "expiry": lambda *setting: Space(*setting).expiry(),
     "growth": growth,

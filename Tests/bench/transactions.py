@@ -253,10 +253,15 @@ def rq_round(port: int, servers: Sequence[Node], job_count: int) -> tuple[float,
     workers = [multiprocessing.get_context("fork").Process(target=work, args=[port]) for _ in range(2)]
     for worker in workers:
         worker.start()
-    for worker in workers:
-        worker.join()
-    end, cpu = time.perf_counter(), sum(map(cpu_nanoseconds, servers)) - before
-    assert queue.finished_job_registry.count == job_count
+    try:
+        # A worker of rq can take a minute to end after its last job.
+        finished = queue.finished_job_registry.key
+        wait_for(lambda: queue.connection.zcard(finished) == job_count, 120, what="all jobs have run")
+        end, cpu = time.perf_counter(), sum(map(cpu_nanoseconds, servers)) - before
+    finally:
+        for worker in workers:
+            worker.kill()
+            worker.join()
     return job_count / (middle - start), job_count / (end - middle), cpu / 1000 / job_count
 
 
