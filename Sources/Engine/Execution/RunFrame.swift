@@ -29,6 +29,8 @@ struct RunFrame {
     var borrowing: Borrowing?
     /// Whether another node has published the events of the running command.
     private(set) var isQuiet = false
+    /// Whether a change runs that the home of a transaction has recorded.
+    private(set) var isInChange = false
     // These belong to tracking and to eviction. They are here because they apply to the run's locked partitions.
     var changedKeys = ChangedKeys()
     var allowance = MemoryAllowance()
@@ -66,8 +68,8 @@ struct RunFrame {
     }
 
     /// Lets a guest's next command run as one of a file, because the home of a transaction has recorded it.
-    mutating func beginChange(isQuiet: Bool) { (origin, self.isQuiet) = (.file, isQuiet) }
-    mutating func endChange() { (origin, isQuiet) = (.client, false) }
+    mutating func beginChange(isQuiet: Bool) { (origin, isInChange, self.isQuiet) = (.file, true, isQuiet) }
+    mutating func endChange() { (origin, isInChange, isQuiet) = (.client, false, false) }
 
     // MARK: Replies
 

@@ -35,7 +35,8 @@ extension Executor {
     /// Publishes a message on this node only. Returns the number of receivers.
     @discardableResult
     func deliver(_ message: Bytes, to channel: Bytes, sharded: Bool = false) -> Int {
-        let count = core.channels.publish(message, to: channel, sharded: sharded, isCopy: isReplaying) {
+        let isCopy = isReplaying && !frame.isInChange
+        let count = core.channels.publish(message, to: channel, sharded: sharded, isCopy: isCopy) {
             post(.publish($0), to: $1)
         }
         if count > 0, core.channels.isCongested { workerObstacles.setCongested(true) }
