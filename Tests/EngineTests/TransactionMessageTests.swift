@@ -1,0 +1,142 @@
+// Tests the encoding of the steps and records of transactions across shards, and a guest that gets damaged ones.
+
+import ApusCluster
+import ApusKeyspace
+import ApusProtocol
+import Testing
+
+@testable import ApusEngine
+@testable import ApusNodeSimulator
+@testable import ApusTransactions
+
+private let id = TransactionID(origin: 300, number: 7)
+private let seat = Seat(part: 1, slot: 7629)
+
+private func command(_ line: String) -> ShardCommand {
+    ShardCommand(index: 0, database: 0, words: OwnedArguments(line.split(separator: " ").map { Array($0.utf8) }))
+}
+
+private func reserve(_ mode: Step.Reserve.Mode) -> Step.Reserve {
+    var share = Share()
+    share.commands = [command("SET k v")]
+    share.loans = [Loan(key: KeyName(Array("{k}2".utf8), in: 0), need: .value, part: 1)]
+    return Step.Reserve(
+        id: id,
+        mode: mode,
+        seat: seat,
+        homeSlot: 5,
+        isHome: false,
+        waits: false,
+        patience: 1000,
+        copyByteLimit: 100,
+        share: share
+    )
+}
+
+private var steps: [Step] {
+    var (share, order) = (Share(), Decision.Order(for: seat))
+    share.commands = [command("RENAME k other"), command("LMOVE {k}2 other LEFT LEFT")]
+    share.loans = [
+        Loan(
+            key: KeyName(Array("other".utf8), in: 0),
+            need: .presence,
+            part: 1,
+            content: KeyContent(payload: [], expiry: nil)
+        )
+    ]
+    order.changes = [command("RPUSH {k}2 x")]
+    let decide = Step.Decide(
+        id: id,
+        term: nil,
+        seats: [seat],
+        waits: false,
+        validUntil: .max,
+        isOutOfMemory: false,
+        copyByteLimit: 100,
+        share: share
+    )
+    return [
+        .greet, .reserve(reserve(.promise)),
+        .finish(Step.Finish(id: id, time: 5, order: order, isAsking: false, isForClient: true)),
+        .decide(decide), .reserve(reserve(.observe)), .resolve(id, homeSlot: 5), .abort(id, isAnswered: true),
+        .forget(id, isAnswered: false),
+    ]
+}
+
+private func damage(_ bytes: [UInt8], _ random: inout SplitMix) -> [UInt8] {
+    var bytes = bytes
+    let place = Int.random(in: 0..<bytes.count, using: &random)
+    let pieces: [[UInt8]] = [
+        [], [0], [1], [0x7F], Array(repeating: 0xFF, count: 9) + [1], [.random(in: 0...255, using: &random)],
+    ]
+    bytes.replaceSubrange(place...place, with: pieces.randomElement(using: &random) ?? [])
+    return bytes
+}
+
+@Suite struct `A record of a transaction` {
+    private static let intent = Record.intent(
+        Intent(reserve(.promise), keys: [KeyName([107], in: 0)], time: 128, version: 3)
+    )
+
+    /// Files contain these bytes, so later versions must read them.
+    @Test func `keeps its format`() {
+        let name = Array("apus-transaction".utf8) + [1]
+        let commands: [UInt8] = [1, 0, 0, 0, 3, 3, 83, 69, 84, 1, 107, 1, 118]
+        let head: [UInt8] = [0, 0xAC, 2, 7, 1, 0xCD, 0x3B, 5]
+        let decision = Decision(id, homeSlot: 5, time: 128, orders: [Decision.Order(for: seat)])
+
+        #expect(Self.intent.encoded == name + head + commands + [1, 0, 1, 107, 0, 0x80, 1, 1])
+        #expect(Record.decision(decision).encoded == name + [2, 0xAC, 2, 7, 5, 0x80, 1, 1, 1, 0xCD, 0x3B, 0])
+        #expect(
+            [Record.release(id).encoded, Record.forget(id).encoded] == [
+                name + [1, 0xAC, 2, 7], name + [3, 0xAC, 2, 7],
+            ]
+        )
+    }
+
+    @Test func `is read whole or refused`() throws {
+        let bytes = Self.intent.encoded
+
+        #expect(try bytes.withBytes(Record.init)?.encoded == bytes)
+        for count in Record.name.utf8.count..<bytes.count {
+            #expect(throws: MalformedMessage.self) { try Array(bytes[..<count]).withBytes(Record.init) }
+        }
+    }
+}
+
+@Suite struct `A step of a transaction` {
+    @Test func `is read as it was written`() throws {
+        for step in steps { #expect(try step.encode().withBytes(Step.decode).encode() == step.encode()) }
+    }
+
+    @Test(arguments: 0..<4 as Range<UInt64>)
+    func `does no harm if it is damaged`(seed: UInt64) {
+        var random = SplitMix(state: seed)
+        let node = TestNode(cluster: true)
+        node.core.conditions.change { $0.slotMap = SlotState.maps[.served] }
+        let request = ReplyBuffer()
+        for step in Array(repeating: steps, count: 200).joined() {
+            let guest = node.client()
+            guest.session.gateway.role = .guest
+            request.clear()
+            request.array(2)
+            request.bulk("\0step")
+            (Bool.random(using: &random) ? step.encode() : damage(step.encode(), &random)).withBytes(request.bulk)
+
+            let reply = guest.send(request.unsent)
+
+            #expect(reply.isEmpty || (try? reply.withBytes(Answer.read)) != nil)
+            if !reply.isEmpty { _ = try? damage(reply, &random).withBytes(Answer.read) }
+            guest.leave()
+            if case .forget = step { node.core.ledger.removeAll(at: 0) }
+        }
+        node.checkInvariants()
+    }
+
+    @Test func `is an unknown command for a client`() {
+        let (client, request) = (TestNode(cluster: true).client(), ReplyBuffer())
+        Step.greet.write(to: request)
+
+        #expect(client.send(request.unsent).starts(with: "-ERR unknown command".utf8))
+    }
+}

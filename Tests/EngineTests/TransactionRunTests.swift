@@ -1,0 +1,35 @@
+// Tests transactions across shards in the simulator, and that its checks find the lack of reservations.
+
+import ApusNodeSimulator
+import ApusSimulator
+import Testing
+
+@Suite struct `Simulated transactions across shards` {
+    @Test(arguments: [
+        Episode(.none, .init(.source, .crash)), Episode(.none, .init(.source, .restart), .init(.target, .restart)),
+        Episode(.plannedFailover, .init(.source, .deaf)), Episode(.migration, .init(.source, .crash)),
+        Episode(.migration, .init(.target, .isolation)),
+    ])
+    func `stay whole and isolated under faults`(episode: Episode) {
+        var run = DataRun(seed: 1, size: .small, episode: episode, transactions: .isolated)
+
+        let failure = run.run()
+
+        #expect(failure == nil, "\(failure?.description ?? "")")
+        #expect(run.transactionCount > 0)
+    }
+
+    @Test func `are torn without reservations`() {
+        let isFound = (0..<12 as Range<UInt64>).contains { seed in
+            var run = DataRun(
+                seed: seed,
+                size: .small,
+                episode: Episode(.migration),
+                transactions: .withoutReservations
+            )
+            return run.run()?.finding.contains("are torn") ?? false
+        }
+
+        #expect(isFound)
+    }
+}
