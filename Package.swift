@@ -71,7 +71,7 @@ func tests(of floor: String, with others: String...) -> Target {
 
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
-let features = ["Arrays", "VectorSets"]
+let features = ["Arrays", "JSON", "VectorSets"]
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands", "Transactions"]
 let belowServer = belowEngine + ["Coordination", "Engine", "System", "Link", "Storage", "Gateway"]
 
@@ -101,7 +101,9 @@ let package = Package(
         floor("Persistence", on: ["CSystem", "Protocol", "Keyspace"]),
         floor("Configuration", on: ["Protocol", "Cluster"], settings: small),
         floor("Commands", on: ["CSystem", "Protocol", "Kernels", "Keyspace", "Persistence"]),
-        floor("Arrays", on: belowFeatures + ["CRE2"]),
+        floor("Expressions", on: ["Protocol", "CRE2"]),
+        floor("Arrays", on: belowFeatures + ["Expressions"]),
+        floor("JSON", on: belowFeatures + ["Expressions"]),
         floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
         floor("Transactions", on: ["Protocol", "Keyspace", "Cluster", "Commands"]),
         floor("Engine", on: belowEngine + ["CSystem", "COpenSSL", "Scripting"]),

@@ -1,6 +1,7 @@
 // ARGREP, which finds the values of an array that match texts or patterns.
 
 internal import ApusCommands
+internal import ApusExpressions
 internal import ApusKeyspace
 internal import ApusProtocol
 
@@ -101,7 +102,8 @@ private struct Predicate {
 
     init(_ kind: Kind, _ text: Bytes, ignoringCase: Bool) throws(RegularExpression.Failure) {
         (self.kind, self.text, ignoresCase) = (kind, text, ignoringCase)
-        expression = kind == .re ? try RegularExpression.compiled(text, ignoringCase: ignoringCase) : nil
+        expression =
+            kind == .re ? try RegularExpression.compiled(text, as: ignoringCase ? .bytesIgnoringCase : .bytes) : nil
     }
 
     /// The cost of testing a short value, relative to a comparison.

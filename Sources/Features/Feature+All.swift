@@ -2,11 +2,12 @@
 
 internal import ApusArrays
 package import ApusCommands
+internal import ApusJSON
 package import ApusPersistence
 internal import ApusVectorSets
 
 extension Feature {
-    package static let all: [Feature] = [.arrays, .vectorSets]
+    package static let all: [Feature] = [.arrays, .vectorSets, .json]
 
     package static var allValueTypes: [any StoredValue.Type] { all.flatMap { $0.valueTypes } }
 }

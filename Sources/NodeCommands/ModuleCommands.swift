@@ -18,7 +18,7 @@ enum ModuleCommands {
 
     static let list = Command(
         "module|list",
-        "Returns an empty list, or with `compatible-version 8.8` the name of the built-in vector sets.",
+        "Returns the built-in JSON type, and with `compatible-version 8.8` the vector sets.",
         arity: .exactly(2),
         flags: [.admin, .noscript],
         group: .server,
@@ -27,12 +27,11 @@ enum ModuleCommands {
         tips: ["nondeterministic_output_order"],
         scope: .nothing
     ) { call throws(CommandError) in
-        replyModules(call)
+        reply(call.executor.core.table.modules.filter { call.followsRedis88 || $0.isAlwaysListed }, to: call.reply)
     }
 
-    /// Replies with the features that are modules in Redis 8.
-    static func replyModules(_ call: Call) {
-        let (reply, modules) = (call.reply, call.followsRedis88 ? call.executor.core.table.modules : [])
+    /// Replies with features that are modules in Redis 8.
+    static func reply(_ modules: [Feature.Module], to reply: ReplyBuffer) {
         reply.array(modules.count)
         for module in modules {
             reply.map(4)

@@ -37,6 +37,12 @@ private let conversations: [[String]] = [
     // Boxed values
     ["ARSET a 0 x y", "ARMSET a 9 z", "ARSEEK a 5", "ARINSERT a i", "ARRING a 3 r s", "ARDEL a 0", "ARDELRANGE a 0 9"],
     ["VADD a VALUES 2 1 0 x", "VADD a VALUES 2 0 1 y", "VADD a VALUES 2 1 1 x", "VSETATTR a x {}", "VREM a y"],
+    [
+        "JSON.SET a $ [1,true,[]]", "JSON.MSET a $[0] 2 b $ {}", "JSON.MERGE a $[0] 3", "JSON.NUMINCRBY a $[0] 1",
+        "JSON.NUMMULTBY a $[0] 2", "JSON.NUMPOWBY a $[0] 2", "JSON.TOGGLE a $[1]", "JSON.ARRAPPEND a $[2] 1 2",
+        "JSON.ARRINSERT a $ 0 null", "JSON.ARRPOP a $[3]", "JSON.ARRTRIM a $ 1 3", #"JSON.SET c $ '"x"'"#,
+        #"JSON.STRAPPEND c $ '"y"'"#, "JSON.CLEAR a $[0]", "JSON.FORGET a $[0]", "JSON.DEL a",
+    ],
     // Lists
     [
         "RPUSH a 1 2 3 4 5 6 7", "LPUSH a 0", "LPUSHX a -1", "RPUSHX a 8", "LPOP a", "RPOP a 2", "LSET a 1 x",

@@ -1,6 +1,7 @@
 """Samples of the types of values that are not built in. test_boxed_values.py runs the same tests on each."""
 
 import dataclasses
+import json
 import random
 import struct
 from collections.abc import Callable, Sequence
@@ -28,6 +29,12 @@ class Kind:
     read: Callable[[str], Sequence[object]]
     #: The reply to COPY.
     copy: object = 1
+    #: How the reply to a command on a key of another type begins.
+    wrong_type: str = "WRONGTYPE"
+    #: Whether the key stays when its last element is removed.
+    may_be_empty: bool = False
+    #: Whether the build of Redis that the tests use has the type.
+    is_in_redis: bool = True
 
     def fill(self, node: Any, key: str, count: int, version: int = 0) -> None:
         with node.wire(timeout=60) as wire:
@@ -58,5 +65,19 @@ KINDS = [
         lambda key, n: ("VREM", key, n),
         lambda key: ("VSIM", key, "FP32", packed(range(24)), "TRUTH", "FILTER", ".n >= 0" + " and 1" * 50),
         "ERR not supported for this module key",
+    ),
+    Kind(
+        "ReJSON-RL",
+        "json",
+        "JSON.OBJLEN",
+        lambda key, n, version: (
+            *("JSON.MERGE", key, "$"),
+            json.dumps({f"m{n}": [n, [n + 0.5, True], f"v{n}", "long" * 70][(n + version) % 4]}),
+        ),
+        lambda key, n: ("JSON.DEL", key, f"$.m{n}"),
+        lambda key: ("JSON.GET", key, "$..[?search(@, '^v.*1$')]"),
+        wrong_type="Existing key has wrong Redis type",
+        may_be_empty=True,
+        is_in_redis=False,
     ),
 ]

@@ -48,6 +48,11 @@ def change(kind, node, key, seed):
     assert not any(isinstance(reply, Error) for reply in replies)
 
 
+def peer(kind):
+    """Returns the server that files and payloads are exchanged with."""
+    return "redis8" if kind.is_in_redis else "apus"
+
+
 def used_by_keys(node):
     memory = node.client().info("memory")
     return memory["used_memory_dataset"]
@@ -73,8 +78,10 @@ def test_commands_on_keys(server, kind):
     assert server.call("TYPE", "large") == kind.name
     assert sorted(server.call("SCAN", 0, "COUNT", 1000, "TYPE", kind.name)[1]) == [b"large", b"small"]
     assert server.call("GET", "large").startswith("WRONGTYPE")
-    assert server.call(*kind.add("text", 0, 0)).startswith("WRONGTYPE")
-    assert all(server.call(other.count_command, "large").startswith("WRONGTYPE") for other in KINDS if other != kind)
+    assert server.call(*kind.add("text", 0, 0)).startswith(kind.wrong_type)
+    assert all(
+        server.call(other.count_command, "large").startswith(other.wrong_type) for other in KINDS if other != kind
+    )
     assert server.call("RENAME", "large", "renamed") == "OK" and server.call("MOVE", "renamed", 1) == 1
     assert server.call("SWAPDB", 0, 1) == "OK" and digest(server, "renamed") == [large]
     assert server.call("SET", "renamed", 1) == "OK" and server.call("TYPE", "renamed") == "string"
@@ -86,6 +93,7 @@ def test_the_last_element_takes_the_key_along(server, kind):
         listener.call("SUBSCRIBE", "__keyspace@0__:k")
         server.call(*kind.add("k", 1, 0))
         assert server.call(*kind.remove("k", 1)) == 1
+        assert server.call("DEL", "k") == kind.may_be_empty
         server.call("CONFIG", "SET", "notify-keyspace-events", "")
 
         assert [listener.read()[2] for _ in range(2)] == [b"new", b"del"] and server.call("EXISTS", "k") == 0
@@ -151,7 +159,7 @@ def test_a_snapshot_has_the_values_of_its_moment(start, kind, workers):
 @pytest.mark.parametrize("preamble", ["yes", "no"])
 def test_redis_and_apus_load_the_append_only_file(start, kind, preamble):
     options = (*OPTIONS, "--appendonly", "yes", "--aof-use-rdb-preamble", preamble)
-    node, redis = start("apus", *options), start("redis8", *options, start=False)
+    node, redis = start("apus", *options), start(peer(kind), *options, start=False)
     fill(kind, node)
     node.call("BGREWRITEAOF")
     wait_for(lambda: not any(node.client().info()[f"aof_rewrite_{name}"] for name in ("in_progress", "scheduled")))
@@ -165,7 +173,7 @@ def test_redis_and_apus_load_the_append_only_file(start, kind, preamble):
 
 
 def test_apus_loads_the_files_and_payloads_of_redis_and_back(start, kind):
-    redis = start("redis8", *OPTIONS, "--appendonly", "yes")
+    redis = start(peer(kind), *OPTIONS, "--appendonly", "yes")
     fill(kind, redis)
     redis.call("BGREWRITEAOF")
     wait_for(lambda: not any(redis.client().info()[f"aof_rewrite_{name}"] for name in ("in_progress", "scheduled")))
@@ -188,6 +196,8 @@ def test_apus_loads_the_files_and_payloads_of_redis_and_back(start, kind):
 
 @pytest.mark.parametrize("kinds", [("apus", "apus"), ("apus", "redis8"), ("redis8", "apus")], ids="-".join)
 def test_a_replica_gets_the_snapshot_and_the_changes(start, kind, kinds):
+    if "redis8" in kinds and not kind.is_in_redis:
+        pytest.skip("this build of Redis lacks the type")
     primary = start(kinds[0], *OPTIONS)
     fill(kind, primary)
     primary.call("HSETEX", "hash", "PXAT", FAR, "FIELDS", 1, "f", "v")
@@ -223,7 +233,7 @@ def test_values_move_with_their_slot(start, kind, is_atomic):
 
 
 def test_the_tool_imports_values(start, kind):
-    old, (node,) = start("redis8", *OPTIONS), tool.form(start, 1, *OPTIONS)
+    old, (node,) = start(peer(kind), *OPTIONS), tool.form(start, 1, *OPTIONS)
     expected = fill(kind, old)
 
     tool.run("import", old, "--node", node, "--until-idle", "--yes")

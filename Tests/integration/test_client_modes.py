@@ -1,4 +1,4 @@
-"""CLIENT IMPORT-SOURCE with `import-mode` and CLIENT CAPA, compared with Valkey; MODULE LIST, compared with Redis."""
+"""CLIENT IMPORT-SOURCE with `import-mode` and CLIENT CAPA, compared with Valkey."""
 
 import pytest
 
@@ -49,7 +49,3 @@ def test_a_new_replica_redirects_blocked_clients(start, workers, kind):
         node.call("REPLICAOF", "127.0.0.1", 1)
 
         assert [writer.read(), reader.read()] == 2 * ["REDIRECT 127.0.0.1:1"]
-
-
-def test_there_are_no_modules(compare):
-    assert compare("MODULE", "LIST") == []

@@ -20,7 +20,7 @@ SAMPLES = [
     "GEORADIUS k 0 0 1 m", "GEORADIUS k 0 0 1 m STORE d", "GEORADIUSBYMEMBER k a 1 m STOREDIST d", "GEOSEARCHSTORE d k BYRADIUS 1 m",
 ]
 #: Commands that only Apus has.
-OWN = {"cluster|autopilot", "cluster|drain", "cluster|everywhere", "cluster|plan", "cluster|events", "cluster|subscribe-topology", "cluster|unsubscribe-topology", "metrics"}
+OWN = {"cluster|autopilot", "cluster|drain", "cluster|everywhere", "cluster|plan", "cluster|events", "cluster|subscribe-topology", "cluster|transactions", "cluster|unsubscribe-topology", "metrics"}
 #: Redis and Valkey have these only in Sentinel mode. test_sentinel.py compares their replies.
 OWN |= {"sentinel", *(f"sentinel|{name}" for name in (
     "get-master-addr-by-name", "get-primary-addr-by-name", "master", "primary", "masters", "primaries", "replicas", "slaves",
@@ -31,6 +31,8 @@ NEWER_IN_REDIS = {"xackdel", "xdelex", "xnack", "xcfgset", "xidmprecord", "himpo
 NEWER_IN_REDIS |= {"delex", "digest", "increx", "trimslots", "lmovem", "blmovem", "sunioncard", "sdiffcard", "hotkeys|start", "hotkeys|stop"}
 NEWER_IN_REDIS |= {f"ar{name}" for name in "count del delrange get getrange grep info insert lastitems len mget mset next op ring scan seek set".split()}
 NEWER_IN_REDIS |= {f"v{name}" for name in "add card dim emb getattr info ismember links randmember range rem setattr sim".split()}
+NEWER_IN_REDIS |= {f"json.{name}" for name in """arrappend arrindex arrinsert arrlen arrpop arrtrim clear debug debug|help debug|memory del forget get
+    merge mget mset numincrby nummultby numpowby objkeys objlen resp set strappend strlen toggle type""".split()}
 NEWER_IN_REDIS |= {"cluster|migration"}
 #: Commands that Valkey has from 9.2 on.
 NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}

@@ -252,13 +252,14 @@ def test_keys_of_all_nodes_and_types_are_shown_page_by_page(pair, browser):
     second.call("SADD", "shown{a}set", *words)
     second.call("HSET", "shown{a}hash", *doubled)
     first.call("ARSET", "shown{b}array", 2**60, *words)
+    first.call("JSON.SET", "shown{b}document", "$", '{"<b>name</b>":["<img src=x>"]}')
     with second.wire() as wire:
         wire.pipeline([("VADD", "shown{a}vectors", "VALUES", 1, 1, word.encode() + b"\xff") for word in words])
         wire.pipeline([("XADD", "shown{a}stream", "*", "word", word) for word in words] + [("SET", "a", 1)])
     browser.open(first.web.url + "/#/keys")
     browser.wait_for(".keys button", "shown{a}set")
     browser.type("[name=pattern]", "shown*" + ENTER)
-    wait_for_value(8, lambda: len(browser.texts(".keys button")))
+    wait_for_value(9, lambda: len(browser.texts(".keys button")))
 
     for kind in ("list", "zset", "set", "hash", "stream", "array", "vectors"):
         browser.click(".keys button", "}" + kind)
@@ -274,6 +275,8 @@ def test_keys_of_all_nodes_and_types_are_shown_page_by_page(pair, browser):
     browser.wait_for(".value pre", "\\xff...")
     browser.click(".value button", "Next")
     browser.wait_for(".value pre", ".é end")
+    browser.click(".keys button", "}document")
+    browser.wait_for(".value pre", '"<b>name</b>": [\n    "<img src=x>"')
 
 
 def test_commands_run_on_the_owner_of_their_key(pair, browser):

@@ -118,7 +118,7 @@ def split(lines):
 
 
 LINES = """
-    MODULE LIST | nosuch | nosuch a | MULTI | SAVE | DISCARD
+    nosuch | nosuch a | MULTI | SAVE | DISCARD
     EVAL return{redis.REDIS_VERSION,redis.REDIS_VERSION_NUM} 0 | HSET h a 1 | HEXPIRE h 100 FIELDS 1 a FIELDS 1 b
     HEXPIRE h 100 NX NX NX | HEXPIRE h 100 NX FIELDS 1 | HEXPIRE h 100 FIELDS 2147483647 a
     HEXPIRE h 100 FIELDS 9223372036854775807 a | HSETEX h FIELDS 2147483647 a 1 | HPEXPIREAT h 70368744177663 FIELDS 1 a
@@ -160,9 +160,12 @@ def test_version_and_modules_are_those_of_redis(pair):
     def identity(node):
         with node.wire() as wire:
             hello = {name: value for name, value in wire.call("HELLO", 3) if name != b"id"}
+            assert wire.call("MODULE", "LIST") == hello[b"modules"]
+        # This build of Redis lacks the JSON module.
+        hello[b"modules"] = [module for module in hello[b"modules"] if dict(module)[b"name"] != b"ReJSON"]
         node.call("HSETEX", "h", "EXAT", YEAR_2100, "FIELDS", 1, "a", 1)
         info = node.client().info()
-        modules = [(module["name"], module["ver"]) for module in info["modules"]]
+        modules = [(module["name"], module["ver"]) for module in info["modules"] if module["name"] != "ReJSON"]
         return hello, info["redis_version"], modules, info["db0"], "expired_subkeys" in info
 
     assert identity(pair[0]) == identity(pair[1])

@@ -194,7 +194,7 @@ public enum KeyCommands {
         guard database != call.database || !source.bytes.isEqual(to: target.bytes) else { throw .sameObject }
 
         guard let original = call.read(source) else { return call.reply.integer(0) }
-        let isOfModule = original.box?.format?.isModule == true
+        let allowsCopy = original.box?.format?.allowsCopy != false
         // A large copy moves to a thread of its own, but that is only possible for keys of a single database.
         if database == call.database, !call.keyspace(of: source).isQuickToClone(original) {
             try call.prepareToCopy(original, of: source)
@@ -204,8 +204,7 @@ public enum KeyCommands {
         let former = call.type(of: target, database: database)
         guard replaces || former == nil else { return call.reply.integer(0) }
         keyspace.makeRoom(forCopyOf: original)
-        // A replica of Redis could not follow.
-        guard !isOfModule else { throw .text("ERR not supported for this module key") }
+        guard allowsCopy else { throw .text("ERR not supported for this module key") }
         guard let entry = call.keyspace(of: source).duplicate(source, in: call.database) else {
             return call.reply.integer(0)
         }

@@ -10,8 +10,12 @@ public struct Feature: Sendable {
     public struct Module: Sendable {
         public let name: String
         public let version: Int
+        /// Whether MODULE LIST and INFO show it without `compatible-version 8.8`, as older servers could load it, too.
+        public let isAlwaysListed: Bool
 
-        public init(_ name: String, version: Int) { (self.name, self.version) = (name, version) }
+        public init(_ name: String, version: Int, isAlwaysListed: Bool = false) {
+            (self.name, self.version, self.isAlwaysListed) = (name, version, isAlwaysListed)
+        }
     }
 
     public let commands: [Command]

@@ -132,7 +132,7 @@ enum ConnectionCommands {
         reply.bulk("role")
         reply.bulk(call.node.replication.primary == nil || isGateway ? "master" : "replica")
         reply.bulk("modules")
-        ModuleCommands.replyModules(call)
+        ModuleCommands.reply(call.followsRedis88 ? call.executor.core.table.modules : [], to: reply)
         if !zone.isEmpty {
             reply.bulk("availability_zone")
             reply.bulk(zone)

@@ -6,6 +6,7 @@ internal import ApusCluster
 public import ApusCommands
 public import ApusConfiguration
 public import ApusEngine
+internal import ApusJSON
 public import ApusKeyspace
 internal import ApusProtocol
 internal import ApusVectorSets
@@ -81,7 +82,7 @@ public final class TestNode {
                 HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
                 SortCommands.all, TransactionCommands.all, PubSubCommands.all, others,
             ],
-            features: [.arrays, .vectorSets]
+            features: [.arrays, .vectorSets, .json]
         )
     }
 

@@ -114,6 +114,7 @@ enum Words {
         case .stream: ["stream", "longstream"]
         case _ where group.name == "array": ["array", "longarray"]
         case _ where group.name == "vector-set": ["vectors"]
+        case _ where group.name == "json": ["document"]
         default: allKeys
         }
     }
@@ -121,7 +122,7 @@ enum Words {
     static let allKeys = [
         "text", "number", "long", "bits", "log", "denselog", "list", "longlist", "set", "integers", "largeset",
         "sorted", "largesorted", "places", "hash", "largehash", "expiring", "stream", "longstream", "none", "new",
-        "weight_1", "array", "longarray", "vectors",
+        "weight_1", "array", "longarray", "vectors", "document",
     ]
 
     private static func numbered(_ count: Int, _ words: (Int) -> String) -> String {
@@ -150,7 +151,7 @@ enum Words {
             "XADD stream 1-1 a 1 b 2", "SET weight_1 5", "ARMSET array 0 a 1 2 70 3.5 5000000000 d",
             "ARINSERT longarray " + numbered(5000) { "\($0)" },
             #"VADD vectors VALUES 2 1 0 a SETATTR {"a":2,"c":"xy"}"#, "VADD vectors VALUES 2 1 1 b",
-            "VADD vectors VALUES 2 -1 3 c",
+            "VADD vectors VALUES 2 -1 3 c", #"JSON.SET document $ {"a":[1,2.5,"x"],"b":true,"c":"x","g":1}"#,
         ]
         // Most commands about consumer groups need pending entries, which were read but not acknowledged.
         let groups = [

@@ -12,6 +12,8 @@ public struct RDBDecoder {
     let version: RDBVersion
     /// The offset of the next element.
     public private(set) var offset: Int
+    /// The version of the fields of the module's value that is being read.
+    public internal(set) var moduleEncoding = 0
 
     /// The maximum ratio of decompressed to compressed bytes: three compressed bytes give at most 264.
     private static let greatestExpansion = 88

@@ -6,16 +6,17 @@ import { text } from "../base/format.js";
 /** @typedef {import("../base/api.js").Word} Word */
 /**
  * @typedef {object} Reader
- * @property {string} length the command that returns the size of the value
+ * @property {string | string[]} length the command that returns the size of the value
  * @property {string} unit
  * @property {string[]} headings none if the page is one text
  * @property {string} start the cursor of the first page
- * @property {(key: Word, cursor: string) => Word[]} command
+ * @property {(key: Word, cursor: string, length: number) => Word[]} command
  * @property {(reply: any, cursor: string, length: number) => {rows: string[][], next?: string}} page
  */
 
 const rowCount = 100;
 const byteCount = 16384;
+const documentByteCount = 100_000;
 
 /**
  * Reads a value by positions.
@@ -100,6 +101,21 @@ export const readers = {
       rows: names.slice(0, rowCount).map((name) => [text(name)]),
       next: names.length > rowCount ? JSON.stringify(names[rowCount]) : undefined,
     }),
+  },
+  "ReJSON-RL": {
+    length: ["JSON.DEBUG", "MEMORY"],
+    unit: "byte",
+    headings: [],
+    start: "",
+    // Of a large document, only the type is read.
+    command(key, _, length) {
+      if (length > documentByteCount) return ["JSON.TYPE", key];
+      return ["JSON.GET", key, "INDENT", "  ", "NEWLINE", "\n", "SPACE", " "];
+    },
+    page(reply, _, length) {
+      if (length <= documentByteCount) return { rows: [[text(reply)]] };
+      return { rows: [[`This ${text(reply)} is too large to show. Use JSON.GET with a path.`]] };
+    },
   },
   stream: {
     length: "XLEN",

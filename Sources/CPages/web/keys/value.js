@@ -29,7 +29,7 @@ export function valueView(key, database) {
       ["TTL", key],
       ["MEMORY", "USAGE", key],
     ].map((command) => send(command).catch(() => undefined));
-    const [length, seconds, memory] = await Promise.all([send([reader.length, key]), ...optional]);
+    const [length, seconds, memory] = await Promise.all([send([...[reader.length].flat(), key]), ...optional]);
     const facts = [
       counted(length, reader.unit),
       memory && `${bytes(memory)} of memory`,
@@ -47,7 +47,7 @@ export function valueView(key, database) {
    */
   async function turnTo(cursors, reader, length, facts) {
     const cursor = cursors[cursors.length - 1];
-    const { rows, next } = reader.page(await send(reader.command(key, cursor)), cursor, length);
+    const { rows, next } = reader.page(await send(reader.command(key, cursor, length)), cursor, length);
     const turn = (/** @type {string[]} */ to) => turnTo(to, reader, length, facts).catch(fail);
     const buttons = [
       button("Previous", () => turn(cursors.slice(0, -1)), { disabled: cursors.length === 1 }),

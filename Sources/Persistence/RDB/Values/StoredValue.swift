@@ -16,7 +16,11 @@ public protocol StoredValue: BoxedValue {
 /// How a type is marked in a file, and how a reader finds the end of a value without decoding it.
 public struct ValueFormat: Sendable {
     let number: UInt8
+    /// With the encoding that is written in its lowest bits.
     let moduleID: UInt64?
+    private var readableEncodings: ClosedRange<UInt64> = 0...0
+    /// Whether COPY works. A module of Redis may refuse it, and a replica of Redis could then not follow.
+    public private(set) var allowsCopy = true
     /// The oldest version of the format that has the type.
     public let leastVersion: RDBVersion
     /// The layout of a key with its value.
@@ -29,14 +33,27 @@ public struct ValueFormat: Sendable {
 
     /// A type that is a module in Redis. Its values consist of the numbers and strings of a module.
     ///
-    /// - Parameter name: nine characters. The version of its encoding is 0.
-    public init(module name: String) {
+    /// - Parameters:
+    ///   - name: nine characters.
+    ///   - encoding: the version of the fields that `write` writes.
+    ///   - encodings: those that `init(from:)` reads. It finds the present one in `RDBDecoder.moduleEncoding`.
+    public init(
+        module name: String,
+        encoding: UInt64 = 0,
+        reading encodings: ClosedRange<UInt64> = 0...0,
+        allowsCopy: Bool = false
+    ) {
         precondition(name.count == 9, "the name of a module's type has nine characters")
-        moduleID = name.reduce(0) { $0 << 6 | UInt64(moduleAlphabet.firstIndex(of: $1) ?? 0) } << 10
+        moduleID = name.reduce(0) { $0 << 6 | UInt64(moduleAlphabet.firstIndex(of: $1) ?? 0) } << 10 | encoding
+        (readableEncodings, self.allowsCopy) = (encodings, allowsCopy)
         (number, leastVersion, layout) = (RDBOpcode.moduleValue, RDBVersion(9), .keyAndModule)
     }
 
     public var isModule: Bool { moduleID != nil }
+
+    fileprivate func reads(module id: UInt64) -> Bool {
+        moduleID.map { $0 >> 10 } == id >> 10 && readableEncodings.contains(id & 1023)
+    }
 }
 
 /// The characters in the name of a module's type, by their numbers of six bits.
@@ -60,7 +77,7 @@ extension [any StoredValue.Type] {
         first { !$0.format.isModule && $0.format.number == number && version.includes($0.format.leastVersion) }
     }
 
-    func type(ofModule id: UInt64) -> Element? { first { $0.format.moduleID == id } }
+    func type(ofModule id: UInt64) -> Element? { first { $0.format.reads(module: id) } }
 }
 
 extension RDBEncoder {
@@ -93,7 +110,7 @@ extension RDBDecoder {
         in keyspace: Keyspace
     ) throws(RDBError) -> DetachedEntry {
         let start = offset
-        if Value.format.isModule { _ = try readLength() }
+        if Value.format.isModule { moduleEncoding = Int(try readLength() & 1023) }
         let value = try Value(from: &self)
         if Value.format.isModule { try read(.end) }
         guard value.count > 0 else { throw .emptyCollection(offset: start) }

@@ -1,0 +1,152 @@
+// Changes the values that a path selects. A change that fails leaves the document as it was.
+
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+
+/// Keeps a command's changes within the limits of documents.
+struct Editor {
+    /// Changes one value. Returns nil if it leaves the value alone. It must not throw after a change.
+    typealias Change<Result> = (inout Piece, inout Work) throws(JSONError) -> Result?
+
+    /// What a change adds at each place, at most.
+    struct Growth {
+        var byteCount = 0
+        /// The levels of containers from the changed value down.
+        var depth = 0
+    }
+
+    private var work: Work
+    private let greatestDepth: Int
+    private let greatestByteCount: Int
+    private(set) var hasChanged = false
+
+    init(work: Work, greatestDepth: Int, greatestByteCount: Int) {
+        (self.work, self.greatestDepth, self.greatestByteCount) = (work, greatestDepth, greatestByteCount)
+    }
+
+    init(for call: Call, _ document: borrowing Document) {
+        self.init(
+            work: Work(for: call, documentBytes: document.usedBytes),
+            greatestDepth: call.greatestDocumentDepth,
+            greatestByteCount: call.host.isReplaying ? .max : call.longestString
+        )
+    }
+
+    mutating func locations(of query: Query, in document: borrowing Document) throws(JSONError) -> [[Step]] {
+        try query.locations(in: document.root.node, work: &work)
+    }
+
+    /// Like `locations`, without repetitions and without those inside others, and ordered from the end.
+    mutating func outermost(of query: Query, in document: borrowing Document) throws(JSONError) -> [[Step]] {
+        let all = try locations(of: query, in: document)
+        guard all.count > 1 else { return all }
+        try work.spend(4 * all.count)
+        var outermost: [[Step]] = []
+        for location in all.sorted(by: { $0.lexicographicallyPrecedes($1, by: Step.precedes) })
+        where outermost.last.map(location.starts(with:)) != true {
+            outermost.append(location)
+        }
+        return outermost.reversed()
+    }
+
+    /// Returns a result for each location that exists, in their order. The deepest values change first, so that
+    /// shifting the elements of an array does not spoil another location.
+    mutating func change<Result>(
+        _ locations: [[Step]],
+        in document: inout Document,
+        adding growth: Growth = Growth(),
+        _ body: Change<Result>
+    ) throws(JSONError) -> [Result?] {
+        try check(growth, at: locations, in: document)
+        guard locations.count > 1 else {
+            guard let only = locations.first, let result = try change(only, in: &document, body) else { return [] }
+            hasChanged = hasChanged || result != nil
+            return [result]
+        }
+        var (copy, results) = (document, [Result?](repeating: nil, count: locations.count))
+        for index in locations.indices.sorted(by: { locations[$0].count > locations[$1].count }) {
+            results[index] = try change(locations[index], in: &copy, body) ?? nil
+        }
+        document = copy
+        hasChanged = hasChanged || results.contains { $0 != nil }
+        return results
+    }
+
+    /// Returns nil if the location does not exist.
+    private mutating func change<Result>(
+        _ location: [Step],
+        in document: inout Document,
+        _ body: Change<Result>
+    ) throws(JSONError) -> Result?? {
+        var (result, failure): (Result??, JSONError?) = (nil, nil)
+        document.edit(at: location) { value in
+            do throws(JSONError) { result = .some(try body(&value, &work)) } catch { failure = error }
+        }
+        if let failure { throw failure }
+        return result
+    }
+
+    private mutating func check(_ growth: Growth, at locations: [[Step]], in document: borrowing Document)
+        throws(JSONError)
+    {
+        // The growth at one place is an argument, which has been read already.
+        if locations.count > 1 { try work.spend(locations.count * (8 + growth.byteCount / 32)) }
+        guard growth.byteCount > 0 else { return }
+        guard locations.count * growth.byteCount <= greatestByteCount - document.usedBytes else { throw .tooLarge }
+        if growth.depth > 0, locations.contains(where: { $0.count + growth.depth > greatestDepth }) { throw .tooDeep }
+    }
+}
+
+extension Step {
+    fileprivate static func precedes(_ one: Step, _ other: Step) -> Bool {
+        switch (one, other) {
+        case (.index(let one), .index(let other)): one < other
+        case (.name(let one), .name(let other)): one.lexicographicallyPrecedes(other)
+        case (.index, .name): true
+        case (.name, .index): false
+        }
+    }
+}
+
+extension Call {
+    /// Lets `body` change the document of `key` in place, and reports a change.
+    func edit<Result>(
+        _ box: Box<Document>,
+        of key: Key,
+        _ event: KeyEvent,
+        _ body: (inout Editor, inout Document) throws(JSONError) -> Result
+    ) throws(JSONError) -> Result {
+        var editor = Editor(for: self, box.value)
+        var outcome = Swift.Result<Result, JSONError>.failure(.noKey)
+        keyspace(of: key).change(box) { document in
+            do throws(JSONError) { outcome = .success(try body(&editor, &document)) } catch {
+                outcome = .failure(error)
+            }
+        }
+        if editor.hasChanged { didChange(key, event) }
+        return try outcome.get()
+    }
+
+    /// Changes the values that `path` selects in the document of the first key, which must exist.
+    func editEach<Result>(
+        _ path: Path,
+        _ event: KeyEvent,
+        adding growth: Editor.Growth = Editor.Growth(),
+        _ body: Editor.Change<Result>
+    ) throws(JSONError) -> [Result?] {
+        let key = key(1)
+        guard let box = try findDocument(key) else { throw .noKey }
+        return try edit(box, of: key, event) { (editor, document) throws(JSONError) in
+            try editor.change(try editor.locations(of: path.query, in: document), in: &document, adding: growth, body)
+        }
+    }
+
+    /// Replies with all results, or for a legacy path with the last one.
+    func answer<Result>(_ results: [Result?], for path: Path, wanted: Kind, _ write: (Result) -> Void) throws(JSONError)
+    {
+        guard path.isLegacy else { return reply.each(results, write) }
+        guard let last = results.last(where: { $0 != nil }) ?? nil else { throw path.noMatch(wanted: wanted) }
+        write(last)
+    }
+}

@@ -1,0 +1,58 @@
+// The regular expressions of one path.
+
+internal import ApusExpressions
+internal import ApusProtocol
+
+struct Patterns {
+    /// An invalid pattern has no expression, and matches nothing.
+    private var known: [(source: [UInt8], use: Condition.PatternUse, expression: RegularExpression?)] = []
+
+    private static var greatestKnownCount: Int { 16 }
+    /// The steps that compiling counts for.
+    private static var compilingWork: Int { 2000 }
+
+    mutating func matches(
+        _ text: Node,
+        _ pattern: Node,
+        _ use: Condition.PatternUse,
+        work: inout Work
+    ) throws(JSONError) -> Bool {
+        try work.touch(byteCount: pattern.usedBytes)
+        guard let expression = try expression(pattern.withString(\.array), use, work: &work) else { return false }
+        // At worst, each byte of the text meets each instruction of the program.
+        try work.spend(2 + text.usedBytes * (8 + expression.instructionCount) / 256)
+        return text.withString(expression.matches)
+    }
+
+    private mutating func expression(
+        _ source: [UInt8],
+        _ use: Condition.PatternUse,
+        work: inout Work
+    ) throws(JSONError) -> RegularExpression? {
+        if let found = known.first(where: { $0.use == use && $0.source == source }) { return found.expression }
+        try work.spend(Self.compilingWork + 4 * source.count)
+        let text =
+            switch use {
+            case .operator: "(?:)".utf8 + source
+            case .search: "(?:)".utf8 + Self.translated(source)
+            case .match: #"\A(?:"#.utf8 + Self.translated(source) + #")\z"#.utf8
+            }
+        let expression = text.withBytes { try? RegularExpression.compiled($0, as: .text) }
+        // A pattern that exceeds the memory of RE2 takes longest.
+        try work.spend(expression.map { 4 * $0.instructionCount } ?? 50 * Self.compilingWork)
+        if known.count == Self.greatestKnownCount { known.removeFirst() }
+        known.append((source, use, expression))
+        return expression
+    }
+
+    /// Converts an I-Regexp, whose dot matches no line end (RFC 9485, section 5.3).
+    private static func translated(_ source: [UInt8]) -> [UInt8] {
+        var (text, isEscaped, isInClass) = ([UInt8](), false, false)
+        for byte in source {
+            if byte == .dot, !isEscaped, !isInClass { text += #"[^\n\r]"#.utf8 } else { text.append(byte) }
+            if !isEscaped, byte == .arrayStart || byte == .arrayEnd { isInClass = byte == .arrayStart }
+            isEscaped = byte == .backslash && !isEscaped
+        }
+        return text
+    }
+}

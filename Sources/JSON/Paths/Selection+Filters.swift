@@ -1,0 +1,64 @@
+// Decides whether a value passes a filter.
+
+internal import ApusProtocol
+
+extension Selection {
+    mutating func holds(_ condition: Condition, for current: Node) throws(JSONError) -> Bool {
+        switch condition {
+        case .any(let parts):
+            for part in parts where try holds(part, for: current) { return true }
+            return false
+        case .all(let parts):
+            for part in parts where try !holds(part, for: current) { return false }
+            return true
+        case .not(let inner): return try !holds(inner, for: current)
+        case .exists(let query):
+            return query.isSingular
+                ? try node(after: query, at: current) != nil : try !nodes(of: query, at: current).isEmpty
+        case .compare(let left, let comparison, let right):
+            let (one, other) = (try value(of: left, for: current), try value(of: right, for: current))
+            try work.touch(byteCount: 4 * min(one?.usedBytes ?? 0, other?.usedBytes ?? 0))
+            return Self.compare(one, comparison, other)
+        case .matches(let subject, let pattern, let use):
+            guard let text = try value(of: subject, for: current), text.kind == .string,
+                let pattern = try value(of: pattern, for: current), pattern.kind == .string
+            else { return false }
+            return try patterns.matches(text, pattern, use, work: &work)
+        }
+    }
+
+    private mutating func value(of operand: Operand, for current: Node) throws(JSONError) -> Node? {
+        switch operand {
+        case .literal(let piece): return piece.node
+        case .value(let query):
+            if query.isSingular { return try node(after: query, at: current) }
+            let nodes = try nodes(of: query, at: current)
+            return nodes.count == 1 ? nodes[0] : nil
+        case .count(let query): return Self.node(try nodes(of: query, at: current).count)
+        case .length(let inner):
+            guard let node = try value(of: inner, for: current) else { return nil }
+            guard node.kind == .string else { return node.kind.isContainer ? Self.node(node.count) : nil }
+            try work.touch(byteCount: node.usedBytes)
+            return Self.node(node.withString { text in (0..<text.count).count { text[$0] & 0xC0 != 0x80 } })
+        }
+    }
+
+    private static func node(_ count: Int) -> Node { Piece(.integer(Int64(count))).node }
+
+    /// Nothing equals only nothing.
+    private static func compare(_ one: Node?, _ comparison: Condition.Comparison, _ other: Node?) -> Bool {
+        guard let one, let other else {
+            let isEqual = one == nil && other == nil
+            return comparison == .unequal ? !isEqual : isEqual && comparison != .less && comparison != .greater
+        }
+        var isEqual: Bool { one.isEqual(to: other, mixesNumbers: true) }
+        return switch comparison {
+        case .equal: isEqual
+        case .unequal: !isEqual
+        case .less: one.isLess(than: other)
+        case .lessOrEqual: one.isLess(than: other) || isEqual
+        case .greater: other.isLess(than: one)
+        case .greaterOrEqual: other.isLess(than: one) || isEqual
+        }
+    }
+}

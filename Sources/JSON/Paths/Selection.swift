@@ -1,0 +1,146 @@
+// Finds the values that a query selects, in the order of RFC 9535.
+
+internal import ApusProtocol
+
+extension Query {
+    func nodes(in root: Node, work: inout Work) throws(JSONError) -> [Node] {
+        if isSingular { return root.descendant(steps).map { [$0] } ?? [] }
+        var selection = Selection(root: root, work: work)
+        defer { work = selection.work }
+        return try selection.nodes(of: self, at: root)
+    }
+
+    /// Returns the ways to the selected values. Their indices are not negative. A singular query is its own way,
+    /// whether the value exists or not.
+    func locations(in root: Node, work: inout Work) throws(JSONError) -> [[Step]] {
+        if isSingular { return [steps] }
+        guard let start = root.descendant(steps) else { return [] }
+        var (selection, matches) = (Selection(root: root, work: work), Selection.Matches(trail: steps))
+        defer { work = selection.work }
+        try selection.apply(segments[...], to: start, &matches)
+        return matches.locations
+    }
+}
+
+extension Node {
+    func descendant(_ steps: some Sequence<Step>) -> Node? {
+        var node = self
+        for step in steps {
+            guard let child = node.child(step) else { return nil }
+            node = child
+        }
+        return node
+    }
+}
+
+struct Selection {
+    /// The results of one query: values, or locations if there is a trail.
+    fileprivate struct Matches {
+        /// The way to the value that is being visited.
+        var trail: [Step]?
+        var nodes: [Node] = []
+        var locations: [[Step]] = []
+    }
+
+    let root: Node
+    var work: Work
+    var patterns = Patterns()
+    /// The depth of the recursion. Filters can begin at the root again, so the depth of the document does not bound it.
+    private var depth = 0
+
+    fileprivate init(root: Node, work: Work) { (self.root, self.work) = (root, work) }
+
+    mutating func nodes(of query: Query, at current: Node) throws(JSONError) -> [Node] {
+        guard let start = try node(after: query, at: current) else { return [] }
+        var matches = Matches()
+        try apply(query.segments[...], to: start, &matches)
+        return matches.nodes
+    }
+
+    /// Returns the value after the first steps of a query, which is the result if the query is singular.
+    mutating func node(after query: Query, at current: Node) throws(JSONError) -> Node? {
+        try work.spend(1 + query.steps.count)
+        return (query.isRelative ? current : root).descendant(query.steps)
+    }
+
+    fileprivate mutating func apply(
+        _ segments: ArraySlice<Segment>,
+        to node: Node,
+        _ matches: inout Matches
+    ) throws(JSONError) {
+        guard let segment = segments.first else { return try add(node, to: &matches) }
+        let kind = node.kind
+        guard kind.isContainer else { return }
+        depth += 1
+        defer { depth -= 1 }
+        guard depth <= 2 * Document.greatestForeignDepth else { throw .tooMuchWork }
+        for selector in segment.selectors { try apply(selector, to: node, then: segments.dropFirst(), &matches) }
+        if segment.isDescendant { try visitChildren(of: node, where: nil, then: segments, &matches) }
+    }
+
+    private mutating func add(_ node: Node, to matches: inout Matches) throws(JSONError) {
+        guard matches.nodes.count + matches.locations.count < work.matchLimit else { throw .tooManyMatches }
+        guard let trail = matches.trail else { return matches.nodes.append(node) }
+        try work.spend(trail.count)
+        matches.locations.append(trail)
+    }
+
+    private mutating func apply(
+        _ selector: Selector,
+        to node: Node,
+        then rest: ArraySlice<Segment>,
+        _ matches: inout Matches
+    ) throws(JSONError) {
+        try work.spend(1)
+        switch selector {
+        case .wildcard: try visitChildren(of: node, where: nil, then: rest, &matches)
+        case .filter(let condition): try visitChildren(of: node, where: condition, then: rest, &matches)
+        case .child(.index(let index)) where index < 0:
+            let position = index + node.count
+            if position >= 0 { try visit(.index(position), of: node, then: rest, &matches) }
+        case .child(let step): try visit(step, of: node, then: rest, &matches)
+        case .slice(let start, let end, let step):
+            guard node.kind == .array, step != 0 else { return }
+            for index in Self.indices(from: start, to: end, by: step, count: node.count) {
+                try work.spend(4)
+                try visit(.index(index), of: node, then: rest, &matches)
+            }
+        }
+    }
+
+    private mutating func visit(
+        _ step: Step,
+        of node: Node,
+        then rest: ArraySlice<Segment>,
+        _ matches: inout Matches
+    ) throws(JSONError) {
+        guard let child = node.child(step) else { return }
+        matches.trail?.append(step)
+        try apply(rest, to: child, &matches)
+        matches.trail?.removeLast()
+    }
+
+    private mutating func visitChildren(
+        of node: Node,
+        where condition: Condition?,
+        then rest: ArraySlice<Segment>,
+        _ matches: inout Matches
+    ) throws(JSONError) {
+        let isObject = node.kind == .object
+        for (index, child) in node.children.enumerated() {
+            try work.spend(1)
+            if let condition, try !holds(condition, for: child) { continue }
+            matches.trail?.append(isObject ? .name(child.name) : .index(index))
+            try apply(rest, to: child, &matches)
+            matches.trail?.removeLast()
+        }
+    }
+
+    /// - Source: RFC 9535, section 2.3.4.2.2.
+    private static func indices(from start: Int?, to end: Int?, by step: Int, count: Int) -> StrideTo<Int> {
+        let (least, greatest) = step > 0 ? (0, count) : (-1, count - 1)
+        func bounded(_ index: Int) -> Int { min(max(index < 0 ? index + count : index, least), greatest) }
+        let (first, last) = step > 0 ? (least, greatest) : (greatest, least)
+        return stride(from: start.map(bounded) ?? first, to: end.map(bounded) ?? last, by: step)
+    }
+}

@@ -1,0 +1,45 @@
+// Counts what a command does with a document, so that no path runs without end or delays other clients.
+
+internal import ApusCommands
+
+/// A step is about the cost of visiting one value.
+struct Work {
+    private var stepCount = 0
+    private var writtenByteCount = 0
+    /// Above this, the command starts again on a thread of its own.
+    private var quickLimit = Int.max
+    private var stepLimit = Int.max
+    private var replyLimit = Int.max
+    private(set) var matchLimit = Int.max
+
+    /// Creates work without limits.
+    init() {}
+
+    /// A primary or a file has run its command already, so that has no limits.
+    init(for call: Call, documentBytes: Int) {
+        self = call.host.isReplaying ? Work() : Work(documentBytes: documentBytes, longestString: call.longestString)
+        if call.host.mayLeaveWorker { quickLimit = Call.longVisit }
+    }
+
+    init(documentBytes: Int, longestString: Int) {
+        stepLimit = 2_000_000 + 8 * documentBytes
+        replyLimit = max(longestString, 2 * documentBytes)
+        matchLimit = 4_000_000
+    }
+
+    mutating func spend(_ steps: Int) throws(JSONError) {
+        stepCount += steps
+        if stepCount > stepLimit { throw .tooMuchWork }
+        if stepCount > quickLimit { throw .command(.takesLong) }
+    }
+
+    /// Counts copying, comparing or freeing.
+    mutating func touch(byteCount: Int) throws(JSONError) { try spend(1 + byteCount / 32) }
+
+    /// Counts a part of the reply, before it is written.
+    mutating func write(byteCount: Int) throws(JSONError) {
+        writtenByteCount += byteCount
+        if writtenByteCount > replyLimit { throw .replyTooLarge }
+        try touch(byteCount: byteCount)
+    }
+}
