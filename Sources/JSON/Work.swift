@@ -4,7 +4,7 @@ internal import ApusCommands
 
 /// A step is about the cost of visiting one value.
 struct Work {
-    private var stepCount = 0
+    private(set) var stepCount = 0
     private var writtenByteCount = 0
     /// Above this, the command starts again on a thread of its own.
     private var quickLimit = Int.max

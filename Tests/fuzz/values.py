@@ -41,6 +41,7 @@ BY_NAME = {
     "bit": ["0", "1"], "precision": ["4", "14"], "seconds": NUMBERS, "milliseconds": NUMBERS, "ttl": ["0", "1", "100000"],
     "num": ["2", "2", "2", "1"], "dim": ["1", "2"], "bytes": ["abcdefgh", "1234@@@@", "abcd"], "numlinks": ["16", "16", "4"],
     "expression": [".a > 1", '"x" in .c', "!(.a) or .a ** 2 % 3", "((((1"], "json": ['{"a":2,"c":["x",[1]]}', '{"a":'],
+    "path": ["$", ".", "$.a", ".a", "$.a[*]", "$..*", "$.b", ".c", "$.g", "$.new", "$.a[?@>1]"],
     "section": ["server", "memory", "keyspace", "all", "everything", "commandstats"], "protover": ["2", "3", "4"],
 }
 

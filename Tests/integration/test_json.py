@@ -41,6 +41,7 @@ def document(node, key="d"):
         ("GET d .zz", "ERR Path '$.zz' does not exist", {}),
         ("GET d .i $.zz", '{".i":[7],"$.zz":[]}', {}),
         ("GET d INDENT > NEWLINE | SPACE _ .o", '{|>"i":_1,|>"y":_"two"|}', {}),
+        ("GET d FORMAT EXPAND $", "ERR the option FORMAT is not supported", {}),
         ("MGET d none plain $.i", ["[7]", None, None], {}),
         ("GET plain", "Existing key has wrong Redis type", {}),
         ("SET d $.z [1] NX", "OK", {"z": [1]}),
@@ -124,6 +125,25 @@ def test_input_beyond_a_limit_is_refused_and_changes_nothing(start, workers):
     for error, (name, *words) in refusals.items():
         assert is_error(node.call(f"JSON.{name}", *words), error)
     assert node.call("JSON.GET", "deep").decode() == deep and document(node, "wide") == [[]] * 2000
+    assert [node.call("JSON.SET", "large", "$", json.dumps("x" * 600_000)) for _ in range(2)] == ["OK", "OK"]
+
+
+@pytest.mark.parametrize(
+    ("value", "words", "error"),
+    [
+        ({"x" * 100_000: 1}, ("TOGGLE", "d", "$[" + "*," * 5000 + "*]"), "ERR the path needs too much work"),
+        ([0] * 3000, ("GET", "d", f"$[?@.{'x' * 100_000}]"), "ERR the path needs too much work"),
+        (["x" * 100_000, [0] * 3000], ("GET", "d", "$[1][?$[0] < 'a']"), "ERR the path needs too much work"),
+        (["a"], ("GET", "d", "$[?@ =~ '" + r"\\pL" * 1200 + "']"), "ERR the path needs too much work"),
+        (["a"], ("GET", "d", f"$[?@ =~ '{'a' * 5000}']"), "ERR a regular expression has at most"),
+        ({}, ("GET", "d", *["$." + "a" * 400_000] * 3), "ERR paths have at most"),
+    ],
+    ids=["names in a document", "names in a path", "compared strings", "classes", "pattern", "paths"],
+)
+def test_long_names_strings_and_patterns_count_as_work(server, value, words, error):
+    server.call("JSON.SET", "d", "$", json.dumps(value))
+
+    assert is_error(server.call(f"JSON.{words[0]}", *words[1:]), error)
 
 
 def test_other_clients_are_served_during_a_long_path(start):

@@ -11,7 +11,7 @@ extension Editor {
         in document: inout Document
     ) throws(JSONError) -> Bool {
         if condition != .ifMissing {
-            let growth = Growth(byteCount: new.value.usedBytes, depth: new.depth)
+            let growth = Growth(byteCount: new.value.usedBytes, depth: new.depth, replacesDocument: query.isRoot)
             let results = try change(try outermost(of: query, in: document), in: &document, adding: growth) {
                 (value, work) throws(JSONError) in
                 try work.free(value)

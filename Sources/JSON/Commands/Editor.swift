@@ -14,9 +14,10 @@ struct Editor {
         var byteCount = 0
         /// The levels of containers from the changed value down.
         var depth = 0
+        var replacesDocument = false
     }
 
-    private var work: Work
+    private(set) var work: Work
     private let greatestDepth: Int
     private let greatestByteCount: Int
     private(set) var hasChanged = false
@@ -93,7 +94,8 @@ struct Editor {
         // The growth at one place is an argument, which has been read already.
         if locations.count > 1 { try work.spend(locations.count * (8 + growth.byteCount / 32)) }
         guard growth.byteCount > 0 else { return }
-        guard locations.count * growth.byteCount <= greatestByteCount - document.usedBytes else { throw .tooLarge }
+        let keptByteCount = growth.replacesDocument ? 0 : document.usedBytes
+        guard locations.count * growth.byteCount <= greatestByteCount - keptByteCount else { throw .tooLarge }
         if growth.depth > 0, locations.contains(where: { $0.count + growth.depth > greatestDepth }) { throw .tooDeep }
     }
 }

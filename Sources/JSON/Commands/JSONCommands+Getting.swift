@@ -36,7 +36,7 @@ extension JSONCommands {
     )
 
     private static func layoutAndPaths(_ call: Call) throws(JSONError) -> (Layout, [Path]) {
-        var (layout, paths, index) = (Layout(), [Path](), 2)
+        var (layout, paths, pathByteCount, index) = (Layout(), [Path](), 0, 2)
         func takeValue() throws(JSONError) -> [UInt8] {
             index += 1
             guard index < call.arguments.count else { throw .command(.wrongArity) }
@@ -50,7 +50,12 @@ extension JSONCommands {
                 layout.newline = try takeValue()
             } else if word.isWord("SPACE") {
                 layout.space = try takeValue()
+            } else if word.isWord("FORMAT") {
+                throw .text("ERR the option FORMAT is not supported")
             } else if !word.isWord("NOESCAPE") {
+                pathByteCount += word.count
+                guard pathByteCount <= PathParser.greatestByteCount else { throw .text("ERR paths have at most 1 MB") }
+                try call.prepare(forSteps: pathByteCount)
                 paths.append(try Path(word))
             }
             index += 1

@@ -70,7 +70,7 @@ extension JSONCommands {
         running { call throws(JSONError) in
             guard call.arguments.count % 3 == 1 else { throw .command(.wrongArity) }
             let values = try call.values(stride(from: 3, to: call.arguments.count, by: 3))
-            var (copies, changed) = ([[UInt8]: Document](), [Int]())
+            var (copies, changed, stepCount) = ([[UInt8]: Document](), [Int](), 0)
             for (index, new) in zip(stride(from: 1, to: call.arguments.count, by: 3), values) {
                 let (name, path) = (call.arguments[index].array, try call.path(index + 1))
                 let stored = try call.findDocument(call.key(index))?.value
@@ -79,6 +79,8 @@ extension JSONCommands {
                 var editor = Editor(for: call, document)
                 if try editor.set(path.query, to: new, in: &document) { changed.append(index) }
                 copies[name] = document
+                stepCount += editor.work.stepCount + path.text.count
+                try call.prepare(forSteps: stepCount)
             }
             for index in changed {
                 let key = call.key(index)

@@ -44,17 +44,19 @@ extension KeyEvent {
 extension Call {
     /// The path at `index`, or the legacy root if the arguments end before it.
     func path(_ index: Int) throws(JSONError) -> Path {
-        index < arguments.count ? try Path(arguments[index]) : .legacyRoot
+        guard index < arguments.count else { return .legacyRoot }
+        try prepare(forSteps: arguments[index].count)
+        return try Path(arguments[index])
     }
 
     /// The arguments at `indices` as JSON.
     func values(_ indices: some Sequence<Int>) throws(JSONError) -> [Reader.Parsed] {
-        try prepareToRead(byteCount: indices.reduce(0) { $0 + 64 + arguments[$1].count })
+        try prepare(forSteps: indices.reduce(0) { $0 + 4 + arguments[$1].count / 16 })
         return try indices.map { (index) throws(JSONError) in try value(index) }
     }
 
     func value(_ index: Int) throws(JSONError) -> Reader.Parsed {
-        try prepareToRead(byteCount: arguments[index].count)
+        try prepare(forSteps: arguments[index].count / 16)
         return try Reader.read(arguments[index], greatestDepth: greatestDocumentDepth)
     }
 
@@ -79,8 +81,9 @@ extension Call {
         do { return try findBox(key, of: Document.self) } catch { throw .wrongType }
     }
 
-    private func prepareToRead(byteCount: Int) throws(JSONError) {
-        do { try prepareToVisit(byteCount / 16) } catch { throw .command(error) }
+    /// Announces work that does not count towards the limit of a path.
+    func prepare(forSteps count: Int) throws(JSONError) {
+        do { try prepareToVisit(count) } catch { throw .command(error) }
     }
 }
 

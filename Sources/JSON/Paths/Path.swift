@@ -9,7 +9,7 @@ struct Path {
     let isLegacy: Bool
     let query: Query
 
-    var isRoot: Bool { query.steps.isEmpty && query.isSingular }
+    var isRoot: Bool { query.isRoot }
 
     /// The path of a command that names none.
     static var legacyRoot: Path {
@@ -31,6 +31,7 @@ struct Query {
     private(set) var segments: [Segment] = []
 
     var isSingular: Bool { segments.isEmpty }
+    var isRoot: Bool { steps.isEmpty && isSingular }
 
     init(isRelative: Bool = false) { self.isRelative = isRelative }
 

@@ -30,11 +30,15 @@ struct Patterns {
         work: inout Work
     ) throws(JSONError) -> RegularExpression? {
         if let found = known.first(where: { $0.use == use && $0.source == source }) { return found.expression }
-        try work.spend(Self.compilingWork + 4 * source.count)
+        // The memory limit of RE2 does not cover its parser, for which a class such as \pL takes 30 KB.
+        guard source.count <= 4096 else { throw .text("ERR a regular expression has at most 4096 bytes") }
+        let classCount = zip(source, source.dropFirst()).count { $0 == .backslash && $1 | 0x20 == UInt8(ascii: "p") }
+        try work.spend(Self.compilingWork * (1 + classCount) + 4 * source.count)
         let text =
             switch use {
-            case .operator: "(?:)".utf8 + source
-            case .search: "(?:)".utf8 + Self.translated(source)
+            case .operator where source.isEmpty, .search where source.isEmpty: Array("^".utf8)
+            case .operator: source
+            case .search: Self.translated(source)
             case .match: #"\A(?:"#.utf8 + Self.translated(source) + #")\z"#.utf8
             }
         let expression = text.withBytes { try? RegularExpression.compiled($0, as: .text) }

@@ -17,7 +17,11 @@ extension Selection {
                 ? try node(after: query, at: current) != nil : try !nodes(of: query, at: current).isEmpty
         case .compare(let left, let comparison, let right):
             let (one, other) = (try value(of: left, for: current), try value(of: right, for: current))
-            try work.touch(byteCount: 4 * min(one?.usedBytes ?? 0, other?.usedBytes ?? 0))
+            let sizes = (one?.usedBytes ?? 0, other?.usedBytes ?? 0)
+            // To find their order, both strings are decoded.
+            let decodes =
+                comparison != .equal && comparison != .unequal && one?.kind == .string && other?.kind == .string
+            try work.touch(byteCount: 4 * (decodes ? sizes.0 + sizes.1 : min(sizes.0, sizes.1)))
             return Self.compare(one, comparison, other)
         case .matches(let subject, let pattern, let use):
             guard let text = try value(of: subject, for: current), text.kind == .string,

@@ -59,7 +59,7 @@ struct Selection {
 
     /// Returns the value after the first steps of a query, which is the result if the query is singular.
     mutating func node(after query: Query, at current: Node) throws(JSONError) -> Node? {
-        try work.spend(1 + query.steps.count)
+        try work.spend(1 + query.steps.work)
         return (query.isRelative ? current : root).descendant(query.steps)
     }
 
@@ -81,7 +81,7 @@ struct Selection {
     private mutating func add(_ node: Node, to matches: inout Matches) throws(JSONError) {
         guard matches.nodes.count + matches.locations.count < work.matchLimit else { throw .tooManyMatches }
         guard let trail = matches.trail else { return matches.nodes.append(node) }
-        try work.spend(trail.count)
+        try work.spend(trail.work)
         matches.locations.append(trail)
     }
 
@@ -114,6 +114,7 @@ struct Selection {
         then rest: ArraySlice<Segment>,
         _ matches: inout Matches
     ) throws(JSONError) {
+        try work.spend(step.work)
         guard let child = node.child(step) else { return }
         matches.trail?.append(step)
         try apply(rest, to: child, &matches)
@@ -128,7 +129,7 @@ struct Selection {
     ) throws(JSONError) {
         let isObject = node.kind == .object
         for (index, child) in node.children.enumerated() {
-            try work.spend(1)
+            try work.spend(isObject ? 1 + child.nameLength / 8 : 1)
             if let condition, try !holds(condition, for: child) { continue }
             matches.trail?.append(isObject ? .name(child.name) : .index(index))
             try apply(rest, to: child, &matches)
@@ -143,4 +144,13 @@ struct Selection {
         let (first, last) = step > 0 ? (least, greatest) : (greatest, least)
         return stride(from: start.map(bounded) ?? first, to: end.map(bounded) ?? last, by: step)
     }
+}
+
+extension Step {
+    /// A name is copied, hashed and compared.
+    fileprivate var work: Int { if case .name(let name) = self { 1 + name.count / 8 } else { 1 } }
+}
+
+extension [Step] {
+    fileprivate var work: Int { reduce(0) { $0 + $1.work } }
 }

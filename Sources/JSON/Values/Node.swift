@@ -45,6 +45,7 @@ struct Node {
 
     /// The canonical name of a member that comes from `children`.
     var name: [UInt8] { Array(piece.text[nameStart..<range.lowerBound - 2]) }
+    var nameLength: Int { range.lowerBound - 2 - nameStart }
 
     func child(_ step: Step) -> Node? {
         if isBlock { return piece.blocks[blockIndex].child(step) }

@@ -70,6 +70,7 @@ enum Words {
         "subcommand": list("GETREG DECODE ENCODING TODENSE"), "num": list("2 2 2 1"), "dim": list("1 2"),
         "bytes": list("abcdefgh 1234@@@@ wxyz0123 abcd"), "numlinks": list("16 16 4"),
         "attributes": attributes, "json": attributes,
+        "path": list("$ . $.a .a $.a[0] $.a[-1] $.a[*] $.a[::-1] $..* $.b .c $.g $.new $.a[?@>1] $[?@=~'x'] $["),
         "expression": list(#".a>1 .a+.b==3 "x"in.c !(.a)or(.b**2%3) .a/0in[1,"x"] .c=="\u0078" ((((1"#),
     ]
 
