@@ -81,3 +81,4 @@ KINDS = [
         is_in_redis=False,
     ),
 ]
+KINDS_OF_REDIS = [kind for kind in KINDS if kind.is_in_redis]

@@ -11,7 +11,7 @@ import pytest
 
 import stored
 import tool
-from boxed import KINDS
+from boxed import KINDS_OF_REDIS
 from certificates import Authority
 from cluster_load import Load, Writer
 from nodes import free_port, join, slot_owners, wait_for_cluster
@@ -117,7 +117,7 @@ def fill_every_type(node):
             ("HSET", fields, *pairs, "brief", 1),
             ("HPEXPIREAT", fields, stored.FAR, "FIELDS", 1, "brief"),
             *(("XADD", stream, f"{number + 1}-1", "field", number) for number in range(count)),
-            *(kind.add(tagged(f"{kind.name}:{count}"), number, 0) for kind in KINDS for number in range(count)),
+            *(kind.add(tagged(f"{kind.name}:{count}"), number, 0) for kind in KINDS_OF_REDIS for number in range(count)),
             ("XGROUP", "CREATE", stream, "group", 0),
             ("XREADGROUP", "GROUP", "group", "reader", "COUNT", 2, "STREAMS", stream, ">"),
         ]

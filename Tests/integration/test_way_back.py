@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from boxed import KINDS
+from boxed import KINDS_OF_REDIS
 from differential import SEED
 from nodes import REDIS_8, require
 from replicas import wait_for_replica
@@ -208,7 +208,7 @@ def test_a_client_writes_every_type_while_the_primary_moves_to_apus_and_back(sta
     old, twin = start("redis8", *OPTIONS), start("redis8", *OPTIONS)
     for server in old, twin:
         fill(server)
-        for kind in KINDS:
+        for kind in KINDS_OF_REDIS:
             kind.fill(server, kind.name, 1000)
     node = start("apus", *OPTIONS, "--compatible-version", "8.8", "--replicaof", *old.address, workers=workers)
     wait_for_replica(node, old)
@@ -218,7 +218,7 @@ def test_a_client_writes_every_type_while_the_primary_moves_to_apus_and_back(sta
         yield from (("INCR", "count"), ("RPUSH", "list3", number), ("SADD", "set3", number))
         yield from (("ZADD", "zset3", number, number), ("XADD", "stream3", f"{number}-1", "f", number))
         yield ("HSETEX", "hash3", "PXAT", FAR, "FIELDS", 1, number, "v")
-        for kind in KINDS:
+        for kind in KINDS_OF_REDIS:
             yield from (kind.add(kind.name, number, 0), kind.remove(kind.name, number - 900))
 
     def is_accepted(wires, words):
