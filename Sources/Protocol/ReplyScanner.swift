@@ -104,7 +104,8 @@ extension [[UInt8]] {
                 map { array in
                     end += array.count
                     return joined[(end - array.count)..<end]
-                })
+                }
+            )
         }
     }
 }

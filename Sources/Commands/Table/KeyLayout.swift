@@ -50,7 +50,9 @@ public struct KeyLayout {
     public func words(_ whole: OwnedArguments, keys: [Int]) -> OwnedArguments {
         let (arguments, words) = (whole.arguments, ArgumentVector(capacity: first + keys.count * 2 + 4))
         return Array("\(keys.count)".utf8).withBytes { count in
-            forEachPosition(of: keys, wordCount: arguments.count) { words.append($0 == countPosition ? count : arguments[$0]) }
+            forEachPosition(of: keys, wordCount: arguments.count) {
+                words.append($0 == countPosition ? count : arguments[$0])
+            }
             return withExtendedLifetime(whole) { OwnedArguments(copying: words.slice(from: 0, count: words.count)) }
         }
     }
