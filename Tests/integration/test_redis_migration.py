@@ -117,7 +117,11 @@ def fill_every_type(node):
             ("HSET", fields, *pairs, "brief", 1),
             ("HPEXPIREAT", fields, stored.FAR, "FIELDS", 1, "brief"),
             *(("XADD", stream, f"{number + 1}-1", "field", number) for number in range(count)),
-            *(kind.add(tagged(f"{kind.name}:{count}"), number, 0) for kind in KINDS_OF_REDIS for number in range(count)),
+            *(
+                kind.add(tagged(f"{kind.name}:{count}"), number, 0)
+                for kind in KINDS_OF_REDIS
+                for number in range(count)
+            ),
             ("XGROUP", "CREATE", stream, "group", 0),
             ("XREADGROUP", "GROUP", "group", "reader", "COUNT", 2, "STREAMS", stream, ">"),
         ]
