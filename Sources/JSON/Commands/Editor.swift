@@ -9,7 +9,7 @@ struct Editor {
     /// Changes one value. Returns nil if it leaves the value alone. It must not throw after a change.
     typealias Change<Result> = (inout Piece, inout Work) throws(JSONError) -> Result?
 
-    /// What a change adds at each place, at most.
+    /// A change adds at most this much at each place.
     struct Growth {
         var byteCount = 0
         /// The levels of containers from the changed value down.
@@ -22,16 +22,10 @@ struct Editor {
     private let greatestByteCount: Int
     private(set) var hasChanged = false
 
-    init(work: Work, greatestDepth: Int, greatestByteCount: Int) {
-        (self.work, self.greatestDepth, self.greatestByteCount) = (work, greatestDepth, greatestByteCount)
-    }
-
     init(for call: Call, _ document: borrowing Document) {
-        self.init(
-            work: Work(for: call, documentBytes: document.usedBytes),
-            greatestDepth: call.greatestDocumentDepth,
-            greatestByteCount: call.host.isReplaying ? .max : call.longestString
-        )
+        work = Work(for: call, documentBytes: document.usedBytes)
+        greatestDepth = call.greatestDocumentDepth
+        greatestByteCount = call.host.isReplaying ? .max : call.longestString
     }
 
     mutating func locations(of query: Query, in document: borrowing Document) throws(JSONError) -> [[Step]] {
