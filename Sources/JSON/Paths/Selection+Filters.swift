@@ -49,7 +49,7 @@ extension Selection {
 
     private static func node(_ count: Int) -> Node { Piece(.integer(Int64(count))).node }
 
-    /// Nothing equals only nothing.
+    /// A missing value equals only another missing value.
     private static func compare(_ one: Node?, _ comparison: Condition.Comparison, _ other: Node?) -> Bool {
         guard let one, let other else {
             let isEqual = one == nil && other == nil

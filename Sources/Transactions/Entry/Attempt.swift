@@ -5,7 +5,7 @@ internal import ApusCluster
 struct Attempt {
     enum Result {
         case decided(Decision, replies: [UInt8])
-        /// Nothing has changed. The answer is that of this part.
+        /// No key has changed. This part has given the answer.
         case aborted(Answer, part: Int)
         /// The home may or may not have decided.
         case unknown(reason: String)

@@ -12,7 +12,7 @@ struct Layout {
         var share = Share()
     }
 
-    /// A command, or what one shard gets of it.
+    /// A command, or one shard's part of it.
     private struct Piece {
         let part: Int
         /// The numbers of its keys, if the command was split.

@@ -165,7 +165,7 @@ struct Placement {
                 // The type of the target must still be the one that `reserve` has seen.
                 commands[index].fillsStandIn =
                     isMove && !needed.isEmpty && locations[1] != home && !isFlushed
-                    && changed[command.name(of: command.keys[1])] ?? command.command.group == command.command.group
+                    && (changed[command.name(of: command.keys[1])] ?? command.command.group) == command.command.group
                 if commands[index].fillsStandIn { needed = needed.prefix(1) }
             }
             for key in needed where key.owner != home { copied.insert(command.name(of: key)) }

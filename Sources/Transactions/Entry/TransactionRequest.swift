@@ -1,4 +1,4 @@
-// What a `Coordinator` gets and returns.
+// The input and the outcome of a `Coordinator`.
 
 public import ApusCluster
 public import ApusCommands
@@ -35,7 +35,7 @@ public enum TransactionOutcome {
     case repliesLost(reason: String, database: Int)
 }
 
-/// What earlier attempts have shown.
+/// The facts that earlier attempts have found.
 struct Findings {
     /// The keys that have left their MIGRATING slot, with its target.
     var departures: [KeyName: NodeID] = [:]

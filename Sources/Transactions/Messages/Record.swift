@@ -66,7 +66,7 @@ public struct Intent: Sendable {
 
 /// A home's decision to commit.
 public struct Decision: Sendable {
-    /// What a participant must do besides the commands of its intent.
+    /// The changes that a participant must apply besides the commands of its intent.
     public struct Order: Sendable {
         public let seat: Seat
         /// In the order in which the home has made them.

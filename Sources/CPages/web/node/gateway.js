@@ -1,4 +1,4 @@
-// What a node does for the gateway: the commands that it forwards, and its open transactions across shards.
+// Shows the commands that a node forwards for the gateway, and its open transactions across shards.
 
 import { ask, fields } from "../base/api.js";
 import { count, duration, microseconds, shortened } from "../base/format.js";
