@@ -134,7 +134,8 @@ class Fleet(Servers):
             require_synchronized(shard.primary, shard.replicas)
             require_no_migration(shard.primary)
         for node in self.running:
-            if (plan := plan_of(node))["state"] != "idle":
+            # The clients use few slots, and the autopilot watches an uneven load for five minutes before it acts.
+            if (plan := plan_of(node))["state"] != "idle" and not plan["reason"].endswith("if that lasts."):
                 raise Unsettled(f"the plan of {node} is {plan}")
         return layout
 

@@ -7,7 +7,7 @@ enum Successors {
         guard let mark = header.membership, mark.status.contains(.isNew) else { return }
         core.nodes[index].succession.occupant = header.sender
         guard core.configuration.autopilot.isOn, !core.isUnformed, core.nodes.index(of: header.sender) == nil,
-            mark.flags.contains(.isFree), !mark.flags.contains(.holdsKeys), header.slots.isEmpty
+            mark.flags.contains(.isFree), !mark.flags.contains(.holdsKeys), header.slots.isEmpty, mayInvite(core)
         else { return }
         let handshake = Handshake(purpose: .joining(header.sender))
         Membership.start(
@@ -17,6 +17,13 @@ enum Successors {
             busPort: core.nodes[index].busPort,
             &core
         )
+    }
+
+    /// No member answers a clone. A new node that the clone invited would take it for the original.
+    private static func mayInvite(_ core: ClusterCore) -> Bool {
+        let members = core.nodes.indices.filter { $0 != .myself && !core.nodes[$0].isInHandshake }
+        return members.contains { core.nodes[$0].bytesReceived != nil }
+            || members.allSatisfy { core.nodes[$0].succession.occupant != nil }
     }
 
     /// Called at every tick.
