@@ -286,7 +286,8 @@ def test_a_rolling_update_without_volumes_loses_no_key(start, keeps_address):
         node.start()
         # A spare would wait for cluster-autopilot-replace-after, which is a minute.
         wait_for_value(200, lambda node=node: node.web.request("GET", "/readyz").status, 30)
-        assert not tool.is_primary(node) and node.call("DBSIZE") > 0
+        # The autopilot may have promoted the node already, because its host has no primary.
+        assert node.call("DBSIZE") > 0 and not (keeps_address and tool.is_primary(node))
 
     fleet.wait_for_shape(2, 2, 2)
     assert tool.strings(fleet.nodes) == values
