@@ -60,8 +60,9 @@ extension Forwarder {
         let job: any Job
         switch request.command.routing {
         case .subscription:
-            // The request stays in the input. The executor runs it when the other nodes have.
-            begin(takeMirror().job(for: request, self), commandCount: 0, byteCount: 0)
+            // The request stays in the input, and the executor runs it next.
+            takeMirror().add(request, self)
+            begin(FixedReply { _ in }, commandCount: 0, byteCount: 0)
             return 0
         case .transaction: job = TransactionJob.make(self)
         case .watch: job = WatchJob(request, self)

@@ -43,6 +43,8 @@ package final class Forwarder {
     var pace = RoundPace()
     /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
     package internal(set) var expectsForwarding = false
+    /// Whether the last blocking command had to wait, so that the next one probably finds nothing either.
+    var isIdleConsumer = false
     /// The nodes that have got writes since the last WAIT.
     var writtenNodes: [NodeID] = []
     /// Whether the job waits for keys or replicas.
@@ -102,7 +104,11 @@ package final class Forwarder {
         guard exchange(&isAlerted, with: false) else { return }
         guard !isKilled else { return gateway.host.close(session) }
         mirror?.deliverMessages(self)
-        guard let job else { return }
+        if let job { advance(job) }
+        mirror?.releaseOutputIfDue(self)
+    }
+
+    private func advance(_ job: any Job) {
         guard isOfNode || replyByteCount <= gateway.executor.settings.replyByteLimit(of: session) else {
             return gateway.host.closeForOutput(session)
         }
@@ -203,9 +209,12 @@ package final class Forwarder {
 
     // MARK: Subscriptions
 
+    /// Whether the client's replies and messages must wait, because members have yet to confirm its subscriptions.
+    package var holdsOutput: Bool { mirror?.holdsOutput == true }
+
     /// Returns the mirror for a command that changes the subscriptions.
     func takeMirror() -> SubscriptionMirror {
-        if !session.isSubscriber { mirror.take()?.close() }
+        if !session.isSubscriber, !holdsOutput { mirror.take()?.close() }
         let mirror = mirror ?? SubscriptionMirror()
         self.mirror = mirror
         return mirror
@@ -214,12 +223,12 @@ package final class Forwarder {
     func mirrorAgain() {
         guard let mirror else { return }
         mirror.openMissingCircuits(self)
-        if job != nil { alert() }
+        if mirror.holdsOutput { alert() }
     }
 
     /// Closes a mirror that is no longer needed. Returns whether there still is one.
     func keepsMirror() -> Bool {
-        if mirror != nil, !session.isSubscriber, !session.isAboutToSubscribe, job == nil { mirror.take()?.close() }
+        if !holdsOutput, !session.isSubscriber, !session.isAboutToSubscribe, job == nil { mirror.take()?.close() }
         return mirror != nil
     }
 }

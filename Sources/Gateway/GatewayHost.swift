@@ -18,6 +18,8 @@ package protocol GatewayHost: AnyObject {
     func profile(of session: Session) -> ClientProfile
     /// Sends the replies to forwarded commands, and lets the client go on. The host may take the bytes.
     func finishForwarding(for session: Session, with reply: ReplyBuffer)
+    /// Sends the output that `Forwarder.holdsOutput` has kept back.
+    func sendOutput(of session: Session)
     /// The command of a client has begun to wait for keys or replicas.
     func didBlock(_ session: Session)
     /// Closes a client whose replies exceed its limit.

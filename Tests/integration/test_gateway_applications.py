@@ -43,7 +43,7 @@ class Application:
         self.process.stdin.write(b"\n")
 
     def end_round(self):
-        line = select.select([self.process.stdout], [], [], 60)[0] and self.process.stdout.readline()
+        line = select.select([self.process.stdout], [], [], 35)[0] and self.process.stdout.readline()
         assert line == b"done\n", f"{self.name} has not completed its jobs:\n{self.log.read_text()[-3000:]}"
 
     def run_round(self, _):

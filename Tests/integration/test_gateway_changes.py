@@ -226,6 +226,19 @@ class TestScans:
 
 
 class TestBlocking:
+    def test_an_idle_consumer_gets_no_error_when_its_primary_dies(self, cluster):
+        wire = cluster.connect(cluster.primaries[1])
+        assert not wire.call("BLPOP", "{b}", 0.05)
+        cluster.primaries[0].pause()
+        wire.send(command("BLPOP", "{b}", 20))
+        assert wire.is_quiet()
+
+        cluster.primaries[0].kill()
+        cluster.fail_over(0, "TAKEOVER")
+        cluster.primaries[0].call("RPUSH", "{b}", "job")
+
+        assert wire.read() == [b"{b}", b"job"]
+
     def test_a_command_takes_from_the_first_key_that_is_ready(self, cluster):
         wire = cluster.connect(cluster.primaries[0])
         wire.pipeline([("RPUSH", key, "x") for key in ("{a}", "{b}", "{e}")])
@@ -329,6 +342,19 @@ def messages_until_end(cluster, subscriber):
 
 
 class TestMessages:
+    def test_pipelined_subscriptions_do_not_wait_for_each_other(self, cluster):
+        """A client of a job queue subscribes to a result without reading the reply, and then submits the job."""
+        node, channels = cluster.primaries[0], [f"result{number}".encode() for number in range(20)]
+        wire = cluster.connect(node)
+        cluster.replica(2).pause()
+        wire.send(b"".join(command("SUBSCRIBE", channel) for channel in channels))
+
+        wait_for(lambda: node.call("PUBLISH", channels[-1], "done") == 1, 0.8, what="the last subscription exists")
+        cluster.replica(2).resume()
+
+        assert [wire.read()[:2] for _ in channels] == [[b"subscribe", channel] for channel in channels]
+        assert wire.read() == [b"message", channels[-1], b"done"]
+
     def test_each_arrives_once_on_any_node(self, cluster):
         subscribers = [cluster.connect(cluster.primaries[0]), cluster.connect(cluster.replica(1), 3)]
         for wire in subscribers:

@@ -30,9 +30,13 @@ extension Executor {
         if isClient { return version == adopted.version || canRun(command, arguments, session) ? .taken : .elsewhere }
         guard let map = slotMap, command.routing.needsOwner else { return .taken }
         let taking = examine(command, arguments, session, by: map)
-        guard taking == .taken, session.gateway.options.onlyWaits, arguments.count > 1,
-            case let key = core.partitions.key(arguments[1]), call.keyspace(of: key).contains(key, in: call.database)
-        else { return taking }
+        guard taking == .taken, session.gateway.options.onlyWaits else { return taking }
+        var hasKey = false
+        command.forEachKey(in: arguments) { index in
+            let key = core.partitions.key(arguments[index])
+            hasKey = hasKey || call.keyspace(of: key).contains(key, in: call.database)
+        }
+        guard hasKey else { return taking }
         GuestNotice.ready.encoded.withBytes(reply.append)
         return .refused
     }

@@ -25,7 +25,7 @@ public struct GatewayState {
     var attempt: TransactionID?
     /// For a guest: the keys that it observes for a transaction.
     var observation: Observation?
-    /// For a client: its `commandCount` when the other members had the change of subscriptions that runs next.
+    /// For a client: its `commandCount` when the other members were sent the change of subscriptions that runs next.
     fileprivate var mirroredAt: Int64 = -1
 }
 
@@ -33,7 +33,7 @@ public struct GatewayState {
 public struct GuestOptions: Equatable {
     /// Whether they count as preceded by ASKING.
     public var isAsking: Bool
-    /// Whether a blocking command must not run, but only say when its first key exists.
+    /// Whether a blocking command must not run, but only say when one of its keys exists.
     public var onlyWaits = false
     /// If set, they run only while this node serves exactly these slots.
     public var expectedSlots: SlotDigest?
@@ -68,7 +68,7 @@ extension Session {
         gateway.role == .guest && (command === TransactionCommands.multi || command.runsTransaction)
     }
 
-    /// Whether the other members have the change of subscriptions that the next command makes.
+    /// Whether the other members were sent the change of subscriptions that the next command makes.
     public final var isAboutToSubscribe: Bool { gateway.mirroredAt == commandCount }
     public final func noteMirrored() { gateway.mirroredAt = commandCount }
 

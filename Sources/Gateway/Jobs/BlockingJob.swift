@@ -4,6 +4,9 @@
 // guest says so, and later only signals that a key may be ready. The job then tries that group again. So nothing is
 // taken for a client that has been served or has timed out, and a wait can be repeated anywhere after a failover.
 //
+// A try that meets a dying node has an unknown outcome. So for a consumer that is idle, the guest is first asked only to
+// wait, and a failure of its node is no error.
+//
 // If the two keys of BLMOVE are on different nodes, the guest only waits, and a `CrossShardJob` moves the element.
 
 internal import ApusCluster
@@ -19,6 +22,8 @@ final class BlockingJob: Job {
         /// The numbers of its keys.
         var keys: [Int]
         var state = State.untried
+        /// Whether the guest takes nothing, and only signals that a key exists.
+        var onlyAsks = false
         /// Set while the group is tried or waits. Each has a circuit of its own, because a guest waits only once.
         var circuit: Circuit?
     }
@@ -62,6 +67,8 @@ final class BlockingJob: Job {
         layout = command.routing == .together ? nil : KeyLayout(command, request.arguments)
         (startTime, retries) = (client.gateway.now, Retries(at: client.gateway.now))
         regroup(client.gateway.topology)
+        let onlyAsks = client.isIdleConsumer && command.mayChangeAnything && command.routing != .allReady
+        for index in groups.indices { groups[index].onlyAsks = onlyAsks }
     }
 
     func stopWaiting(error: String?) { (deadline, unblockingError) = (.min, error) }
@@ -93,6 +100,7 @@ final class BlockingJob: Job {
                 return false
             }
         }
+        client.isIdleConsumer = client.isBlocked
         write(to: reply, client.gateway)
         return true
     }
@@ -147,7 +155,7 @@ final class BlockingJob: Job {
             client.wake(at: gateway.now + 50)
         case .send(let member, var options):
             if client.isBlocked { options.waitedMilliseconds = UInt32(clamping: gateway.now - startTime) }
-            options.onlyWaits = move != nil
+            options.onlyWaits = move != nil || groups[index].onlyAsks
             let circuit = gateway.link(to: member).openCircuit(for: client)
             circuit.prepare(options)
             request(for: groups[index]).withBytes(circuit.queue)
@@ -181,6 +189,7 @@ final class BlockingJob: Job {
                 beginWaiting(index, milliseconds, replacements, gateway)
             case .notice(.ready):
                 finish(index, as: .untried)
+                groups[index].onlyAsks = false
                 // A source with too few elements is ready at once, again and again.
                 if move == nil || !wasTrying {
                     retries = Retries(at: gateway.now)
@@ -215,7 +224,7 @@ final class BlockingJob: Job {
             case .end(let ending):
                 finish(index, as: .untried)
                 switch ending {
-                case .lost(let reason) where wasTrying && command.mayChangeAnything:
+                case .lost(let reason) where wasTrying && command.mayChangeAnything && !groups[index].onlyAsks:
                     failure = .unknownOutcome(reason: reason)
                 case .lost(let reason): retries.note(reason, gateway)
                 case .refused(let error): failure = .passed(error)

@@ -3,6 +3,9 @@
 // A guest gets only the messages that begin on its node, and so does a client of the gateway. Copies from the bus and
 // the events that a replica repeats go to neither. So each message arrives once, whatever its kind, and a failover
 // leaves no gap, because the replicas have the subscriptions already.
+//
+// The confirmation of a change waits for the members, but the client's next requests do not. Clients such as Celery send
+// many SUBSCRIBEs without waiting, and expect them to overtake the work that they start on other connections.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -11,8 +14,7 @@ internal import ApusLink
 internal import ApusProtocol
 internal import ApusTransactions
 
-/// It is also the job of each command that changes the subscriptions. That job is done when the members have the change.
-final class SubscriptionMirror: Job {
+final class SubscriptionMirror {
     /// A member that takes longer gets the change later.
     private static let patienceMilliseconds: Int64 = 1000
     /// Its reply shows that the requests before it have run.
@@ -25,28 +27,29 @@ final class SubscriptionMirror: Job {
     private var change: [UInt8] = []
     private var deadline: Int64?
 
-    func job(for request: ParsedRequest, _ client: Forwarder) -> any Job {
-        (change, deadline) = (request.bytes.array, client.gateway.now + Self.patienceMilliseconds)
+    /// Whether a member may lack a change. The client must not get its confirmation yet.
+    var holdsOutput: Bool { deadline != nil }
+
+    /// Sends a change to the members. The entry node makes it next.
+    func add(_ request: ParsedRequest, _ client: Forwarder) {
+        (change, deadline) = (request.bytes.array, deadline ?? client.gateway.now + Self.patienceMilliseconds)
+        client.session.noteMirrored()
         for circuit in circuits.values where circuit.isOpen { send(change, on: circuit) }
         openMissingCircuits(client)
-        return self
     }
 
-    func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+    /// Lets the client's output leave when the members have all changes.
+    func releaseOutputIfDue(_ client: Forwarder) {
+        guard let deadline else { return }
         let gateway = client.gateway
         let isAwaited = gateway.topology.map.members.dropFirst().contains { member in
             let link = gateway.link(to: member)
             return link.takesRequests ? markerCounts[member.id] ?? 0 > 0 : !link.hasFailed && !link.isSilent
         }
-        if let deadline, isAwaited, gateway.now < deadline {
-            client.wake(at: min(deadline, gateway.now + 10))
-            return false
-        }
-        client.session.noteMirrored()
-        return true
+        if isAwaited, gateway.now < deadline { return client.wake(at: min(deadline, gateway.now + 10)) }
+        self.deadline = nil
+        gateway.host.sendOutput(of: client.session)
     }
-
-    func end(_ client: Forwarder) { deadline = nil }
 
     func close() { for circuit in circuits.values { circuit.abandon() } }
 
@@ -56,7 +59,7 @@ final class SubscriptionMirror: Job {
             let link = client.gateway.link(to: member)
             guard link.takesRequests else { continue }
             var requests = session.subscribingRequests.flatMap { Request(words: $0).encoded }
-            if deadline != nil || session.isAboutToSubscribe { requests += change }
+            if session.isAboutToSubscribe { requests += change }
             let circuit = link.openCircuit(for: client)
             (circuits[member.id], markerCounts[member.id]) = (circuit, 0)
             send(requests, on: circuit)

@@ -184,6 +184,15 @@ package final class Client: Session {
         if !pushes.isEmpty { pushes.move(to: pendingBuffer(for: pushes.byteCount)) }
     }
 
+    /// Makes the next replies go to `pending`, and not straight to the socket.
+    func queueOutput() { _ = pendingBuffer(for: 0) }
+
+    /// Whether no output may leave now.
+    var isOutputHeld: Bool {
+        if gateway.role == .client, case .gateway(let forwarder) = role, forwarder.holdsOutput { return true }
+        return held != nil
+    }
+
     /// Returns `pending`, and creates it if necessary.
     private func pendingBuffer(for byteCount: Int) -> ReplyBuffer {
         let buffer = pending ?? ReplyBuffer(capacity: max(256, byteCount))

@@ -48,6 +48,8 @@ extension Worker {
         let (consumed, interruption) =
             executor.isStalled ? executor.runWhileStalled(client, input) : executor.run(client, input)
         if executor.hasRecordedInRun { forwarder.noteOwnWrite() }
+        // With pending output, the replies of the run take the way through `flush`, which holds them back.
+        if forwarder.holdsOutput, !executor.reply.isEmpty { client.queueOutput() }
         guard case .elsewhere = interruption else { return (consumed, interruption) }
         guard let count = forwarder.take(input[consumed..<input.count], isAdmitted: true) else {
             return (input.count, .closes)
@@ -134,6 +136,10 @@ extension Worker: GatewayHost {
         clients.noteActivity(of: client)
         send(forwarded: reply, to: client)
         if !client.input.isEmpty || client.isReadable { makeReady(client) }
+    }
+
+    package func sendOutput(of session: Session) {
+        if case let client = Client.of(session), !client.isClosed { flush(client) }
     }
 
     package func didBlock(_ session: Session) {

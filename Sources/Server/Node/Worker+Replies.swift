@@ -88,7 +88,7 @@ extension Worker {
 
     /// Writes pending replies and then messages until the socket takes no more, unless the replies are held.
     package func flush(_ client: Client) {
-        guard client.hasOutput, client.held == nil else { return }
+        guard client.hasOutput, !client.isOutputHeld else { return }
         if client.cachesKeys, client.pending != nil { client.keepPushes() }  // They leave with one system call.
         if let pending = client.pending {
             guard write(pending, of: client) else { return close(client) }

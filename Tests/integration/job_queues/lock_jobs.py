@@ -11,7 +11,8 @@ def main() -> None:
     connection = Redis.from_url(sys.argv[1])
 
     def count(name: str) -> None:
-        with Lock(connection, name, expire=60) as lock:
+        # By default, the signal of a release expires after a second. A waiter could miss it in a failover.
+        with Lock(connection, name, expire=60, signal_expire=60_000) as lock:
             value = int(connection.get(name) or 0)
             lock.extend(60)
             connection.set(name, value + 1)
