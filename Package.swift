@@ -41,7 +41,7 @@ let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .rele
 /// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
 /// so they have a prefix.
 func module(_ folder: String) -> String {
-    ["CSystem", "CProcess", "CKernels", "CLua", "COpenSSL", "CHTTP", "CPages", "CRE2"].contains(folder)
+    ["CSystem", "CProcess", "CKernels", "CLua", "COpenSSL", "CHTTP", "CPages", "CRE2", "CText"].contains(folder)
         ? "CApus" + folder.dropFirst() : "Apus" + folder
 }
 
@@ -89,6 +89,7 @@ let package = Package(
         .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
         cFloor("CHTTP"),
         cFloor("CRE2", linking: ":libre2.a"),
+        cFloor("CText", linking: ":libstemmer.a", ":libutf8proc.a"),
         cFloor("CKernels", linking: ":libxxhash.a"),
         .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web", "tsconfig.json"]),
         floor("Protocol", on: ["CSystem", "CKernels"]),
@@ -107,7 +108,8 @@ let package = Package(
         floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
         floor("Transactions", on: ["Protocol", "Keyspace", "Cluster", "Commands"]),
         floor("Engine", on: belowEngine + ["CSystem", "COpenSSL", "Scripting"]),
-        floor("Features", on: belowFeatures + features + ["COpenSSL"]),
+        floor("Search", on: belowFeatures + ["CText", "Kernels", "Cluster", "JSON", "VectorSets", "Engine", "System"]),
+        floor("Features", on: belowFeatures + features + ["COpenSSL", "Search"]),
         floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
         floor("Link", on: ["Protocol", "Cluster", "System"]),
         floor("Storage", on: belowEngine + ["Coordination", "Engine", "System", "Link"]),
@@ -158,7 +160,7 @@ let package = Package(
         tests(of: "Commands", with: "Protocol", "Keyspace"),
         .testTarget(
             name: "FeatureTests",
-            dependencies: modules(features + ["Cluster", "Keyspace", "Persistence", "Protocol"]),
+            dependencies: modules(features + ["Cluster", "Keyspace", "Persistence", "Protocol", "Search"]),
             swiftSettings: rules
         ),
         tests(

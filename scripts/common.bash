@@ -31,7 +31,8 @@ need_swift() {
 
 # Installs the C libraries that the server is built with.
 need_libraries() {
-    need_packages libjemalloc-dev libluajit-5.1-dev liblz4-dev libmicrohttpd-dev libre2-dev libssl-dev libxxhash-dev
+    need_packages libjemalloc-dev libluajit-5.1-dev liblz4-dev libmicrohttpd-dev libre2-dev libssl-dev libstemmer-dev \
+        libutf8proc-dev libxxhash-dev
 }
 
 # Runs `swift build`. The compiler spends much of its time waiting for memory, and needs a fifth less with jemalloc and

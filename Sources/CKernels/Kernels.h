@@ -186,6 +186,23 @@ static float KERNEL(dot_float)(const void *first_start, const void *second_start
     return total;
 }
 
+static float KERNEL(squared_distance)(const void *first_start, const void *second_start, size_t count) {
+#pragma STDC FP_CONTRACT OFF
+    const float1 *first = first_start, *second = second_start;
+    floats8 sums[4] = {{0}, {0}, {0}, {0}};
+    size_t index = 0;
+    for (; count - index >= 32; index += 32) {
+        for (int part = 0; part < 4; part++) {
+            floats8 gaps = (floats8)LOAD(first + index + 8 * part) - (floats8)LOAD(second + index + 8 * part);
+            sums[part] += gaps * gaps;
+        }
+    }
+    floats8 sum = (sums[0] + sums[1]) + (sums[2] + sums[3]);
+    float total = ((sum[0] + sum[4]) + (sum[2] + sum[6])) + ((sum[1] + sum[5]) + (sum[3] + sum[7]));
+    for (; index < count; index++) total += (first[index] - second[index]) * (first[index] - second[index]);
+    return total;
+}
+
 static size_t KERNEL(count_differing)(const void *first, const void *second, size_t word_count) {
     size_t total = 0;
     for (size_t index = 0; index < word_count; index++) {
@@ -205,6 +222,7 @@ static const apus_kernels KERNEL(kernels) = {
     KERNEL(count_registers),
     KERNEL(dot_int8),
     KERNEL(dot_float),
+    KERNEL(squared_distance),
     KERNEL(count_differing),
 #ifdef HAS_AVX2
     apus_xxh3_avx2,

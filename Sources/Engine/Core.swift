@@ -52,6 +52,7 @@ public final class Core: @unchecked Sendable {
     public let broadcasts = Broadcasts()
     public let trackingTotals = TrackingTotals()
     public let scripts = ScriptRegistry()
+    public let featureStates: [any FeatureState]
     /// The open transactions across shards.
     public let ledger: Ledger
     let workspaces: Workspaces
@@ -78,6 +79,7 @@ public final class Core: @unchecked Sendable {
         wakeups: [@Sendable () -> Void]
     ) {
         self.table = table
+        featureStates = table.stateTypes.map { $0.init() }
         self.ticks = ticks
         self.isClusterEnabled = isClusterEnabled
         workerCount = wakeups.count

@@ -4,10 +4,12 @@ internal import ApusArrays
 package import ApusCommands
 internal import ApusJSON
 package import ApusPersistence
+internal import ApusSearch
 internal import ApusVectorSets
 
 extension Feature {
-    package static let all: [Feature] = [.arrays, .vectorSets, .json]
+    package static let all: [Feature] = [.arrays, .vectorSets, .json, .search]
 
     package static var allValueTypes: [any StoredValue.Type] { all.flatMap { $0.valueTypes } }
+    package static var allStateTypes: [any FeatureState.Type] { all.compactMap { $0.state } }
 }

@@ -77,7 +77,9 @@ extension Forwarder {
 
     private func begin(_ job: any Job, for request: ParsedRequest) -> Int {
         session.lastCommand = request.command
-        begin(job, commandCount: 1, byteCount: request.end)
+        let traits = request.command.traits
+        let removesIndexes = traits.contains(.empties) && (traits.contains(.usesAllDatabases) || session.database == 0)
+        begin(removesIndexes ? FlushJob(job) : job, commandCount: 1, byteCount: request.end)
         return request.end
     }
 }

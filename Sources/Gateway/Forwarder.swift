@@ -37,8 +37,8 @@ package final class Forwarder {
 
     @safe unowned(unsafe) let session: Session
     @safe unowned(unsafe) let gateway: Gateway
-    /// Whether it serves the node itself, and its session is no client.
-    let isOfNode: Bool
+    /// Set if it serves the node itself, and its session is no client.
+    private let ownProfile: ClientProfile?
     var watches = RemoteWatches()
     var pace = RoundPace()
     /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
@@ -63,11 +63,12 @@ package final class Forwarder {
     private var isAlerted = false
     private var isKilled = false
 
-    init(_ session: Session, _ gateway: Gateway, isOfNode: Bool = false) {
-        (self.session, self.gateway, self.isOfNode) = (session, gateway, isOfNode)
+    init(_ session: Session, _ gateway: Gateway, as profile: ClientProfile? = nil) {
+        (self.session, self.gateway, ownProfile) = (session, gateway, profile)
     }
 
-    var profile: ClientProfile { isOfNode ? .ofNode : gateway.host.profile(of: session) }
+    var isOfNode: Bool { ownProfile != nil }
+    var profile: ClientProfile { ownProfile ?? gateway.host.profile(of: session) }
 
     // MARK: Jobs
 

@@ -35,6 +35,8 @@ package final class Gateway {
     private var links: (outgoing: [OutgoingLink], incoming: [IncomingLink]) = ([], [])
     private var lastToken = Gateway.tokenBit
     private var forwarders: [Int64: Forwarder] = [:]
+    /// The sessions of inquiries have negative ids, which no client has.
+    private var lastInquiryID: Int64 = 0
     private var alerted: [Forwarder] = []
     private var timers = Heap<Forwarder.Timer>()
     private var recovery: (job: RecoveryJob, forwarder: Forwarder, session: Session)?
@@ -74,11 +76,26 @@ package final class Gateway {
     package func recover(_ errands: [Recovery.Errand]) {
         if recovery == nil {
             let (job, session) = (RecoveryJob(), Session(id: 0, worker: executor.index, now: now))
-            let forwarder = Forwarder(session, self, isOfNode: true)
+            let forwarder = Forwarder(session, self, as: .ofNode)
             forwarder.begin(job, commandCount: 0, byteCount: 0)
             recovery = (job, forwarder, session)
         }
         if let recovery { recovery.job.add(errands, recovery.forwarder) }
+    }
+
+    /// See `FeatureHost.ask`.
+    package func ask(
+        _ audience: Audience,
+        _ words: [[UInt8]],
+        for client: Session,
+        then completion: @escaping ([UInt8]) -> Void
+    ) {
+        lastInquiryID -= 1
+        let session = Session(id: lastInquiryID, worker: executor.index, now: now)
+        let forwarder = Forwarder(session, self, as: host.profile(of: client))
+        forwarders[session.id] = forwarder
+        let job = InquiryJob(audience, Request(words: words).encoded, session, completion)
+        forwarder.begin(job, commandCount: 0, byteCount: 0)
     }
 
     // MARK: Links
@@ -202,6 +219,7 @@ package final class Gateway {
 
     package func closeLinks() {
         recovery?.forwarder.close()
+        for forwarder in forwarders.values where forwarder.isOfNode { forwarder.close() }
         for link in links.outgoing { link.close(because: "this node stops") }
         for link in links.incoming { link.close() }
         (outgoing, incoming, links, alerted) = ([:], [:], ([], []), [])
@@ -219,7 +237,7 @@ package final class Gateway {
 
     package var figures: GatewayFigures {
         var figures = GatewayFigures()
-        (figures.counters, figures.clientCount) = (counters, forwarders.count)
+        (figures.counters, figures.clientCount) = (counters, forwarders.keys.count { $0 > 0 })
         figures.transactionRetryCount = coordination.retryCount
         figures.guestCount = links.incoming.reduce(0) { $0 + $1.guestCount }
         figures.linkCount =

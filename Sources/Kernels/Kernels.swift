@@ -119,6 +119,11 @@ public struct Kernels: @unchecked Sendable {
         return unsafe table.pointee.dot_float(first.base, second.base, first.count / 4)
     }
 
+    public func squaredDistance(ofFloats first: Bytes, _ second: Bytes) -> Float {
+        precondition(first.count == second.count)
+        return unsafe table.pointee.squared_distance(first.base, second.base, first.count / 4)
+    }
+
     /// Compares whole words of 64 bits.
     public func differingBitCount(_ first: Bytes, _ second: Bytes) -> Int {
         precondition(first.count == second.count)

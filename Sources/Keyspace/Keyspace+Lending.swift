@@ -59,5 +59,6 @@ extension Keyspace {
 }
 
 extension Entry {
-    var isLent: Bool { header & Header.isLent != 0 }
+    /// Whether the value is an empty stand-in for one that a long command has borrowed.
+    public var isLent: Bool { header & Header.isLent != 0 }
 }

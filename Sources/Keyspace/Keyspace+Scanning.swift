@@ -8,20 +8,26 @@ extension Keyspace {
     /// 0, and ends when the result is 0.
     ///
     /// Every key that exists from the start of a scan to its end is visited at least once, even if tables are resized
-    /// between the calls. Hidden slots are skipped. Any value of `cursor` is allowed, since clients send it. A wrong
+    /// between the calls. Hidden slots are usually skipped. Any value of `cursor` is allowed, since clients send it. A wrong
     /// one can skip or repeat keys.
     ///
     /// - Parameter count: the approximate number of keys to visit. The call also ends after about ten times as many
     ///   buckets.
     /// - Parameter body: must not change the keyspace.
-    public func scan(in database: Int, from cursor: UInt64, count: Int, _ body: (Entry) -> Void) -> UInt64 {
+    public func scan(
+        in database: Int,
+        from cursor: UInt64,
+        count: Int,
+        includingHidden: Bool = false,
+        _ body: (Entry) -> Void
+    ) -> UInt64 {
         let slotBits = UInt64(self[database].slotMask.nonzeroBitCount)
         var slot = Int(cursor & UInt64(self[database].slotMask))
         var position = cursor >> slotBits
         var left = max(1, count)
         var bucketsLeft = left.multipliedReportingOverflow(by: 10).overflow ? Int.max : left * 10
 
-        while let next = self[database].slotWithKeys(from: slot) {
+        while let next = self[database].slotWithKeys(from: slot, includingHidden: includingHidden) {
             if next != slot { (slot, position) = (next, 0) }
             guard left > 0, bucketsLeft > 0 else { return position << slotBits | UInt64(slot) }
             let table = self[database][slot]  // This copy stays valid: the arrays do not change during the step.

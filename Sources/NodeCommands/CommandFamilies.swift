@@ -50,18 +50,25 @@ package enum CommandFamilies {
     static let standardTable = CommandTable(families: all, features: Feature.all)
 
     static func table(for configuration: Configuration) -> CommandTable {
-        configuration.renamedCommands.isEmpty ? standardTable : table(of: all, configuration)
+        configuration.renamedCommands.isEmpty ? standardTable : table(configuration) { $0 }
     }
 
     /// The ordinary table must exist already.
     static func gatewayTable(for configuration: Configuration) -> CommandTable {
-        table(of: all.map { $0.map(GatewayCommands.variant) }, configuration)
+        table(configuration, GatewayCommands.variant)
     }
 
-    private static func table(of families: [[Command]], _ configuration: Configuration) -> CommandTable {
+    private static func table(_ configuration: Configuration, _ variant: (Command) -> Command) -> CommandTable {
         CommandTable(
-            families: families,
-            features: Feature.all,
+            families: all.map { $0.map(variant) },
+            features: Feature.all.map {
+                Feature(
+                    commands: $0.commands.map(variant),
+                    valueTypes: $0.valueTypes,
+                    module: $0.module,
+                    state: $0.state
+                )
+            },
             renamings: configuration.renamedCommands.map { ($0.from, $0.to) }
         )
     }

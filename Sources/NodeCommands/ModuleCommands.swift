@@ -18,7 +18,7 @@ enum ModuleCommands {
 
     static let list = Command(
         "module|list",
-        "Returns the built-in JSON type, and with `compatible-version 8.8` the vector sets.",
+        "Returns the built-in JSON and search, and with `compatible-version 8.8` the vector sets.",
         arity: .exactly(2),
         flags: [.admin, .noscript],
         group: .server,

@@ -68,6 +68,11 @@ public func withLongText<Result>(_ number: Double, _ body: (Bytes) -> Result) ->
     return withText(capacity: 32, format: "%.17g", number, body)
 }
 
+/// Lends the text of `number` with up to 12 significant digits (C's "%.12g"), as search writes computed numbers.
+public func withShortText<Result>(_ number: Double, _ body: (Bytes) -> Result) -> Result {
+    withText(capacity: 32, format: "%.12g", number, body)
+}
+
 /// Lends the text of `number` with `digits` decimal places (C's "%.*f").
 public func withFixedText<Result>(_ number: Double, digitsAfterPoint digits: Int, _ body: (Bytes) -> Result) -> Result {
     withExactDecimals(number, places: digits, trimsZeros: false, body)

@@ -47,6 +47,7 @@ func line(for item: RDBItem, in keyspace: Keyspace) throws -> String {
         return "slot \(slot): \(keyCount) keys, \(volatileCount) volatile"
     case .slotImport(let job, let slots): return "importing \(slots) as \(text(job))"
     case .skippedModule(let name, let key): return "module \(name) \(key.map(text) ?? "")"
+    case .moduleData(let data): return "data of \(data.name)"
     case .end: return "end"
     case .key(let key):
         let loading = try key.load(into: keyspace)

@@ -70,6 +70,7 @@ KEYS = {
     "array": {"array": ["ARMSET", "0", "a", "1", "2", "5000000000", "d"], "longarray": ["ARINSERT", *map(str, range(5000))]},
     "vector-set": {"vectors": ["VADD", "VALUES", "2", "1", "0", "a", "SETATTR", '{"a":2,"c":"xy"}']},
     "json": {"document": ["JSON.SET", "$", '{"a":[1,2.5,"x"],"b":true,"c":"x","g":1}']},
+    "search": {"suggestions": ["FT.SUGADD", "abc", "1"]},
 }
 
 

@@ -80,5 +80,15 @@ KINDS = [
         may_be_empty=True,
         is_in_redis=False,
     ),
+    Kind(
+        "trietype0",
+        "search",
+        "FT.SUGLEN",
+        lambda key, n, version: ("FT.SUGADD", key, f"Word {n}", n + version, "PAYLOAD", "long" * (n % 4 * 20)),
+        lambda key, n: ("FT.SUGDEL", key, f"Word {n}"),
+        lambda key: ("FT.SUGGET", key, "wort 1", "FUZZY", "WITHSCORES", "MAX", 50),
+        "ERR not supported for this module key",
+        is_in_redis=False,
+    ),
 ]
 KINDS_OF_REDIS = [kind for kind in KINDS if kind.is_in_redis]

@@ -66,6 +66,11 @@ struct ChangeForwarder {
             database = request.number(at: 1) ?? 0
             return
         case "FUNCTION": try forwardFunction(request)
+        case _ where (name.hasPrefix("FT.") || name.hasPrefix("_FT.")) && !name.hasPrefix("FT.SUG"):
+            // Each primary repeats a change that the first has shared, and then finds it done.
+            try writer.callAllPrimaries(request) { error in
+                ["Index already", "Unknown ", "Alias ", "Duplicate field"].contains(where: error.hasPrefix)
+            }
         case "FLUSHALL" where isWhole && extra.isEmpty, "FLUSHDB" where isWhole && extra.isEmpty:
             try writer.callAllPrimaries(request, in: database)
             stale.formUnion(copies.keys)

@@ -60,7 +60,18 @@ struct CopyTarget: Sendable {
             for owner in survey.owners { try cluster.connection(to: owner).call("FLUSHALL") }
             (flushed, survey) = (survey, try Self.wholeSurvey(of: cluster))
         }
+        if flushes { try dropIndexes(on: survey) }
         return TargetWatch(cluster, since: survey, allowingEvictions: options.allowsEvictions)
+    }
+
+    /// FLUSHALL keeps the indexes that several shards share. A server without search answers with an error.
+    private func dropIndexes(on survey: Survey) throws {
+        for owner in survey.owners {
+            let connection = try cluster.connection(to: owner)
+            for name in try connection.pipeline([["FT._LIST"]])[0].elements.compactMap(\.bytes) {
+                try connection.call("FT._DROPINDEXIFX", name)
+            }
+        }
     }
 
     static func wholeSurvey(of cluster: RemoteCluster) throws -> Survey {

@@ -1,4 +1,4 @@
-// Stores the contents of a snapshot in a cluster, with RESTORE and FUNCTION LOAD.
+// Stores the contents of a snapshot in a cluster, with RESTORE, FUNCTION LOAD and the commands that create indexes.
 
 internal import ApusLink
 internal import ApusSystem
@@ -21,6 +21,8 @@ struct SnapshotLoader: SnapshotConsumer {
     }
 
     func add(library: [UInt8]) throws { try writer.callAllPrimaries(["FUNCTION", "LOAD", "REPLACE", library]) }
+
+    func add(definition: [[UInt8]]) throws { try writer.callAllPrimaries(Request(words: definition)) }
 
     func finish() throws { try writer.flush() }
 }

@@ -1,4 +1,4 @@
-// Turns the bytes of an RDB file, which arrive in pieces, into keys and function libraries. Values are not decoded.
+// Turns the bytes of an RDB file, which arrive in pieces, into keys, libraries and indexes. Values are not decoded.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -18,14 +18,25 @@ struct StoredKey {
 protocol SnapshotConsumer {
     mutating func add(_ stored: StoredKey) throws
     mutating func add(library: [UInt8]) throws
+    /// Takes a command that creates an index.
+    mutating func add(definition: [[UInt8]]) throws
     /// Called after the last key.
     mutating func finish() throws
+}
+
+extension SnapshotConsumer {
+    func add(definition: [[UInt8]]) {}
 }
 
 struct SnapshotReader {
     private let origin: String
     private let slots: SlotSet
-    private let reader = RDBFileReader(RDBReadingRules(valueTypes: Feature.allValueTypes))
+    private let reader = RDBFileReader(
+        RDBReadingRules(
+            valueTypes: Feature.allValueTypes,
+            moduleNames: Feature.allStateTypes.flatMap { $0.moduleNames }
+        )
+    )
 
     /// - Parameters:
     ///   - origin: the name of the file or the node, for errors.
@@ -37,6 +48,8 @@ struct SnapshotReader {
         while let item = try reading({ () throws(RDBFileError) in try reader.next() }) {
             switch item {
             case .library(let source): try consumer.add(library: source)
+            case .moduleData(let data):
+                for words in try commands(creating: data) { try consumer.add(definition: words) }
             case .key(let stored):
                 let key = Key(database: stored.database, name: stored.withName { $0.array })
                 guard slots.contains(key.slot) else { continue }
@@ -50,6 +63,13 @@ struct SnapshotReader {
     func finish(_ consumer: inout some SnapshotConsumer) throws {
         try reading { () throws(RDBFileError) in try reader.finish() }
         try consumer.finish()
+    }
+
+    private func commands(creating data: ModuleData) throws -> [[[UInt8]]] {
+        let types = Feature.allStateTypes.filter { $0.moduleNames.contains(data.name) }
+        do { return try types.flatMap { try $0.commands(creating: data) } } catch {
+            throw AdminError("Cannot read the snapshot of \(origin): \(error).")
+        }
     }
 
     private func reading<Value>(_ body: () throws(RDBFileError) -> Value) throws -> Value {

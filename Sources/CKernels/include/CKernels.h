@@ -37,6 +37,8 @@ typedef struct {
     /// Returns the sum of the products of at most 65,536 pairs of bytes, each from −127 to 127.
     int32_t (*dot_int8)(const void *first, const void *second, size_t count);
     float (*dot_float)(const void *first, const void *second, size_t count);
+    /// Returns the sum of the squared differences of pairs of floats.
+    float (*squared_distance)(const void *first, const void *second, size_t count);
     /// Returns the number of bits in which two sequences of 64-bit words differ.
     size_t (*count_differing)(const void *first, const void *second, size_t word_count);
     uint64_t (*xxh3)(const void *bytes, size_t count);

@@ -193,6 +193,7 @@ public final class SlotMap: Sendable {
     /// One more than the greatest node index.
     var indexCount: Int { endpoints.count }
 
+    public var migratingSlots: [Int] { migrating.keys.sorted() }
     public func migrationTarget(of slot: Int) -> NodeIndex? { migrating[slot].map { NodeIndex(rawValue: $0) } }
     public func importSource(of slot: Int) -> NodeIndex? { importing[slot].map { NodeIndex(rawValue: $0) } }
 }

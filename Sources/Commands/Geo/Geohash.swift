@@ -8,15 +8,17 @@ internal import ApusProtocol
 internal import Glibc
 
 /// A position in degrees.
-struct GeoPosition: Equatable {
-    var longitude: Double
-    var latitude: Double
+package struct GeoPosition: Equatable, Sendable {
+    package var longitude: Double
+    package var latitude: Double
 
-    static let longitudes = -180.0...180.0
-    static let latitudes = -85.05112878...85.05112878
+    package static let longitudes = -180.0...180.0
+    package static let latitudes = -85.05112878...85.05112878
+
+    package init(longitude: Double, latitude: Double) { (self.longitude, self.latitude) = (longitude, latitude) }
 
     /// Returns the great-circle distance in metres, by the haversine formula.
-    func distance(to other: GeoPosition) -> Double {
+    package func distance(to other: GeoPosition) -> Double {
         let longitudes = sin((other.longitude.inRadians - longitude.inRadians) / 2)
         if longitudes == 0 { return latitudeDistance(to: other) }
         let latitudes = sin((other.latitude.inRadians - latitude.inRadians) / 2)
@@ -28,7 +30,7 @@ struct GeoPosition: Equatable {
     }
 
     /// Returns the distance in metres between the parallels of the two positions.
-    func latitudeDistance(to other: GeoPosition) -> Double {
+    package func latitudeDistance(to other: GeoPosition) -> Double {
         Earth.radius * abs(other.latitude.inRadians - latitude.inRadians)
     }
 }

@@ -22,6 +22,7 @@ public final class CommandTable: @unchecked Sendable {
     public let valueTypes: [any StoredValue.Type]
     /// The modules of Redis that the features replace.
     public let modules: [Feature.Module]
+    public let stateTypes: [any FeatureState.Type]
     private let slots: UnsafeMutablePointer<Slot>
     private let mask: Int
     /// The hash multiplier. It is chosen so that the command names rarely collide.
@@ -57,7 +58,7 @@ public final class CommandTable: @unchecked Sendable {
         all = declared.flatMap { [$0] + $0.shownSubcommands.sorted { $0.name < $1.name } }
         indexCount = Self.number(all)
         (categories, valueTypes) = (Command.categories(of: all), features.flatMap { $0.valueTypes })
-        modules = features.compactMap(\.module)
+        (modules, stateTypes) = (features.compactMap(\.module), features.compactMap { $0.state })
 
         // The table has many slots, so a multiplier with few or no collisions is soon found.
         var capacity = 64

@@ -46,6 +46,13 @@ public struct CommandTraits: OptionSet, Sendable {
     /// as two commands. So it can run without the value of the second key.
     public static let movesElements = CommandTraits(rawValue: 1 << 21)
 
+    // MARK: Indexes
+
+    /// It removes all keys of a database. For database 0, the gateway also removes the shared definitions.
+    public static let empties = CommandTraits(rawValue: 1 << 22)
+    /// In a cluster, it changes shared definitions and no keys. So the gateway of a replica can run it, too.
+    public static let changesDefinitions = CommandTraits(rawValue: 1 << 23)
+
     // MARK: Rights to databases and channels
 
     /// All arguments are databases, and it uses no other.

@@ -22,9 +22,15 @@ public struct Feature: Sendable {
     public let valueTypes: [any StoredValue.Type]
     /// Nil if the feature is a part of the core of Redis.
     public let module: Module?
+    public let state: (any FeatureState.Type)?
 
-    public init(commands: [Command], valueTypes: [any StoredValue.Type], module: Module? = nil) {
-        (self.commands, self.valueTypes, self.module) = (commands, valueTypes, module)
+    public init(
+        commands: [Command],
+        valueTypes: [any StoredValue.Type],
+        module: Module? = nil,
+        state: (any FeatureState.Type)? = nil
+    ) {
+        (self.commands, self.valueTypes, self.module, self.state) = (commands, valueTypes, module, state)
     }
 }
 

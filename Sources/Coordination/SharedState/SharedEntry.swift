@@ -1,4 +1,4 @@
-// One setting, user or library that all members share, with the version that orders its changes.
+// One setting, user, library or definition that all members share, with the version that orders its changes.
 
 internal import ApusCluster
 internal import ApusProtocol
@@ -12,6 +12,8 @@ public struct SharedKey: Hashable, Comparable, Sendable {
         public static let setting = Kind(rawValue: 0)
         public static let user = Kind(rawValue: 1)
         public static let library = Kind(rawValue: 2)
+        /// The definition of an index.
+        public static let definition = Kind(rawValue: 3)
     }
 
     public let kind: Kind

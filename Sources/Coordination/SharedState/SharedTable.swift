@@ -30,6 +30,11 @@ public struct SharedTable: Equatable, Sendable {
     public var entries: [SharedEntry] { byKey.values.sorted { ($0.version, $0.key) < ($1.version, $1.key) } }
     var versions: [SharedKey: SharedVersion] { byKey.mapValues(\.version) }
 
+    /// The values of all entries of a kind by their names, with nil for a tombstone.
+    public func values(of kind: SharedKey.Kind) -> [[UInt8]: [UInt8]?] {
+        Dictionary(uniqueKeysWithValues: byKey.values.filter { $0.key.kind == kind }.map { ($0.key.name, $0.value) })
+    }
+
     public subscript(key: SharedKey) -> SharedEntry? { byKey[key] }
 
     /// Stores the entries that are newer than the present ones. Returns whether there were any.

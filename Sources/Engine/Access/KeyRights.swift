@@ -58,6 +58,9 @@ struct KeyRights {
         return nil
     }
 
+    func allowAll(writing: Bool) -> Bool { allowAll(for: writing ? .write : .read) }
+    func allow(_ key: Bytes, writing: Bool) -> Bool { allowAll || allow(key, writing ? .write : .read) }
+
     private func allow(_ key: Bytes, _ use: Use) -> Bool {
         patterns.contains { pattern in
             pattern.use.isSuperset(of: use) && pattern.glob.withBytes { globMatches($0, key) }

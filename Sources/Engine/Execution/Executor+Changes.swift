@@ -99,6 +99,7 @@ extension Executor: CallHost {
     public func didFlush(_ database: Int?) {
         // A tracking client that has read nothing is no observer of the partitions, but is told as well.
         if !call.isObserved, core.trackingTotals.hasClients { invalidateEverything() }
+        if database ?? 0 == 0 { tellFeatures(.emptied) }
         if let database { return core.hotKeys.remove { $0.database == database } }
         core.hotKeys.reset(at: now)
         publishChanges()  // The host may save now, and its file then contains these changes.

@@ -28,7 +28,7 @@ extension Executor {
         let version = adopted.version
         guard tryLock(needed, for: session) else { return .busy }
         if isClient { return version == adopted.version || canRun(command, arguments, session) ? .taken : .elsewhere }
-        guard let map = slotMap, command.routing.needsOwner else { return .taken }
+        guard let map = slotMap, needsOwner(command, session) else { return .taken }
         let taking = examine(command, arguments, session, by: map)
         guard taking == .taken, session.gateway.options.onlyWaits else { return taking }
         var hasKey = false
@@ -94,6 +94,11 @@ extension Executor {
     }
 
     // MARK: Guests
+
+    /// A command that usually runs on the entry node may also ask the shards (`FeatureHost.ask`).
+    private func needsOwner(_ command: Command, _ session: Session) -> Bool {
+        command.routing.needsOwner || session.gateway.options.expectedSlots != nil
+    }
 
     private func examine(_ command: Command, _ arguments: Arguments, _ session: Session, by map: SlotMap) -> Taking {
         if servesKeys(of: command, arguments) { return .taken }
@@ -164,7 +169,7 @@ extension Executor {
 
     /// Returns whether the gateway tries again what the state of this node refuses, because a failover may end that.
     func defers(_ command: Command, _ session: Session, refusedWith text: String) -> Bool {
-        guard session.gateway.role != .none, command.routing.needsOwner, let detour = Detour(refusal: text) else {
+        guard session.gateway.role != .none, needsOwner(command, session), let detour = Detour(refusal: text) else {
             return false
         }
         return turnAway(command, session, detour) == .elsewhere

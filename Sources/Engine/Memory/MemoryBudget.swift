@@ -15,11 +15,14 @@ internal import Synchronization
 public final class MemoryBudget: Sendable {
     /// `Int.max` for no limit.
     private let limit = Atomic<Int>(.max)
-    /// The memory of the process without keys, clients, and changes that wait for replicas or the append-only file.
+    /// The memory of the process without keys, indexes, clients, and changes that wait for replicas or the append-only file.
     private let base = Atomic<Int>(0)
     private let lastMeasured = Atomic<Int>(0)
     /// The memory of all keys. Counted only while there is a limit.
     private let keys = Atomic<Int>(0)
+    /// The memory of indexes, and the part of it that belongs to present keys. The rest will be freed without evictions.
+    private let indexes = Atomic<Int>(0)
+    private let liveIndexes = Atomic<Int>(0)
     /// The memory of the clients, as their workers have reported it.
     private let clients = Atomic<Int>(0)
     /// The query buffers with moving keys, and the buffers of the gateway's sessions. They are not a part of `clients`,
@@ -38,7 +41,7 @@ public final class MemoryBudget: Sendable {
 
     public init() {}
 
-    public var baseBytes: Int { base.load(ordering: .relaxed) }
+    public var baseBytes: Int { base.load(ordering: .relaxed) + liveIndexes.load(ordering: .relaxed) }
     public var clientBytes: Int { clients.load(ordering: .relaxed) + moveBuffers.load(ordering: .relaxed) }
 
     /// The bytes that are left; negative if the limit is exceeded.
@@ -86,15 +89,22 @@ public final class MemoryBudget: Sendable {
     }
 
     func keysDidGrow(by byteCount: Int) { keys.add(byteCount, ordering: .relaxed) }
+    /// An index must report the removal of a key at once. Otherwise, more keys would be evicted for its memory.
+    public func indexesDidGrow(by byteCount: Int, live liveByteCount: Int) {
+        indexes.add(byteCount, ordering: .relaxed)
+        liveIndexes.add(liveByteCount, ordering: .relaxed)
+    }
+
     public func clientsDidGrow(by byteCount: Int) { clients.add(byteCount, ordering: .relaxed) }
     public func moveBuffersDidGrow(by byteCount: Int) { moveBuffers.add(byteCount, ordering: .relaxed) }
 
     /// Updates the memory without keys, clients and waiting changes. The lower of the last two measurements counts, so
     /// that a large temporary reply is ignored.
     public func noteBase(_ measured: Int, isFirst: Bool = false) {
+        let measured = measured - indexes.load(ordering: .relaxed)
         let lasting = isFirst ? measured : min(measured, lastMeasured.load(ordering: .relaxed))
         lastMeasured.store(measured, ordering: .relaxed)
-        if isFirst || abs(lasting - baseBytes) > 1 << 20 { base.store(lasting, ordering: .relaxed) }
+        if isFirst || abs(lasting - base.load(ordering: .relaxed)) > 1 << 20 { base.store(lasting, ordering: .relaxed) }
     }
 
     // MARK: Removed values

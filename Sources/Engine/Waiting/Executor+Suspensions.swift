@@ -87,7 +87,8 @@ extension Executor {
             guard wait.tryEnd() else { break }
             // The removal of a guest's wait may signal others, which no running command must do.
             if wait.onlySignals { waitingRoom.deferRemoval(of: .wait(wait)) } else { unlist(.wait(wait)) }
-        case .parts, .longCommand, .stalled, .forwarded, nil: break  // The work goes on, and its reply is dropped.
+        case .parts(let late): late.abandon()
+        case .longCommand, .stalled, .forwarded, nil: break  // The work goes on, and its reply is dropped.
         }
         session.transaction = nil
         unwatch(session)

@@ -5,6 +5,7 @@
 // keeps its locks and waits for the other thread.
 
 internal import ApusProtocol
+internal import Synchronization
 
 /// Thread: the client's worker.
 public final class LateReply: @unchecked Sendable {
@@ -15,6 +16,8 @@ public final class LateReply: @unchecked Sendable {
     private var missing = 0
     /// The rest of a paused transaction, which continues when the gaps are filled.
     var rest: PausedTransaction?
+    /// Thread: any.
+    fileprivate let isAbandoned = Atomic(false)
 
     init(of session: Session) { self.session = session }
 
@@ -24,6 +27,8 @@ public final class LateReply: @unchecked Sendable {
         missing += 1
         return Ticket(reply: self, gap: gaps.count - 1)
     }
+
+    func abandon() { isAbandoned.store(true, ordering: .relaxed) }
 
     var isComplete: Bool { missing == 0 }
 
@@ -55,6 +60,9 @@ public struct Ticket: Sendable {
     let gap: Int
     /// The worker that must get the part.
     public let worker: Int
+
+    /// Whether the client has disconnected, so that work without effects can stop.
+    public var isAbandoned: Bool { reply.isAbandoned.load(ordering: .relaxed) }
 
     fileprivate init(reply: LateReply, gap: Int) {
         self.reply = reply

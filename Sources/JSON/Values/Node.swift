@@ -60,6 +60,21 @@ struct Node {
             ? Children(piece, container: range) : Children(piece, container: 0..<0)
     }
 
+    /// The elements of an array that has only numbers. Packed ones are not converted to text and back.
+    var numbers: [Double]? {
+        guard kind == .array else { return nil }
+        var numbers: [Double] = []
+        func add(_ array: Node) { for child in array.children { child.number.map { numbers.append($0.double) } } }
+        if isBlock {
+            piece.blocks[blockIndex].rope.forEach {
+                if $0.isPacked { numbers += $0.numbers } else { add($0.piece.node) }
+            }
+        } else {
+            add(self)
+        }
+        return numbers.count == count ? numbers : nil
+    }
+
     struct Children: Sequence, IteratorProtocol {
         private var chunk: Chunk
         /// The offsets of the text that remains in the chunk, or the indices of its remaining numbers.

@@ -99,6 +99,7 @@ extension DebugCommands {
         if flushes {
             for keyspace in call.keyspaces { keyspace.flushAll(lazily: false) }
             node.core.scripts.removeLibraries()
+            call.executor.tellFeatures(.emptied)
         }
         isPrepared.signal()
     }

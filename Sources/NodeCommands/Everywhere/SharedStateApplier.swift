@@ -27,6 +27,7 @@ final class SharedStateApplier: @unchecked Sendable {
     private var settings: [SharedEntry] = []
     /// Newest first.
     private var libraries: [SharedEntry] = []
+    private var definitions: SharedDefinitions = [:]
     private var libraryState: LibraryState?
     private var awaitsTick = false
 
@@ -41,7 +42,8 @@ final class SharedStateApplier: @unchecked Sendable {
         (libraries, libraryState) = (entries.reversed().filter { $0.key.kind == .library }, nil)
 
         applyUsers(fresh.filter { $0.key.kind == .user }, node)
-        let unknown = fresh.filter { ![.setting, .user, .library].contains($0.key.kind) }
+        applyDefinitions(of: table, reporting: fresh.filter { $0.key.kind == .definition }, executor)
+        let unknown = fresh.filter { ![.setting, .user, .library, .definition].contains($0.key.kind) }
         report(unknown.map { ($0, "This version does not know the kind of the entry.") }, node)
         advance(executor)
     }
@@ -69,6 +71,16 @@ final class SharedStateApplier: @unchecked Sendable {
         }
         let (names, caller) = (entries.map(\.key.name), node.sharedState.caller.withLock { $0 })
         report(results, node) { $0.usersDidChange(names, by: caller ?? -1) }
+    }
+
+    private func applyDefinitions(of table: SharedTable, reporting entries: [SharedEntry], _ executor: Executor) {
+        let values = table.values(of: .definition)
+        guard exchange(&definitions, with: values) != values || !entries.isEmpty else { return }
+        var failures: [[UInt8]: String] = [:]
+        executor.withPartitions(executor.core.partitions.all) {
+            for state in executor.core.featureStates { failures.merge(state.adopt(values, executor.call)) { $1 } }
+        }
+        report(entries.map { ($0, failures[$0.key.name]) }, executor.worker.node)
     }
 
     private func applySettings(_ executor: Executor) {

@@ -43,6 +43,8 @@ enum GatewayCommands {
             ) {
                 share($0)
             }
+        case _ where command.traits.contains(.changesDefinitions):
+            return Command(variantOf: command, flags: command.flags.subtracting(.write))
         default: return nil
         }
     }
@@ -98,9 +100,7 @@ enum GatewayCommands {
                 deletedCount = Set(names).count { call.node.user(named: $0) != nil }
             }
             EverywhereCommand.share(change, for: call) { [deletedCount] change, report, reply in
-                if let (node, reason) = report.failures.min(by: { $0.key < $1.key }) {
-                    return reply.error("ERR The change is not in force on node \(node): \(reason)")
-                }
+                if let error = report.errorReply { return reply.error(error) }
                 switch change {
                 case .library(let name, _, _): reply.bulk(name)
                 case .userDeletion: reply.integer(deletedCount)

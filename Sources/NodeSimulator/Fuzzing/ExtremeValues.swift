@@ -116,6 +116,7 @@ enum Words {
         case _ where group.name == "array": ["array", "longarray"]
         case _ where group.name == "vector-set": ["vectors"]
         case _ where group.name == "json": ["document"]
+        case _ where group.name == "search": ["suggestions"]
         default: allKeys
         }
     }
@@ -123,7 +124,7 @@ enum Words {
     static let allKeys = [
         "text", "number", "long", "bits", "log", "denselog", "list", "longlist", "set", "integers", "largeset",
         "sorted", "largesorted", "places", "hash", "largehash", "expiring", "stream", "longstream", "none", "new",
-        "weight_1", "array", "longarray", "vectors", "document",
+        "weight_1", "array", "longarray", "vectors", "document", "suggestions",
     ]
 
     private static func numbered(_ count: Int, _ words: (Int) -> String) -> String {
@@ -153,6 +154,7 @@ enum Words {
             "ARINSERT longarray " + numbered(5000) { "\($0)" },
             #"VADD vectors VALUES 2 1 0 a SETATTR {"a":2,"c":"xy"}"#, "VADD vectors VALUES 2 1 1 b",
             "VADD vectors VALUES 2 -1 3 c", #"JSON.SET document $ {"a":[1,2.5,"x"],"b":true,"c":"x","g":1}"#,
+            "FT.SUGADD suggestions abc 1", "FT.CREATE 0 PREFIX 2 hash expiring SCHEMA a NUMERIC b TEXT c TAG",
         ]
         // Most commands about consumer groups need pending entries, which were read but not acknowledged.
         let groups = [

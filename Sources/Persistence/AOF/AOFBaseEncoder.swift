@@ -40,6 +40,12 @@ public struct AOFBaseEncoder {
         commands.write(source)
     }
 
+    /// Writes a command with its name.
+    public mutating func write(command words: [[UInt8]]) {
+        commands.begin(words[0].text, argumentCount: words.count - 1)
+        for word in words.dropFirst() { word.withBytes { commands.write($0) } }
+    }
+
     /// Writes bytes that other servers ignore, as the argument of a PING.
     public mutating func write(record: Bytes) {
         commands.begin("PING", argumentCount: 1)

@@ -77,6 +77,8 @@ public struct RDBCheck {
 
     private func text(of item: RDBItem, hasChecksum: Bool?) -> String? {
         switch item {
+        case .fact(let name, let value) where name.text == RDBFileEncoder.cacheFact:
+            "AUX FIELD \(name.text) of \(value.count) bytes"
         case .fact(let name, let value):
             "AUX FIELD \(String(decoding: name, as: UTF8.self)) = '\(String(decoding: value, as: UTF8.self))'"
         case .database(let number): "Selecting DB ID \(number)"

@@ -20,6 +20,8 @@ public struct RDBFileError: Error, Equatable {
         /// The server refuses the Lua source of a library, with this error. The position is unknown.
         case invalidLibrary(String)
         case invalidTransaction
+        /// A feature refuses the data of its module, for this reason. The position is unknown.
+        case invalidModuleData(String)
     }
 
     public let reason: Reason
@@ -29,6 +31,9 @@ public struct RDBFileError: Error, Equatable {
     public let key: [UInt8]?
 
     public static func invalidLibrary(_ text: String) -> RDBFileError { RDBFileError(.invalidLibrary(text), at: 0) }
+    public static func invalidModuleData(_ text: String) -> RDBFileError {
+        RDBFileError(.invalidModuleData(text), at: 0)
+    }
     public static var invalidTransaction: RDBFileError { RDBFileError(.invalidTransaction, at: 0) }
 
     init(_ reason: Reason, at offset: Int, key: [UInt8]? = nil) {
@@ -40,6 +45,7 @@ extension RDBFileError: CustomStringConvertible {
     public var description: String {
         if case .invalidLibrary = reason { return reason.text }
         if case .invalidTransaction = reason { return reason.text }
+        if case .invalidModuleData = reason { return reason.text }
         guard let key else { return "\(reason.text) at byte \(offset)" }
         let name = String(decoding: key.prefix(100), as: UTF8.self)
         let opening = if case .data = reason { "integrity check failed: " } else { "" }
@@ -64,6 +70,7 @@ extension RDBFileError.Reason {
         case .unreadableItem(let opcode): "there is \(nameOfUnreadableItem(opcode)), which this server cannot read,"
         case .moduleData(let name): "there are data of the module type '\(name)', which this server does not have,"
         case .invalidTransaction: "the record of a transaction is damaged, or has a newer format"
+        case .invalidModuleData(let text): "\(text). With rdb-skip-module-data, the keys are loaded without that"
         case .invalidLibrary(let text): "a library of functions cannot be loaded: \(text)"
         case .missingDatabase(let number, let count):
             "there are keys in database \(number), but this server has only \(count) databases,"

@@ -18,8 +18,12 @@ public struct RDBReadingRules: Sendable {
     public var acceptsNewerVersions = false
     /// The boxed types that can be read.
     public var valueTypes: [any StoredValue.Type]
+    /// The modules whose data outside of keys can be read.
+    public var moduleNames: [String]
 
-    public init(valueTypes: [any StoredValue.Type] = []) { self.valueTypes = valueTypes }
+    public init(valueTypes: [any StoredValue.Type] = [], moduleNames: [String] = []) {
+        (self.valueTypes, self.moduleNames) = (valueTypes, moduleNames)
+    }
 }
 
 /// An incremental parser for RDB files. Call `append` or `fill` with the next bytes, then `next` until it returns nil,
@@ -189,11 +193,14 @@ public final class RDBFileReader {
         guard items.canDecode(opcode) else {
             throw failure(.unreadableType(opcode, items.version), at: itemStart)
         }
-        let item: RDBItem?
+        var item: RDBItem?
         do {
             item = try items.decode(block, itemStart..<offset, at: blockPosition)
         } catch {
             throw failure(.data(error), at: error.offset)
+        }
+        if case .moduleData(let data) = item, !rules.moduleNames.contains(data.name) {
+            item = .skippedModule(name: data.name, key: nil)
         }
         guard case .skippedModule(let name, _) = item, !rules.skipsModuleData else { return item }
         throw failure(.moduleData(name: name), at: itemStart)

@@ -19,6 +19,8 @@ public enum RDBItem: Sendable {
     /// The writer, a node of Valkey, was importing these slots.
     case slotImport(job: [UInt8], slots: [ClosedRange<Int>])
     case key(RDBKey)
+    /// Data of one of `RDBReadingRules.moduleNames`.
+    case moduleData(ModuleData)
     /// Data of a module, which were skipped. `key` is nil unless they are the value of a key.
     case skippedModule(name: String, key: [UInt8]?)
     /// The last item.

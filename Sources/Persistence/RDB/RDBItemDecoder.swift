@@ -65,7 +65,7 @@ struct RDBItemDecoder {
             guard name == RDBFileEncoder.producersFact else { return fact(name, value) }
             producers = value
         case RDBOpcode.library: return .library(try decoder.readString().array)
-        case RDBOpcode.moduleData: return .skippedModule(name: moduleName(try decoder.readLength()), key: nil)
+        case RDBOpcode.moduleData: return .moduleData(try ModuleData(from: &decoder, until: range.upperBound))
         case RDBOpcode.slotImport where version.isValkey: return try slotImport(&decoder)
         case RDBOpcode.keyMetadata: return .skippedModule(name: "key metadata", key: nil)
         default: return try numbers(opcode, &decoder)
@@ -149,11 +149,6 @@ struct RDBItemDecoder {
         else { return .fact(name: name, value: value) }
         return .slotSizes(slot: Int(slot), keyCount: Int(keyCount), volatileCount: Int(volatileCount))
     }
-}
-
-/// Returns the name of a module type from its id: nine characters of six bits each, and ten bits for a version.
-private func moduleName(_ id: UInt64) -> String {
-    String((1...9).map { moduleAlphabet[Int(id >> UInt64(64 - 6 * $0) & 0x3F)] })
 }
 
 extension RDBVersion {

@@ -131,10 +131,15 @@ package final class Client: Session {
     var endsWithPeer: Bool {
         switch suspension {
         case .keys, .postponed(.pause), nil: held == nil
-        case .parts: waitsForConfirmation
+        case .parts: waitsForConfirmation || waitsOnlyForQuery
         case .forwarded: waitsElsewhere && held == nil
         case .postponed(.busy), .postponed(.conditions), .longCommand, .stalled: false
         }
+    }
+
+    /// A search can take long, and has no effect but its reply.
+    private var waitsOnlyForQuery: Bool {
+        lastCommand?.flags.contains(.readonly) == true && input.isEmpty && held == nil
     }
 
     /// Whether a forwarded command waits for keys or replicas.

@@ -13,7 +13,7 @@ internal import Synchronization
 
 extension Worker {
     /// Creates the gateway at its first use, so that it costs nothing on other nodes.
-    private func needGateway() -> Gateway {
+    func needGateway() -> Gateway {
         if let gateway { return gateway }
         let gateway = Gateway(executor, host: self)
         gateway.settings = configuration.gateway

@@ -228,11 +228,7 @@ extension Worker: ExecutorHost {
     }
 
     package func startThread(_ body: @escaping @Sendable () -> Void) {
-        let isStarted = node.lifecycle.start("long-command") {
-            Thread.yieldToWorkers()
-            body()
-        }
-        if !isStarted { body() }
+        if !startThread(named: "long-command", body) { body() }
     }
 
     package func giveUpImports() -> Bool { node.slotMigrations.giveUpImportForMemory() }

@@ -92,6 +92,7 @@ extension PrimaryLink {
             keyspace.flushAll(lazily: storage.configuration.current.replicaFlushesLazily)
             keyspace.revealAll()
         }
+        executor.tellFeatures(.emptied)
     }
 
     // MARK: Exchanging the data at the end
@@ -128,6 +129,7 @@ extension PrimaryLink {
                     keyspace.adoptStaged(lazily: configuration.replicaFlushesLazily)
                 }
                 executor.core.scripts.adoptStaged()
+                executor.tellFeatures(.stagedAdopted)
                 // Clients may watch or wait for keys that only exist now.
                 executor.databaseDidChange(nil)
             }
@@ -138,6 +140,7 @@ extension PrimaryLink {
                 executor.withPartitions(core.partitions.all) {
                     for keyspace in executor.call.keyspaces { keyspace.discardStaged() }
                     core.scripts.discardStaged()
+                    executor.tellFeatures(.stagedDiscarded)
                 }
             }
             log.notice("MASTER <-> REPLICA sync: The old data stay")

@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
@@ -53,6 +54,9 @@ package final class KeyLoader {
         switch item {
         case .key(let key): try add(key)
         case .library(let source): try add(library: source)
+        case .moduleData(let data): try add(data)
+        case .fact(let name, let value) where name.text == RDBFileEncoder.cacheFact:
+            for state in storage.core.featureStates { state.load(cache: value) }
         case .database(let database): expected = (database, 0)
         case .sizes(let keyCount, _): expected.keyCount = keyCount / batches.count
         case .fact(let name, let value) where name.text == "used-mem":
@@ -91,6 +95,21 @@ package final class KeyLoader {
         guard let record = try? bytes.withBytes(Record.init) else { throw .invalidTransaction }
         guard isStaged else { return storage.core.ledger.apply(record, at: Clock.steadyMilliseconds()) }
         storage.loading.withLock { $0.stagedRecords.append(record) }
+    }
+
+    private func add(_ data: ModuleData) throws(RDBFileError) {
+        try tasks.run(on: 0) { [storage, isStaged] (executor) throws(RDBFileError) in
+            var problems: [String] = []
+            executor.withPartitions(storage.core.partitions.all) {
+                for state in storage.core.featureStates where type(of: state).moduleNames.contains(data.name) {
+                    problems += state.load(data, isStaged: isStaged, executor.call)
+                }
+            }
+            for problem in problems {
+                guard storage.configuration.current.skipsModuleData else { throw .invalidModuleData(problem) }
+                storage.log.warning("Skipping data of the module type '\(data.name)': \(problem)")
+            }
+        }
     }
 
     private func add(library source: [UInt8]) throws(RDBFileError) {

@@ -84,6 +84,7 @@ extension Storage {
         var rules = RDBReadingRules(valueTypes: core.table.valueTypes)
         rules.checksChecksum = !skipsChecksums.load(ordering: .relaxed)
         rules.acceptsNewerVersions = configuration.dumpVersionCheck == .relaxed
+        rules.moduleNames = core.table.stateTypes.flatMap { $0.moduleNames }
         rules.skipsModuleData = configuration.skipsModuleData
         return rules
     }

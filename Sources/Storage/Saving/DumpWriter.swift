@@ -26,6 +26,7 @@ struct DumpHeader: Sendable {
     let libraries: [[UInt8]]
     /// The open transactions across shards.
     let records: [[UInt8]]
+    let states: [(type: any FeatureState.Type, saved: SavedState)]
 
     /// - Parameter call: a call that has locked all partitions.
     init(
@@ -59,6 +60,7 @@ struct DumpHeader: Sendable {
             )
         }
         (libraries, records) = (storage.core.scripts.librarySources, storage.core.ledger.records.map(\.encoded))
+        states = storage.core.featureStates.compactMap { state in state.save().map { (type(of: state), $0) } }
         version = reader.version(configuration, for: DumpContents(call))
         (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)
     }
@@ -120,6 +122,10 @@ struct CommandsWriter<Encoder: CommandEncoder>: DataWriter {
         encoder = AOFBaseEncoder(logOffset: 0, serverVersion: Product.version, output: output)
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
         for record in header.records { record.withBytes { encoder.write(record: $0) } }
+        for (type, saved) in header.states {
+            // A feature can read what it has just saved.
+            for words in (try? type.commands(creating: saved.data)) ?? [] { encoder.write(command: words) }
+        }
     }
 
     /// Writes the keys of moving slots for another node.
@@ -166,6 +172,10 @@ struct DumpWriter: DataWriter {
         )
         for record in header.records { record.withBytes { encoder.write(fact: Record.name, $0) } }
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
+        for (_, saved) in header.states {
+            encoder.write(saved.data)
+            for cache in saved.caches { cache().withBytes { encoder.write(fact: RDBFileEncoder.cacheFact, $0) } }
+        }
     }
 
     mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int) {

@@ -4,7 +4,7 @@ internal import ApusProtocol
 
 /// Neighbors are ordered by distance, and then by node, so that every server gets the same order.
 struct Neighbor: Comparable, HeapElement {
-    /// The bits of a float that is not negative have the order of its value.
+    /// The distance in the upper half, in a form whose bits have the order of its value.
     private let bits: UInt64
 
     static let farthest = Neighbor(bits: .max)
@@ -12,10 +12,16 @@ struct Neighbor: Comparable, HeapElement {
     private init(bits: UInt64) { self.bits = bits }
 
     @inline(__always)
-    init(_ node: Int, _ distance: Float) { bits = UInt64(distance.bitPattern) << 32 | UInt64(truncatingIfNeeded: node) }
+    init(_ node: Int, _ distance: Float) {
+        let ordered = distance.sign == .minus ? ~distance.bitPattern : distance.bitPattern | 1 << 31
+        bits = UInt64(ordered) << 32 | UInt64(truncatingIfNeeded: node)
+    }
 
     var node: Int { Int(truncatingIfNeeded: bits & 0xFFFF_FFFF) }
-    var distance: Float { Float(bitPattern: UInt32(truncatingIfNeeded: bits >> 32)) }
+    var distance: Float {
+        let ordered = UInt32(truncatingIfNeeded: bits >> 32)
+        return Float(bitPattern: ordered >> 31 == 1 ? ordered ^ 1 << 31 : ~ordered)
+    }
 
     static func < (left: Neighbor, right: Neighbor) -> Bool { left.bits < right.bits }
 

@@ -21,13 +21,15 @@ struct VectorSpace {
     let dimension: Int
     let quantization: Quantization
     let codeByteCount: Int
+    /// Set for the vectors of a `VectorGraph`, whose records are only their components.
+    let measure: VectorMeasure?
     private let kernels = Kernels.chosen
 
     static let greatestDimension = 65_536
     private static let headByteCount = 8
 
     init(dimension: Int, quantization: Quantization) {
-        (self.dimension, self.quantization) = (dimension, quantization)
+        (self.dimension, self.quantization, measure) = (dimension, quantization, nil)
         codeByteCount =
             switch quantization {
             case .none: dimension * 4
@@ -36,7 +38,12 @@ struct VectorSpace {
             }
     }
 
-    var recordByteCount: Int { Self.headByteCount + codeByteCount }
+    init(_ measure: VectorMeasure) {
+        (dimension, quantization, codeByteCount) = (measure.dimension, .none, measure.recordByteCount)
+        self.measure = measure
+    }
+
+    var recordByteCount: Int { (measure == nil ? Self.headByteCount : 0) + codeByteCount }
 
     /// The work of one distance, in the units of `Call.prepareToVisit`.
     var work: Int { 1 + codeByteCount / 512 }
@@ -48,6 +55,7 @@ struct VectorSpace {
     /// One minus the cosine, from 0 to 2. For binary vectors, twice the share of differing bits.
     @inline(__always)
     func distance(_ first: Bytes, _ second: Bytes) -> Float {
+        if let measure { return Float(measure.distance(first, second)) }
         let (one, other) = (code(of: first), code(of: second))
         let distance: Float =
             switch quantization {

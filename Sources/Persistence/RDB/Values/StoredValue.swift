@@ -43,8 +43,7 @@ public struct ValueFormat: Sendable {
         reading encodings: ClosedRange<UInt64> = 0...0,
         allowsCopy: Bool = false
     ) {
-        precondition(name.count == 9, "the name of a module's type has nine characters")
-        moduleID = name.reduce(0) { $0 << 6 | UInt64(moduleAlphabet.firstIndex(of: $1) ?? 0) } << 10 | encoding
+        moduleID = idOfModule(named: name, encoding: encoding)
         (readableEncodings, self.allowsCopy) = (encodings, allowsCopy)
         (number, leastVersion, layout) = (RDBOpcode.moduleValue, RDBVersion(9), .keyAndModule)
     }
@@ -56,13 +55,11 @@ public struct ValueFormat: Sendable {
     }
 }
 
-/// The characters in the name of a module's type, by their numbers of six bits.
-let moduleAlphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
-
 /// The kinds of the fields in a module's value.
 private enum ModuleField: UInt64 {
     case end = 0
     case number = 2
+    case double = 4
     case string = 5
 }
 
@@ -92,6 +89,11 @@ extension RDBEncoder {
     public mutating func write(moduleNumber number: UInt64) {
         write(length: ModuleField.number.rawValue)
         write(length: number)
+    }
+
+    public mutating func write(moduleDouble number: Double) {
+        write(length: ModuleField.double.rawValue)
+        write(fixed: number.bitPattern)
     }
 
     /// - Parameter compressing: false for bytes that are not worth trying.
@@ -134,6 +136,11 @@ extension RDBDecoder {
             throw .brokenCollection(offset: offset)
         }
         return number
+    }
+
+    public mutating func readModuleDouble() throws(RDBError) -> Double {
+        try read(.double)
+        return Double(bitPattern: try readFixed(UInt64.self))
     }
 
     public mutating func readModuleString() throws(RDBError) -> RDBString {

@@ -1,0 +1,45 @@
+// What a feature keeps for a whole node besides the values of keys, such as its indexes.
+
+public import ApusPersistence
+
+/// The encoded definitions that all members of a cluster share, by their names. Nil stands for a removed one.
+public typealias SharedDefinitions = [[UInt8]: [UInt8]?]
+
+/// A node has one instance. Thread: any. A `call` has locked all partitions, except in `tick`.
+public protocol FeatureState: AnyObject, Sendable {
+    /// The modules of Redis whose data outside of keys it reads.
+    static var moduleNames: [String] { get }
+    /// Returns commands that create the data, and do no harm if these exist already.
+    static func commands(creating data: ModuleData) throws -> [[[UInt8]]]
+
+    init()
+
+    /// Returns what a file must contain; nil for nothing.
+    func save() -> SavedState?
+    /// - Parameter isStaged: whether the data belong to the staged databases.
+    /// - Returns: why parts of the data cannot be used.
+    func load(_ data: ModuleData, isStaged: Bool, _ call: Call) -> [String]
+    /// Takes one of `SavedState.caches`, which may be outdated or damaged.
+    func load(cache: [UInt8])
+    /// Returns the reason for each definition that cannot be put into force.
+    func adopt(_ shared: SharedDefinitions, _ call: Call) -> [[UInt8]: String]
+    func handle(_ event: FeatureEvent, _ call: Call)
+    /// Called about ten times per second on the first worker, between commands.
+    func tick(_ call: Call)
+}
+
+public struct SavedState: Sendable {
+    public let data: ModuleData
+    /// Encode what takes long to derive from the keys. They run on the thread that writes the file.
+    public let caches: [@Sendable () -> [UInt8]]
+
+    public init(_ data: ModuleData, caches: [@Sendable () -> [UInt8]]) { (self.data, self.caches) = (data, caches) }
+}
+
+public enum FeatureEvent: Sendable {
+    /// Database 0 was emptied by a command, or before a file is loaded.
+    case emptied
+    /// The staged databases have replaced the others.
+    case stagedAdopted
+    case stagedDiscarded
+}

@@ -1,0 +1,41 @@
+// Counts the work of a query, so that it neither delays other clients nor runs without end.
+
+internal import ApusSystem
+
+/// A step takes about 3 ns, like the reading of one posting. Thread: one at a time.
+final class Budget {
+    /// About a millisecond.
+    private static let quickStepCount = 400_000
+
+    private let isQuick: Bool
+    /// In monotonic milliseconds.
+    private let deadline: Int64
+    /// Whether no client waits for the result any more.
+    private let isAbandoned: () -> Bool
+    private var stepsLeft = Budget.quickStepCount
+
+    /// - Parameter isQuick: whether the work ends with `takesLong` after a millisecond.
+    init(isQuick: Bool, deadline: Int64 = .max, isAbandoned: @escaping () -> Bool = { false }) {
+        (self.isQuick, self.deadline, self.isAbandoned) = (isQuick, deadline, isAbandoned)
+    }
+
+    static var now: Int64 { Clock.monotonicNanoseconds() / 1_000_000 }
+
+    /// Announces work before it is done.
+    @inline(__always)
+    func spend(_ stepCount: Int) throws {
+        stepsLeft &-= stepCount
+        if stepsLeft < 0 { try renew() }
+    }
+
+    @inline(never)
+    private func renew() throws {
+        guard !isQuick else { throw SearchError.takesLong }
+        try checkTime()
+        stepsLeft = Self.quickStepCount
+    }
+
+    func checkTime() throws {
+        guard Self.now <= deadline, !isAbandoned(), !Lifecycle.hasEndedForThisThread else { throw SearchError.timeout }
+    }
+}

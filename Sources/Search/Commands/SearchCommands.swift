@@ -1,0 +1,247 @@
+// The feature of search, and the commands that read indexes.
+
+internal import ApusCluster
+public import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+extension Feature {
+    public static let search = Feature(
+        commands: SearchCommands.all + DefinitionCommands.all + SuggestionCommands.all,
+        valueTypes: [Suggestions.self],
+        module: Module("search", version: 80800, isAlwaysListed: true),
+        state: Catalog.self
+    )
+}
+
+extension Command.Group {
+    static let search = Self("search")
+}
+
+extension Command {
+    /// Returns the body of a command, which replies with the error that `body` throws.
+    static func searching(_ body: @escaping @Sendable (Call) throws -> Void) -> Body {
+        { call throws(CommandError) in
+            do { try body(call) } catch let error as CommandError { throw error } catch { call.reply.error("\(error)") }
+        }
+    }
+}
+
+extension Call {
+    var catalog: Catalog { executor.core.catalog }
+    var userName: [UInt8] { executor.session?.user?.name ?? [] }
+
+    /// The index that the first argument names.
+    func schema(orThrow error: @autoclosure () -> SearchError) throws -> Schema {
+        guard let schema = catalog.item(named: arguments[1].array)?.schema else { throw error() }
+        return schema
+    }
+}
+
+enum SearchCommands {
+    static let all = [
+        search, aggregate, hybrid, profile, information, tags, cursor, explain, explainInLines, list, configuration,
+    ]
+
+    private static func request(
+        _ type: any Request.Type,
+        _ name: String,
+        _ summary: String,
+        arity: Command.Arity,
+        since: String,
+        syntax: String
+    ) -> Command {
+        let type = Handover(type)
+        return Command(
+            name,
+            summary,
+            arity: arity,
+            flags: .readonly,
+            group: .search,
+            since: since,
+            complexity: "O(N) where N is the number of documents that the command examines",
+            scope: .everything,
+            syntax: syntax,
+            Command.searching { try submit(type.value, $0) }
+        )
+    }
+
+    /// Runs the request of a client, or the order of another node.
+    static func submit(_ type: any Request.Type, _ call: Call) throws {
+        var (words, order) = (call.arguments.arrays, Order?.none)
+        if call.executor.session?.gateway.role == .guest, words.count >= 4, words[words.count - 2] == Order.mark {
+            order = try Order(packed: words.removeLast())
+            words.removeLast()
+        }
+        let submission = Submission(type: type, words: words, user: call.userName)
+        if order == nil, try Inquiry.isNeeded(for: call) { return Inquiry.run(submission, call) }
+        // A replica has no keys to add, and may be behind with its definitions.
+        if order?.openSlots != nil, call.executor.slotMap?.isPrimary != true { return call.reply.array(0) }
+        try LocalQuery.run(submission, order, call)
+    }
+
+    private static let search = request(
+        SearchRequest.self,
+        "ft.search",
+        "Returns the documents of an index that match a query.",
+        arity: .atLeast(2),
+        since: "1.0.0",
+        syntax: "<index> <query> [<option>...]"
+    )
+
+    private static let aggregate = request(
+        AggregateRequest.self,
+        "ft.aggregate",
+        "Groups, computes, filters and sorts the documents that match a query.",
+        arity: .atLeast(2),
+        since: "1.1.0",
+        syntax: "<index> <query> [<step>...]"
+    )
+
+    private static let hybrid = request(
+        HybridRequest.self,
+        "ft.hybrid",
+        "Ranks documents by a query of text and a query of vectors together.",
+        arity: .atLeast(7),
+        since: "8.4.0",
+        syntax: "<index> <clause>..."
+    )
+
+    private static let profile = request(
+        ProfileRequest.self,
+        "ft.profile",
+        "Runs a query, and returns its result with the time that each shard has taken.",
+        arity: .atLeast(5),
+        since: "2.2.0",
+        syntax: "<index> type(SEARCH | AGGREGATE | HYBRID) [LIMITED] QUERY <argument>..."
+    )
+
+    private static let information = request(
+        InformationRequest.self,
+        "ft.info",
+        "Returns the definition and the figures of an index.",
+        arity: .atLeast(2),
+        since: "1.0.0",
+        syntax: "<index>"
+    )
+
+    private static let tags = request(
+        TagsRequest.self,
+        "ft.tagvals",
+        "Returns the distinct tags of a field.",
+        arity: .atLeast(3),
+        since: "1.0.0",
+        syntax: "<index> <field>"
+    )
+
+    private static let cursor = Command(
+        "ft.cursor",
+        "Reads the next rows of an aggregation, or ends it.",
+        arity: .atLeast(4),
+        flags: .readonly,
+        group: .search,
+        since: "1.1.0",
+        complexity: "O(N) where N is the number of returned rows",
+        scope: .nothing,
+        syntax: "action(READ | DEL) <index> <cursor> [COUNT <count>]",
+        Command.searching { call in
+            var words = WordReader(call.arguments.arrays, from: 1)
+            let reads = words.take("READ")
+            guard reads || words.take("DEL") else { throw SearchError("Unknown subcommand") }
+            words.skip()
+            let id = try words.integer(for: "the cursor", in: 0...Int.max)
+            let count = reads && words.take("COUNT") ? try words.integer(for: "COUNT", in: 1...Int(Int32.max)) : nil
+            guard words.isAtEnd else { throw words.unknownArgument }
+            guard var cursor = call.catalog.cursors.take(id, of: call.userName) else {
+                throw SearchError(reads ? "Cursor not found" : "Cursor does not exist")
+            }
+            guard reads else { return call.reply.ok() }
+            cursor.count = count ?? cursor.count
+            try call.catalog.cursors.write(cursor, id: id, to: call.reply)
+        }
+    )
+
+    private static let explain = explaining("ft.explain", "Returns the parsed form of a query as one text.") {
+        lines,
+        reply in
+        reply.bulk(lines.map { $0 + "\n" }.joined())
+    }
+
+    private static let explainInLines = explaining("ft.explaincli", "Returns the parsed form of a query as lines.") {
+        lines,
+        reply in
+        reply.array(lines.count + 1)
+        for line in lines + [""] { reply.simple(quoting: Array(line)) }
+    }
+
+    private static func explaining(
+        _ name: String,
+        _ summary: String,
+        _ write: @escaping @Sendable ([String], ReplyBuffer) -> Void
+    ) -> Command {
+        Command(
+            name,
+            summary,
+            arity: .atLeast(3),
+            flags: .readonly,
+            group: .search,
+            since: "1.0.0",
+            scope: .nothing,
+            syntax: "<index> <query> [<option>...]",
+            Command.searching { call in
+                let schema = try call.schema(orThrow: SearchRequest.error(forUnknownIndex: call.arguments[1].array))
+                let submission = Submission(type: SearchRequest.self, words: call.arguments.arrays, user: call.userName)
+                let request = try submission.parse(for: schema, call.catalog.settings, call.catalog.cursors).request
+                write(request.plan?.legs.flatMap { $0.query.explanation(schema) } ?? [], call.reply)
+            }
+        )
+    }
+
+    private static let list = Command(
+        "ft._list",
+        "Returns the names of all indexes.",
+        arity: .exactly(1),
+        flags: .readonly,
+        group: .search,
+        since: "2.0.0",
+        complexity: "O(N) where N is the number of indexes",
+        scope: .nothing
+    ) { call in
+        let names = call.catalog.definitions.keys.sorted { $0.lexicographicallyPrecedes($1) }
+        call.reply.set(names.count)
+        for name in names { call.reply.simple(quoting: name) }
+    }
+
+    private static let configuration = Command(
+        "ft.config",
+        "Reads or changes a setting for the queries that this node receives.",
+        arity: .atLeast(3),
+        flags: [.admin, .noscript],
+        group: .search,
+        since: "1.0.0",
+        scope: .nothing,
+        syntax: "action(GET | SET) <name> [<value>]",
+        Command.searching { call in
+            let (words, reply) = (call.arguments.arrays, call.reply)
+            let wanted = words[2].isWord("MAXPREFIXEXPANSIONS") ? "MAXEXPANSIONS" : words[2].keyword
+            let places = SearchSettings.names.indices.filter {
+                wanted == "*" || SearchSettings.names[$0].name == wanted
+            }
+            if words[1].isWord("SET"), words.count == 4 {
+                guard places.count == 1 else { throw SearchError.unsupported("The setting \(words[2].shown)") }
+                call.catalog.settings.numbers[places[0]] = try words[3].integer(
+                    for: wanted,
+                    in: SearchSettings.names[places[0]].range
+                )
+                return reply.ok()
+            }
+            guard words[1].isWord("GET"), words.count == 3 else { throw CommandError.syntax }
+            if reply.version == 3 { reply.map(places.count) } else { reply.array(places.count) }
+            for place in places {
+                if reply.version == 2 { reply.array(2) }
+                reply.simple(wanted == "*" ? SearchSettings.names[place].name : words[2].keyword)
+                reply.bulk(Int64(call.catalog.settings.numbers[place]))
+            }
+        }
+    )
+}

@@ -1,0 +1,242 @@
+// One index of a node. It follows the changes of keys, scans those that were there before, and gives out snapshots.
+//
+// Lock order: partitions first, then the index. A query needs the lock only to take its snapshot.
+
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import ApusVectorSets
+internal import Glibc
+internal import Synchronization
+
+final class Index: @unchecked Sendable {
+    struct Figures {
+        var failureCount = 0
+        var lastFailure: (key: [UInt8], reason: String)?
+    }
+
+    /// Its aliases and synonyms may be outdated.
+    let schema: Schema
+    /// Guards all that follows.
+    private let lock = Mutex(())
+    private let hasSlots: Bool
+    private let memory: MemoryBudget
+    private var contents: Contents
+    private var reported = (all: 0, live: 0)
+    private var (writeCount, restartCount) = (0, 0)
+    /// Nil when all keys are indexed.
+    private var scan: Scan?
+    private var figures = Figures()
+    /// When the first indexed field of a hash expires. The keyspace may remove it a moment later.
+    private var fieldExpiries: [[UInt8]: Int64] = [:]
+    private var earliestFieldExpiry = Int64.max
+    /// The ticks since the last write.
+    private var idleTickCount = 0
+    /// The fields on whose graph a thread works.
+    private var linkingFields: Set<Int> = []
+
+    /// - Parameter scans: whether keys may exist already.
+    init(_ schema: Schema, hasSlots: Bool, scans: Bool, _ memory: MemoryBudget) {
+        (self.schema, self.hasSlots, self.memory) = (schema, hasSlots, memory)
+        (contents, scan) = (Contents(schema, hasSlots: hasSlots), scans ? Scan() : nil)
+    }
+
+    deinit { memory.indexesDidGrow(by: -reported.all, live: -reported.live) }
+
+    var isComplete: Bool { lock.withLock { _ in scan == nil } }
+    /// Changes when the index forgets all documents.
+    var generation: Int { lock.withLock { _ in restartCount } }
+
+    private func reportMemory() {
+        let bytes = contents.usedBytes
+        memory.indexesDidGrow(by: bytes.all - reported.all, live: bytes.live - reported.live)
+        reported = bytes
+    }
+
+    // MARK: Changes of keys
+
+    /// Reads a key of database 0 again, or removes it if `entry` is nil.
+    func update(_ key: Key, to entry: Entry?, in keyspace: Keyspace) {
+        // A scan that has not begun will find the key, and files are loaded faster without this work.
+        guard schema.covers(key.bytes), lock.withLock({ _ in scan?.hasBegun != false }) else { return }
+        let extract = entry.flatMap { self.extract($0, in: keyspace) }
+        lock.withLock { _ in store(extract, key: key, expiry: entry?.expiry) }
+    }
+
+    private func extract(_ entry: Entry, in keyspace: Keyspace) -> Extract? {
+        StoredDocument(entry, in: keyspace, isJSON: schema.definition.isJSON).map { Extract($0, schema) }
+    }
+
+    private func store(_ extract: Extract?, key: Key, expiry: Int64?) {
+        if let reason = extract?.failure {
+            (figures.failureCount, figures.lastFailure) = (figures.failureCount + 1, (key.bytes.array, reason))
+        }
+        if extract?.fieldExpiry != nil || !fieldExpiries.isEmpty {
+            fieldExpiries[key.bytes.array] = extract?.fieldExpiry
+            earliestFieldExpiry = min(earliestFieldExpiry, extract?.fieldExpiry ?? .max)
+        }
+        let isValid = extract?.isWanted == true && extract?.failure == nil
+        contents.set(key.bytes, slot: key.slot, expiry: expiry, to: isValid ? extract : nil)
+        (idleTickCount, writeCount) = (0, writeCount + 1)
+        if !isValid || writeCount % 16 == 0 { reportMemory() }
+    }
+
+    func removeSlot(_ slot: Int) {
+        lock.withLock { _ in
+            contents.removeSlot(slot)
+            reportMemory()
+        }
+    }
+
+    /// Forgets all documents, because database 0 has other keys now.
+    func beginAgain() {
+        lock.withLock { _ in
+            if scan?.hasBegun == false { return }
+            (contents, scan) = (Contents(schema, hasSlots: hasSlots), Scan())
+            (fieldExpiries, linkingFields, restartCount) = ([:], [], restartCount + 1)
+            reportMemory()
+        }
+    }
+
+    /// Indexes keys that were there before the index, until the scan or the time has ended.
+    ///
+    /// - Parameter call: has locked all partitions.
+    /// - Parameter deadline: in monotonic nanoseconds.
+    /// - Returns: whether more can be done at once.
+    func continueScan(_ call: Call, until deadline: Int64) -> Bool {
+        guard var progress = lock.withLock({ _ in scan }) else { return false }
+        progress.hasBegun = true
+        lock.withLock { _ in scan = progress }
+        // The scan may remove expired keys, which reports to this index. So the lock is not held meanwhile.
+        let outcome = progress.advance(call, until: deadline) { entry, keyspace in
+            guard schema.covers(entry.key), lock.withLock({ _ in !contents.contains(entry.key) }) else { return }
+            update(keyspace.key(entry.key), to: entry, in: keyspace)
+        }
+        lock.withLock { _ in scan = outcome == .done ? nil : progress }
+        return outcome == .unfinished
+    }
+
+    // MARK: Queries
+
+    /// - Parameter call: has locked all partitions, so that no transaction is half done.
+    func snapshot(_ call: Call, as schema: Schema) -> IndexSnapshot {
+        expireFields(call)
+        return lock.withLock { _ in
+            contents.seal()
+            return IndexSnapshot(
+                schema: schema,
+                portions: contents.portions,
+                vectors: contents.vectors,
+                occupiedSlots: contents.occupiedSlots,
+                figures: figures,
+                progress: scan?.progress(call)
+            )
+        }
+    }
+
+    private func expireFields(_ call: Call) {
+        let due: [[UInt8]] = lock.withLock { _ in
+            guard earliestFieldExpiry < call.now else { return [] }
+            let keys = fieldExpiries.filter { $0.value < call.now }.map(\.key)
+            earliestFieldExpiry = fieldExpiries.values.lazy.filter { $0 >= call.now }.min() ?? .max
+            return keys
+        }
+        for name in due {
+            name.withBytes { name in
+                let key = call.key(of: name)
+                let entry = call.keyspace(of: key).storedEntry(of: key, in: 0)
+                if entry?.isLent != true { update(key, to: entry, in: call.keyspace(of: key)) }
+            }
+        }
+    }
+
+    // MARK: Work for other threads
+
+    /// The graphs, as functions that encode them.
+    var savedGraphs: [(identity: UInt64, encode: @Sendable () -> [UInt8])] {
+        let graphs = lock.withLock { _ in contents.vectors.mapValues(\.linked.graph) }
+        return graphs.filter { !$0.value.isFlat && $0.value.count > 0 }.sorted { $0.key < $1.key }.map { field, graph in
+            let identity = SavedGraph.identity(of: schema.fields[field], in: schema.definition.name)
+            return (identity, { SavedGraph.encode(graph, identity: identity) })
+        }
+    }
+
+    var graphIdentities: [UInt64] {
+        schema.fields.filter { $0.vector?.graph != nil }.map { SavedGraph.identity(of: $0, in: schema.definition.name) }
+    }
+
+    func noteTick() {
+        lock.withLock { _ in
+            idleTickCount += 1
+            if idleTickCount == Self.idleTickCount { contents.seal() }
+            reportMemory()
+        }
+    }
+
+    private static let idleTickCount = 5
+
+    /// Returns the work that is due: a merge, and the linking of vectors. Each must be run.
+    ///
+    /// - Parameter saved: gives the graph that a file had for an identity, once. It waits for the end of the scan.
+    func takeWork(saved: SavedGraphs, log: @escaping @Sendable (String) -> Void) -> [@Sendable () -> Void] {
+        lock.withLock { _ in
+            let (contents, isIdle) = (contents, idleTickCount >= Self.idleTickCount)
+            var work: [@Sendable () -> Void] = []
+            if let portions = contents.beginMerge(isIdle: isIdle) {
+                work.append { [self] in
+                    let merged = Portion(Segment(merging: portions, schema))
+                    lock.withLock { _ in
+                        contents.endMerge(with: merged)
+                        reportMemory()
+                    }
+                }
+            }
+            for (field, store) in contents.vectors where scan == nil && !linkingFields.contains(field) {
+                let graph = saved.take(SavedGraph.identity(of: schema.fields[field], in: schema.definition.name))
+                guard store.backlog >= (idleTickCount > 1 || graph != nil ? 1 : 256) else { continue }
+                let link =
+                    graph.flatMap { store.linked.graph.count == 0 ? restoring($0, store, log) : nil } ?? store.linking()
+                linkingFields.insert(field)
+                work.append { [self] in
+                    let progress = link()
+                    lock.withLock { _ in
+                        contents.adopt(progress, field: field)
+                        reportMemory()
+                        if contents === self.contents { linkingFields.remove(field) }
+                    }
+                }
+            }
+            return work
+        }
+    }
+
+    private func restoring(
+        _ encode: @escaping @Sendable () -> [UInt8],
+        _ store: VectorStore,
+        _ log: @escaping @Sendable (String) -> Void
+    ) -> @Sendable () -> VectorStore.Progress {
+        { [name = schema.definition.name.shown, records = store.waiting, settings = store.settings] in
+            do {
+                guard let graph = SavedGraph(encode()) else { throw ByteReader.malformed }
+                return try graph.restore(records, settings)
+            } catch {
+                log("The saved graph of the index '\(name)' is built again: \(error)")
+                return VectorStore.Progress(linked: .init(settings))
+            }
+        }
+    }
+}
+
+/// The graphs of a file, or of an index that was replaced, until an index takes them. Thread: any.
+final class SavedGraphs: Sendable {
+    typealias Encoder = @Sendable () -> [UInt8]
+
+    private let encoders = Mutex<[UInt64: Encoder]>([:])
+
+    var all: [UInt64: Encoder] { encoders.withLock { $0 } }
+
+    func add(_ identity: UInt64, _ encode: @escaping Encoder) { encoders.withLock { $0[identity] = encode } }
+    func take(_ identity: UInt64) -> Encoder? { encoders.withLock { $0.removeValue(forKey: identity) } }
+    func keep(where isNeeded: (UInt64) -> Bool) { encoders.withLock { $0 = $0.filter { isNeeded($0.key) } } }
+}

@@ -1,0 +1,127 @@
+// Some documents of an index, with their terms and values. A segment never changes, so any thread can search it.
+
+internal import ApusKeyspace
+internal import ApusProtocol
+
+/// Its documents are the numbers from 0 to `count` − 1, in the order in which they were written.
+final class Segment: Sendable {
+    let keys: StringIndex
+    /// Sorted.
+    let terms: StringTable
+    private let postings: StringTable
+    let columns: Columns
+    let usedBytes: Int
+    let postingCount: Int
+    let positionByteCount: Int
+
+    init(keys: StringIndex, terms: StringTable, postings: StringTable, columns: consuming Columns, _ schema: Schema) {
+        for table in [keys.strings, terms, postings] { table.fit() }
+        columns.finish(schema.fields)
+        (postingCount, positionByteCount) = (0..<postings.count).reduce((0, 0)) { sums, term in
+            let list = PostingList(postings[term])
+            return (sums.0 + list.count, sums.1 + list.positions.count)
+        }
+        usedBytes = keys.usedBytes + terms.usedBytes + postings.usedBytes + columns.usedBytes
+        (self.keys, self.terms, self.postings, self.columns) = (keys, terms, postings, columns)
+    }
+
+    var count: Int { keys.count }
+    var postingByteCount: Int { terms.usedBytes + postings.usedBytes }
+
+    func postings(of term: Int) -> PostingList { PostingList(postings[term]) }
+
+    func find(term: Bytes) -> Int? {
+        let index = terms.lowerBound(of: term)
+        return index < terms.count && terms[index].isEqual(to: term) ? index : nil
+    }
+
+    /// The terms that begin with `prefix`.
+    func terms(beginningWith prefix: Bytes) -> Range<Int> {
+        let start = terms.lowerBound(of: prefix)
+        return start..<(start..<terms.count).partitioningIndex { !terms[$0].starts(with: prefix) }
+    }
+
+    /// Creates a segment with the documents of `portions`, in their order.
+    convenience init(merging portions: [Portion], _ schema: Schema) {
+        let (keys, terms, postings, writer) = (StringIndex(), StringTable(), StringTable(), PostingWriter())
+        var (columns, starts) = (Columns(fieldCount: schema.fields.count), [Int]())
+        keys.reserve(portions.reduce(0) { $0 + $1.count })
+        for portion in portions {
+            starts.append(keys.count)
+            columns.append(portion.documents, of: portion.segment.columns)
+            portion.documents.forEach {
+                keys.append(portion.segment.keys[$0], hash: StringIndex.hash(of: portion.segment.keys[$0]))
+            }
+        }
+        let ranks = portions.map { DocumentSet.Ranks($0.documents) }
+        var next = Heap<NextTerm>()
+        for (place, portion) in portions.enumerated() where portion.segment.terms.count > 0 {
+            next.insert(NextTerm(text: portion.segment.terms[0], portion: place, index: 0))
+        }
+        while let term = next.first {
+            let (portion, start, rank) = (portions[term.portion], starts[term.portion], ranks[term.portion])
+            let (list, index) = (portion.segment.postings(of: term.index), term.index + 1)
+            list.forEach(among: portion.documents) {
+                writer.add(
+                    start + rank[$0.document],
+                    frequency: $0.frequency,
+                    fields: $0.fields,
+                    positions: list.positions[$0.positions]
+                )
+            }
+            if index < portion.segment.terms.count {
+                next.replaceFirst(by: NextTerm(text: portion.segment.terms[index], portion: term.portion, index: index))
+            } else {
+                _ = next.popFirst()
+            }
+            guard !writer.isEmpty, next.first?.text.isEqual(to: term.text) != true else { continue }
+            terms.append(term.text)
+            writer.finish(into: postings)
+        }
+        extendLifetime(portions)
+        self.init(keys: keys, terms: terms, postings: postings, columns: columns, schema)
+    }
+
+    private struct NextTerm: HeapElement {
+        let text: Bytes
+        let portion: Int
+        let index: Int
+
+        func precedes(_ other: NextTerm) -> Bool {
+            let order = text.order(other.text)
+            return order < 0 || order == 0 && portion < other.portion
+        }
+    }
+}
+
+/// The documents of a segment that still count. A copy is a snapshot.
+struct Portion {
+    let segment: Segment
+    private(set) var documents: DocumentSet
+    private(set) var count: Int
+    /// The sum of the lengths of the documents.
+    private(set) var totalLength: Int
+
+    init(_ segment: Segment) {
+        (self.segment, documents, count) = (segment, DocumentSet(all: segment.count), segment.count)
+        totalLength = segment.columns.facts.reduce(0) { $0 + Int($1.length) }
+    }
+
+    var isWhole: Bool { count == segment.count }
+
+    mutating func remove(_ document: Int) {
+        guard documents.contains(document) else { return }
+        documents.remove(document)
+        (count, totalLength) = (count - 1, totalLength - Int(segment.columns.facts[document].length))
+    }
+
+    @inline(__always)
+    mutating func removeAll(where isGone: (Int) -> Bool) {
+        let present = documents
+        present.forEach { if isGone($0) { remove($0) } }
+    }
+
+    func find(_ key: Bytes, hash: UInt64) -> Int? {
+        segment.keys.find(key, hash: hash).flatMap { documents.contains($0) ? $0 : nil }
+    }
+}

@@ -1,0 +1,282 @@
+// A condition as it applies to one segment. It finds its documents as a whole set, so the total is exact and cheap.
+
+internal import ApusCommands
+internal import ApusProtocol
+
+/// Thread: that of its query.
+final class Clause {
+    /// A term of the segment, and where it occurs among the candidates of the last `match`.
+    struct Occurrences {
+        struct Hit {
+            let document: UInt32
+            let frequency: UInt32
+            let positionStart: UInt32
+            let positionEnd: UInt32
+        }
+
+        let term: Int
+        let list: PostingList
+        let fields: FieldMask
+        /// In the order of their documents; empty unless scores or positions are needed.
+        var hits: [Hit] = []
+        /// Where the last search in `hits` has ended.
+        fileprivate var place = 0
+    }
+
+    /// What all clauses of one segment share.
+    struct Setting {
+        let portion: Portion
+        let expansionLimit: Int
+        let budget: Budget
+    }
+
+    let condition: Condition
+    private(set) var parts: [Clause] = []
+    private(set) var terms: [Occurrences] = []
+    /// The result of `match` for an intersection whose hits were kept.
+    private(set) var matches: DocumentSet?
+    /// The most documents that it can match.
+    private var estimate: Int
+    private let segment: Segment
+    private let budget: Budget
+
+    init(_ condition: Condition, _ setting: Setting) throws {
+        (self.condition, segment, budget) = (condition, setting.portion.segment, setting.budget)
+        estimate = segment.count
+        try budget.spend(100)
+        switch condition {
+        case .nothing: estimate = 0
+        case .terms(let wanted):
+            try find(wanted, limit: setting.expansionLimit)
+            estimate = terms.reduce(0) { $0 + $1.list.count }
+        case .numbers(let field, let range):
+            estimate =
+                segment.columns.numbers[field].documents(in: range).count + segment.columns.numbers[field].others.count
+        case .all(let conditions, _):
+            parts = try conditions.map { try Clause($0, setting) }
+            estimate = parts.reduce(estimate) { min($0, $1.estimate) }
+        case .any(let conditions):
+            parts = try conditions.map { try Clause($0, setting) }
+            estimate = parts.reduce(0) { $0 + $1.estimate }
+        case .weighted(let inner, _):
+            parts = [try Clause(inner, setting)]
+            estimate = parts[0].estimate
+        case .not(let inner): parts = [try Clause(inner, setting)]
+        // It excludes nothing, so it comes last in an intersection.
+        case .optional(let inner): (parts, estimate) = ([try Clause(inner, setting)], 1 << 40)
+        case .everything, .circle, .vectors: break
+        }
+    }
+
+    private func find(_ wanted: Terms, limit: Int) throws {
+        func add(_ term: Int, _ fields: FieldMask) {
+            terms.append(Occurrences(term: term, list: segment.postings(of: term), fields: fields))
+        }
+        try budget.spend(60 * (wanted.exact.count + wanted.patterns.count))
+        for (text, fields) in wanted.exact { if let term = text.withBytes(segment.find(term:)) { add(term, fields) } }
+        var scratch: [Int] = []
+        for (pattern, fields) in wanted.patterns {
+            let start = terms.count
+            for term in pattern.prefix.withBytes(segment.terms(beginningWith:)) {
+                try budget.spend(pattern.work(for: segment.terms[term]))
+                guard pattern.matches(segment.terms[term], scratch: &scratch) else { continue }
+                guard terms.count - start < limit else {
+                    throw SearchError(
+                        "ERR \(pattern.shown) stands for more than \(limit) words, which is MAXEXPANSIONS"
+                    )
+                }
+                try budget.spend(40)
+                add(term, fields)
+            }
+        }
+    }
+
+    /// Visits the words that count for the score.
+    func forEachWord(_ body: (Occurrences) throws -> Void) rethrows {
+        switch condition {
+        case .terms(let wanted): if wanted.areWords { try terms.forEach(body) }
+        case .not: break
+        default: for part in parts { try part.forEachWord(body) }
+        }
+    }
+
+    // MARK: Matching
+
+    /// Returns the matching documents among `candidates`. It is called once.
+    ///
+    /// - Parameters:
+    ///   - keepsHits: whether scores or positions will be needed.
+    ///   - ranges: gives the documents of this segment that a VECTOR_RANGE has found.
+    func match(_ candidates: DocumentSet, keepsHits: Bool, _ ranges: (_ probe: Int) -> [Int]) throws -> DocumentSet {
+        try budget.spend(2 * candidates.work)
+        guard estimate > 0 else { return candidates.emptied }
+        switch condition {
+        case .everything, .nothing: return candidates
+        case .terms(let wanted): return try matchTerms(candidates, keepsHits: keepsHits && wanted.areWords)
+        case .numbers(let field, let range): return try matchNumbers(candidates, segment.columns.numbers[field], range)
+        case .circle(let field, let center, let metres): return try matchPlaces(candidates, field, center, metres)
+        case .vectors(let probe):
+            var found = candidates.emptied
+            for document in ranges(probe) where candidates.contains(document) { found.insert(document) }
+            return found
+        case .all(_, let proximity):
+            var rest = candidates
+            for part in parts.sorted(by: { $0.estimate < $1.estimate }) where !rest.isEmpty {
+                rest = try part.match(rest, keepsHits: keepsHits || proximity != nil, ranges)
+            }
+            if let proximity { rest = try keep(rest, within: proximity) }
+            if keepsHits { matches = rest }
+            return rest
+        case .any:
+            var found = candidates.emptied
+            for part in parts { found.formUnion(try part.match(candidates, keepsHits: keepsHits, ranges)) }
+            return found
+        case .not:
+            var rest = candidates
+            rest.subtract(try parts[0].match(candidates, keepsHits: false, ranges))
+            return rest
+        case .optional:
+            if keepsHits { _ = try parts[0].match(candidates, keepsHits: true, ranges) }
+            return candidates
+        case .weighted: return try parts[0].match(candidates, keepsHits: keepsHits, ranges)
+        }
+    }
+
+    private func matchTerms(_ candidates: DocumentSet, keepsHits: Bool) throws -> DocumentSet {
+        var found = candidates.emptied
+        for index in terms.indices {
+            let (list, fields) = (terms[index].list, terms[index].fields)
+            try budget.spend(10 + list.count * (keepsHits ? 2 : 1))
+            var hits: [Occurrences.Hit] = []
+            if keepsHits { hits.reserveCapacity(min(list.count, 4096)) }
+            list.forEach(among: candidates) { posting in
+                guard posting.fields & fields != 0 else { return }
+                found.insert(posting.document)
+                guard keepsHits else { return }
+                hits.append(
+                    Occurrences.Hit(
+                        document: UInt32(truncatingIfNeeded: posting.document),
+                        frequency: UInt32(truncatingIfNeeded: posting.frequency),
+                        positionStart: UInt32(truncatingIfNeeded: posting.positions.lowerBound),
+                        positionEnd: UInt32(truncatingIfNeeded: posting.positions.upperBound)
+                    )
+                )
+            }
+            terms[index].hits = hits
+        }
+        return found
+    }
+
+    private func matchNumbers(_ candidates: DocumentSet, _ column: NumberColumn, _ range: ClosedRange<Double>) throws
+        -> DocumentSet
+    {
+        let (sorted, count) = (column.documents(in: range), candidates.count)
+        try budget.spend(min(sorted.count, count) + column.others.count)
+        var found = candidates.emptied
+        if count < sorted.count {
+            candidates.forEach { if let number = column[$0], range.contains(number) { found.insert($0) } }
+        } else {
+            for document in sorted { found.insert(Int(document)) }
+        }
+        for (document, number) in column.others where range.contains(number) { found.insert(document) }
+        return found.intersection(candidates)
+    }
+
+    private func matchPlaces(_ candidates: DocumentSet, _ field: Int, _ center: GeoPosition, _ metres: Double) throws
+        -> DocumentSet
+    {
+        let (latitudes, longitudes) = (segment.columns.numbers[field], segment.columns.longitudes[field])
+        // A degree of latitude is a little longer than this.
+        let degrees = metres / 111_000
+        let band = latitudes.documents(in: center.latitude - degrees...center.latitude + degrees)
+        try budget.spend(20 * (band.count + latitudes.others.count))
+        var found = candidates.emptied
+        func test(_ document: Int, _ longitude: Double?, _ latitude: Double?) {
+            guard candidates.contains(document), let longitude, let latitude else { return }
+            if center.distance(to: GeoPosition(longitude: longitude, latitude: latitude)) <= metres {
+                found.insert(document)
+            }
+        }
+        for document in band.lazy.map(Int.init) { test(document, longitudes[document], latitudes[document]) }
+        for (longitude, latitude) in zip(longitudes.others, latitudes.others) {
+            test(latitude.document, longitude.value, latitude.value)
+        }
+        return found
+    }
+
+    // MARK: Positions
+
+    /// Replaces `positions` by those of the words that have matched in a document, in ascending order. This is fastest for
+    /// documents in ascending order.
+    func readPositions(in document: Int, into positions: inout [Int]) throws {
+        positions.removeAll(keepingCapacity: true)
+        if try appendPositions(in: document, to: &positions) > 1 { positions.sort() }
+    }
+
+    /// Returns the number of terms that have added some.
+    private func appendPositions(in document: Int, to positions: inout [Int]) throws -> Int {
+        guard matches?.contains(document) != false else { return 0 }
+        var count = 0
+        for part in parts { count += try part.appendPositions(in: document, to: &positions) }
+        try budget.spend(4 + 4 * terms.count)
+        for index in terms.indices {
+            guard let hit = terms[index].hit(in: document) else { continue }
+            var (offset, position) = (Int(hit.positionStart), 0)
+            try budget.spend(Int(hit.positionEnd) - offset)
+            while offset < hit.positionEnd {
+                position &+= terms[index].list.positions.varying(at: &offset)
+                positions.append(position)
+            }
+            count += 1
+        }
+        return count
+    }
+
+    private func keep(_ documents: DocumentSet, within proximity: Proximity) throws -> DocumentSet {
+        let words = parts.filter(\.condition.hasWords)
+        guard words.count > 1 else { return documents }
+        var (lists, places) = ([[Int]](repeating: [], count: words.count), [Int](repeating: 0, count: words.count))
+        return try documents.filter { document in
+            // An optional word may be absent.
+            var count = 0
+            for word in words {
+                try word.readPositions(in: document, into: &lists[count])
+                places[count] = 0
+                if !lists[count].isEmpty { count += 1 }
+            }
+            return count < 2 || proximity.holds(for: lists[..<count], &places)
+        }
+    }
+}
+
+extension Clause.Occurrences {
+    fileprivate mutating func hit(in document: Int) -> Hit? {
+        if place > 0, hits[place - 1].document >= document { place = 0 }
+        while place < hits.count, hits[place].document < document { place += 1 }
+        return place < hits.count && hits[place].document == document ? hits[place] : nil
+    }
+}
+
+extension Proximity {
+    /// Whether one position of each list can be chosen so that they are near enough.
+    ///
+    /// - Parameter places: a zero for each list.
+    fileprivate func holds(for lists: ArraySlice<[Int]>, _ places: inout [Int]) -> Bool {
+        let widest = (slop ?? .max / 2) + lists.count - 1
+        while true {
+            var (first, least, greatest) = (0, lists[0][places[0]], lists[0][places[0]])
+            for index in 1..<lists.count {
+                while isOrdered, lists[index][places[index]] <= greatest {
+                    places[index] += 1
+                    guard places[index] < lists[index].count else { return false }
+                }
+                let position = lists[index][places[index]]
+                if position < least { (first, least) = (index, position) }
+                greatest = max(greatest, position)
+            }
+            if greatest - least <= widest { return true }
+            places[first] += 1
+            guard places[first] < lists[first].count else { return false }
+        }
+    }
+}

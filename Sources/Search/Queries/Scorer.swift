@@ -1,0 +1,196 @@
+// The formulas that rank text. They are those of Redis, with the counts of the whole cluster.
+
+internal import ApusProtocol
+internal import Glibc
+
+enum Scorer: String, CaseIterable {
+    case bm25 = "BM25STD"
+    /// Divided by the greatest score, which only the entry node knows.
+    case normalizedBM25 = "BM25STD.NORM"
+    case boundedBM25 = "BM25STD.TANH"
+    case olderBM25 = "BM25"
+    case tfidf = "TFIDF"
+    case tfidfByLength = "TFIDF.DOCNORM"
+    case dismax = "DISMAX"
+    case documentScore = "DOCSCORE"
+    case hamming = "HAMMING"
+
+    init(name: [UInt8]) throws {
+        guard let scorer = Scorer(rawValue: name.keyword) else { throw SearchError("No such scorer \(name.shown)") }
+        self = scorer
+    }
+
+    var usesWords: Bool { self != .documentScore && self != .hamming }
+    var usesStatistics: Bool { usesWords && self != .dismax }
+    /// Whether words that are far from each other lower the score.
+    fileprivate var usesDistances: Bool { self == .tfidf || self == .tfidfByLength || self == .olderBM25 }
+}
+
+/// The counts from which the weight of a word follows. They cover only the documents that the user may see.
+struct Statistics: Equatable {
+    var documentCount = 0
+    var totalLength = 0
+    /// The number of documents with each term.
+    var frequencies: [[UInt8]: Int] = [:]
+
+    mutating func add(_ other: Statistics) {
+        (documentCount, totalLength) = (documentCount + other.documentCount, totalLength + other.totalLength)
+        frequencies.merge(other.frequencies, uniquingKeysWith: +)
+    }
+
+    mutating func add(_ root: Clause, of portion: Portion, _ budget: Budget) throws {
+        (documentCount, totalLength) = (documentCount + portion.count, totalLength + portion.totalLength)
+        var known: Set<Int> = []
+        try root.forEachWord { word in
+            guard known.insert(word.term).inserted else { return }
+            try budget.spend(portion.isWhole ? 60 : 60 + word.list.count)
+            var count = portion.isWhole ? word.list.count : 0
+            if !portion.isWhole { word.list.forEach(among: portion.documents) { _ in count &+= 1 } }
+            frequencies[portion.segment.terms[word.term].array, default: 0] += count
+        }
+    }
+}
+
+/// Gives a score to each matching document of a segment.
+struct Scoring {
+    let scorer: Scorer
+    let statistics: Statistics
+    let segment: Segment
+    let matches: DocumentSet
+    /// The number of matches.
+    let count: Int
+    let budget: Budget
+
+    /// Returns the scores in the order of the documents.
+    ///
+    /// - Parameter payload: the query's, for HAMMING.
+    func scores(of root: Clause, defaultScore: Double, payload: [UInt8]?) throws -> [Double] {
+        let columns = segment.columns
+        try budget.spend(matches.work + 2 * count)
+        var scores = [Double](repeating: 0, count: count)
+        if let word = root.terms.first, root.terms.count == 1, word.hits.count == count {
+            try add(word, weight: 1, among: nil, to: &scores)
+        } else if scorer.usesWords {
+            try add(root, weight: 1, among: matches, DocumentSet.Ranks(matches), to: &scores)
+        }
+        let isDone =
+            scorer == .dismax
+            || (scorer == .bm25 || scorer == .normalizedBM25) && columns.scores.isEmpty && defaultScore == 1
+        guard !isDone else { return scores }
+        var (rank, lists) = (0, (last: [Int](), next: [Int]()))
+        try matches.forEach { document in
+            let (own, facts) = (columns.scores[document] ?? defaultScore, columns.facts[document])
+            let (sum, spread) = (
+                scores[rank] * own, scorer.usesDistances ? try spread(of: root, in: document, &lists) : 1
+            )
+            scores[rank] =
+                switch scorer {
+                case .documentScore: own
+                case .hamming: Self.likeness(columns.payloads[document], payload)
+                case .boundedBM25: tanh(sum / 4)
+                case .tfidf: sum / Double(facts.greatestFrequency) / spread
+                case .tfidfByLength: sum / Double(max(1, facts.length)) / spread
+                case .bm25, .normalizedBM25, .olderBM25, .dismax: sum / spread
+                }
+            rank += 1
+        }
+        return scores
+    }
+
+    private func add(
+        _ clause: Clause,
+        weight: Double,
+        among active: DocumentSet,
+        _ ranks: DocumentSet.Ranks,
+        to scores: inout [Double]
+    ) throws {
+        switch clause.condition {
+        case .everything:
+            try budget.spend(scores.count)
+            active.forEach { scores[ranks[$0]] += weight }
+        case .terms:
+            for word in clause.terms where !word.hits.isEmpty {
+                try add(word, weight: weight, among: (active, ranks), to: &scores)
+            }
+        case .all:
+            guard let own = clause.matches?.intersection(active) else { return }
+            try budget.spend(own.work)
+            for part in clause.parts { try add(part, weight: weight, among: own, ranks, to: &scores) }
+        case .any where scorer == .dismax:
+            var best = [Double](repeating: 0, count: scores.count)
+            for part in clause.parts {
+                try budget.spend(scores.count)
+                var own = [Double](repeating: 0, count: scores.count)
+                try add(part, weight: weight, among: active, ranks, to: &own)
+                best = zip(best, own).map { max($0, $1) }
+            }
+            scores = zip(scores, best).map { $0 + $1 }
+        case .any, .optional:
+            for part in clause.parts { try add(part, weight: weight, among: active, ranks, to: &scores) }
+        case .weighted(_, let factor):
+            try add(clause.parts[0], weight: min(weight * factor, 1e100), among: active, ranks, to: &scores)
+        case .nothing, .numbers, .circle, .vectors, .not: break
+        }
+    }
+
+    /// - Parameter chosen: nil if the hits of the word are exactly the matches.
+    private func add(
+        _ word: Clause.Occurrences,
+        weight: Double,
+        among chosen: (active: DocumentSet, ranks: DocumentSet.Ranks)?,
+        to scores: inout [Double]
+    ) throws {
+        try budget.spend(60 + 2 * word.hits.count)
+        // Documents may have come since the shards were asked for their counts.
+        let having = Double(max(1, statistics.frequencies[segment.terms[word.term].array] ?? 1))
+        let all = max(having, Double(statistics.documentCount))
+        let (meanLength, facts) = (Double(max(1, statistics.totalLength)) / all, segment.columns.facts)
+        @inline(__always)
+        func add(_ score: (_ frequency: Double, _ document: Int) -> Double) {
+            guard let (active, ranks) = chosen else {
+                return scores = word.hits.map { score(Double($0.frequency), Int($0.document)) }
+            }
+            for hit in word.hits where active.contains(Int(hit.document)) {
+                scores[ranks[Int(hit.document)]] += score(Double(hit.frequency), Int(hit.document))
+            }
+        }
+        // Redis has this parameter of BM25 in single precision.
+        let k = Double(Float(1.2))
+        let rarity = weight * log2(1 + (all + 1) / having).rounded(.down)
+        switch scorer {
+        case .bm25, .normalizedBM25, .boundedBM25:
+            let (factor, slope) = (
+                weight * log(1 + (all - having + 0.5) / (having + 0.5)) * (k + 1), 0.75 * k / meanLength
+            )
+            add { factor * $0 / ($0 + 0.25 * k + slope * Double(facts[$1].length)) }
+        case .olderBM25: add { frequency, _ in rarity * frequency / (frequency + k * (0.5 + 0.5 * meanLength)) }
+        case .tfidf, .tfidfByLength: add { frequency, _ in rarity * frequency }
+        case .dismax, .documentScore, .hamming: add { frequency, _ in weight * frequency }
+        }
+    }
+
+    /// The root of the summed squares of the least distances between neighbouring parts, as a whole number.
+    private func spread(of root: Clause, in document: Int, _ lists: inout (last: [Int], next: [Int])) throws -> Double {
+        if case .weighted = root.condition { return try spread(of: root.parts[0], in: document, &lists) }
+        guard root.parts.count > 1 else { return 1 }
+        var sum = 0.0
+        lists.last.removeAll(keepingCapacity: true)
+        for part in root.parts {
+            try part.readPositions(in: document, into: &lists.next)
+            guard !lists.next.isEmpty else { continue }
+            var (one, other, least) = (0, 0, Int?.none)
+            while one < lists.last.count, other < lists.next.count {
+                least = min(least ?? .max, abs(lists.last[one] - lists.next[other]))
+                if lists.last[one] < lists.next[other] { one += 1 } else { other += 1 }
+            }
+            sum += Double(least ?? 0) * Double(least ?? 0)
+            lists = (lists.next, lists.last)
+        }
+        return max(1, sum.squareRoot().rounded(.down))
+    }
+
+    private static func likeness(_ stored: Bytes?, _ wanted: [UInt8]?) -> Double {
+        guard let stored, let wanted, stored.count == wanted.count, !wanted.isEmpty else { return 0 }
+        return 1 / Double(wanted.indices.reduce(1) { $0 + (wanted[$1] ^ stored[$1]).nonzeroBitCount })
+    }
+}

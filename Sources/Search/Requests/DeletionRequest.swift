@@ -1,0 +1,36 @@
+// The option DD of FT.DROPINDEX: removes the keys of all documents.
+
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+
+struct DeletionRequest: Request {
+    static func error(forUnknownIndex name: [UInt8]) -> SearchError { .unknownIndex }
+
+    init(_ words: inout WordReader, _ setting: RequestSetting) {}
+
+    var changesKeys: Bool { true }
+
+    /// Removes nothing if the user may read a key, but not write it.
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> Part {
+        guard case .worker(let call, _) = context.place else { throw SearchError.isBusy }
+        let names = try snapshot.keys(inSlots: { _ in true }, context.budget)
+        if let allows = call.executor.keyFilter(writing: true), !names.allSatisfy({ $0.withBytes(allows) }) {
+            throw SearchError("NOPERM No permissions to access a key")
+        }
+        for name in names {
+            name.withBytes { name in
+                let key = call.key(of: name)
+                guard call.keyspace(of: key).remove(key, in: 0) else { return }
+                call.didChange(key, database: 0)
+                call.notify(.deleted, key, database: 0)
+                call.effects?.add("DEL", key, in: 0)
+            }
+        }
+        call.propagateNothingElse()
+        return Part()
+    }
+
+    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) { reply.array(0) }
+}

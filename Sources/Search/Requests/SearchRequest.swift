@@ -1,0 +1,206 @@
+// FT.SEARCH: the best documents of a query, with their fields.
+
+internal import ApusProtocol
+
+struct SearchRequest: Request {
+    private struct Options {
+        var query: QueryOptions
+        var (offset, count) = (0, 10)
+        var order: (name: [UInt8], isAscending: Bool)?
+        /// Nil for all fields.
+        var returned: [(property: [UInt8], name: [UInt8])]?
+        var (hasContent, showsScores, showsPayloads, showsSortKeys) = (true, false, false, false)
+        var keys: [[UInt8]]?
+        var payload: [UInt8]?
+        var filters: [Condition] = []
+        var highlighter = Highlighter()
+
+        init(query: QueryOptions) { self.query = query }
+    }
+
+    private enum Column {
+        static let (score, payload, order) = (0, 1, 2)
+        /// The distances of the probes follow, and then the returned fields.
+        static let firstDistance = 3
+    }
+
+    private(set) var plan: Plan?
+    private let options: Options
+    private var columns: [(name: [UInt8], column: Int)] = []
+
+    init(_ words: inout WordReader, _ setting: RequestSetting) throws {
+        guard !words.isAtEnd else { throw SearchError("No query string provided") }
+        let (schema, text) = (setting.schema, try words.word(for: "FT.SEARCH"))
+        options = try Self.options(&words, setting)
+        var query = try QueryParser.parse(text, schema, options.query)
+        if !options.filters.isEmpty { query.root = .all([query.root] + options.filters, nil) }
+        var (plan, leg) = (
+            Plan(), Leg(query: query, options: options.query, keys: options.keys, payload: options.payload)
+        )
+        for probe in query.probes.indices { plan.sources[Column.firstDistance + probe] = .distance(probe: probe) }
+        if let (probe, count) = query.nearest {
+            plan.merge = .nearest(count: count, column: Column.firstDistance + probe)
+        }
+        try addOrder(&plan, &leg, schema)
+        if options.showsPayloads { plan.sources[Column.payload] = .payload }
+        if options.hasContent, options.count > 0 { try addContent(&plan, query, schema) }
+        plan.legs = [leg]
+        self.plan = plan
+    }
+
+    private static func options(_ words: inout WordReader, _ setting: RequestSetting) throws -> Options {
+        var (options, schema) = (Options(query: QueryOptions(setting.settings, setting.schema)), setting.schema)
+        func field(ofType type: String, for option: String) throws -> Int {
+            let name = try words.word(for: option)
+            guard let number = schema.number(ofField: name.withoutMark), schema.fields[number].typeName == type else {
+                throw SearchError.badArguments(for: option, "`\(name.shown)` is no \(type) field")
+            }
+            return number
+        }
+        while !words.isAtEnd {
+            let word = try words.word(for: "FT.SEARCH")
+            switch word.keyword {
+            case "NOCONTENT": options.hasContent = false
+            case "WITHSCORES": options.showsScores = true
+            case "WITHPAYLOADS": options.showsPayloads = true
+            case "WITHSORTKEYS": options.showsSortKeys = true
+            case "LIMIT": (options.offset, options.count) = try PipelineBuilder.limit(&words)
+            case "SORTBY":
+                options.order = (try words.word(for: "SORTBY").withoutMark, words.take("ASC") || !words.take("DESC"))
+            case "INKEYS": options.keys = try words.list(for: "INKEYS")
+            case "PAYLOAD": options.payload = try words.word(for: "PAYLOAD")
+            case "HIGHLIGHT": options.highlighter.tags = try Highlighter.Tags(&words)
+            case "SUMMARIZE": options.highlighter.summary = try Highlighter.Summary(&words)
+            case "RETURN": options.returned = (options.returned ?? []) + (try returned(try words.list(for: "RETURN")))
+            case "FILTER":
+                let field = try field(ofType: "NUMERIC", for: "FILTER")
+                options.filters.append(
+                    try .numbers(field: field, from: try words.word(for: "FILTER"), to: try words.word(for: "FILTER"))
+                )
+            case "GEOFILTER":
+                let field = try field(ofType: "GEO", for: "GEOFILTER")
+                options.filters.append(
+                    try .circle(field: field, try (0..<4).map { _ in try words.word(for: "GEOFILTER") })
+                )
+            case let option:
+                guard try options.query.take(option, &words, schema) else { throw SearchError.unknownArgument(word) }
+            }
+        }
+        guard options.offset + options.count <= Plan.rowLimit else {
+            throw SearchError("LIMIT exceeds maximum of \(Plan.rowLimit)")
+        }
+        guard options.returned?.count ?? 0 <= Plan.columnLimit, options.filters.count <= Plan.stepLimit else {
+            throw SearchError("ERR A query has at most \(Plan.columnLimit) properties and \(Plan.stepLimit) filters")
+        }
+        guard
+            !options.highlighter.isWanted || schema.definition.options.isDisjoint(with: [.noOffsets, .noHighlighting])
+        else {
+            throw SearchError("Cannot use highlight/summarize because the index has NOOFFSETS or NOHL")
+        }
+        if options.returned?.isEmpty == true { options.hasContent = false }
+        return options
+    }
+
+    private static func returned(_ list: [[UInt8]]) throws -> [(property: [UInt8], name: [UInt8])] {
+        var (words, returned) = (WordReader(list), [(property: [UInt8], name: [UInt8])]())
+        while !words.isAtEnd {
+            let property = try words.word(for: "RETURN")
+            returned.append((property, words.take("AS") ? try words.word(for: "AS") : property))
+        }
+        return returned
+    }
+
+    /// Without SORTBY, the order is that of the scores. Only the nearest vectors without words go by their distance.
+    private func addOrder(_ plan: inout Plan, _ leg: inout Leg, _ schema: Schema) throws {
+        let (query, limit) = (leg.query, options.offset + options.count)
+        let scoresDiffer = query.root.hasWords || !options.query.scorer.usesWords || schema.scoreProperty != nil
+        var (key, order) = (Step.SortKey(column: Column.score, isAscending: false), Leg.Order?.some(.score))
+        if let (name, isAscending) = options.order {
+            let probe = query.probes.firstIndex { $0.name == name }
+            guard probe != nil || schema.number(ofField: name) != nil || name == Property.keyName else {
+                throw SearchError("Property `\(name.shown)` not loaded nor in schema")
+            }
+            let source = try probe.map(Source.distance) ?? schema.source(of: name, dialect: 1, prefersIndex: true)
+            (plan.sources[Column.order], key) = (source, .init(column: Column.order, isAscending: isAscending))
+            order = source.order(isAscending: isAscending)
+        } else if let (probe, _) = query.nearest, !query.root.hasWords {
+            key = .init(column: Column.firstDistance + probe, isAscending: true)
+        }
+        leg.needsScores = options.count > 0 && (options.showsScores || scoresDiffer && key.column == Column.score)
+        if leg.needsScores { plan.sources[Column.score] = .score }
+        if query.nearest == nil, let order = options.count == 0 ? .score : order { leg.cut = (order, limit) }
+        plan.steps = [.sort([key], limit: limit), .limit(offset: options.offset, count: options.count)]
+    }
+
+    private mutating func addContent(_ plan: inout Plan, _ query: Query, _ schema: Schema) throws {
+        let implied = query.probes.compactMap(\.name) + (options.order.map { [$0.name] } ?? [])
+        var names: Set<[UInt8]> = []
+        for (property, name) in options.returned ?? implied.map({ ($0, $0) }) where names.insert(name).inserted {
+            if let probe = query.probes.firstIndex(where: { $0.name == property }) {
+                columns.append((name, Column.firstDistance + probe))
+                continue
+            }
+            let column = Column.firstDistance + query.probes.count + columns.count
+            columns.append((name, column))
+            let source = try source(ofReturned: property, schema)
+            if source.isStored { plan.lateSources[column] = source } else { plan.sources[column] = source }
+            plan.highlightedColumns[column] = property
+        }
+        if options.returned == nil { plan.loadsAll = .afterSteps }
+        plan.highlighter = options.highlighter
+        if plan.highlighter.isWanted { plan.highlighter.learnWords(of: query) }
+    }
+
+    /// A number keeps all its digits.
+    private func source(ofReturned property: [UInt8], _ schema: Schema) throws -> Source {
+        let source = try schema.source(of: property, dialect: options.query.settings.dialect, prefersIndex: false)
+        guard case .number(let field) = source else { return source }
+        return .stored(schema.properties[field], schema.fields[field].options.contains(.sortable) ? .normalized : .text)
+    }
+
+    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) throws {
+        guard let (rows, total) = try plan?.combine(parts, budget) else { return }
+        let table = try Table(rows, columns: columns, total: total, budget)
+        let greatest = parts.map(\.greatestScore).max() ?? 0
+        let extras = [options.showsScores, options.showsPayloads, options.showsSortKeys, options.hasContent]
+        table.write(to: reply, width: 1 + extras.count { $0 }) { row in
+            reply.label("id")
+            reply.bulk(row.key)
+            if options.showsScores {
+                reply.label("score")
+                reply.double((row[Column.score].number ?? 0) / (greatest > 0 ? greatest : 1))
+            }
+            if options.showsPayloads {
+                reply.label("payload")
+                row[Column.payload].write(to: reply)
+            }
+            if options.showsSortKeys {
+                reply.label("sortkey")
+                Self.sortKey(row[Column.order]).write(to: reply)
+            }
+            guard options.hasContent else { return }
+            reply.label("extra_attributes")
+            table.writeValues(of: row, to: reply)
+        }
+    }
+
+    private static func sortKey(_ value: Value) -> Value {
+        switch value {
+        case .number(let number): .text([UInt8(ascii: "#")] + withDoubleText(number, \.array))
+        case .text(let text): .text([UInt8(ascii: "$")] + text)
+        case .missing, .null, .list: .null
+        }
+    }
+}
+
+extension Source {
+    /// Nil unless the index can find the first documents in this order without making rows.
+    func order(isAscending: Bool) -> Leg.Order? {
+        switch self {
+        case .number(let field): .number(field: field, isAscending: isAscending)
+        case .distance(let probe) where isAscending: .distance(probe: probe)
+        case .score where !isAscending: .score
+        default: nil
+        }
+    }
+}

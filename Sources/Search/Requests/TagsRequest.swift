@@ -1,0 +1,40 @@
+// FT.TAGVALS: the tags of a field that at least one document has.
+
+internal import ApusProtocol
+
+struct TagsRequest: Request {
+    private let field: Int
+
+    static func error(forUnknownIndex name: [UInt8]) -> SearchError { .unknownIndex }
+
+    init(_ words: inout WordReader, _ setting: RequestSetting) throws {
+        guard let field = setting.schema.number(ofField: try words.word(for: "FT.TAGVALS")) else {
+            throw SearchError("No such field")
+        }
+        guard setting.schema.fields[field].isTag else { throw SearchError("Not a tag field") }
+        self.field = field
+    }
+
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> Part {
+        var (part, tags, prefix, room) = (Part(), Set<[UInt8]>(), Term.tags(of: field), Room())
+        for portion in snapshot.portions {
+            for term in prefix.withBytes(portion.segment.terms(beginningWith:)) {
+                var (isUsed, list) = (portion.isWhole, portion.segment.postings(of: term))
+                try context.budget.spend(isUsed ? 100 : 100 + list.count)
+                if !isUsed { list.forEach(among: portion.documents) { _ in isUsed = true } }
+                let tag = Array(portion.segment.terms[term].array.dropFirst(prefix.count))
+                if isUsed, tags.insert(tag).inserted { try room.takeRow(byteCount: tag.count) }
+            }
+        }
+        part.lists = [tags.map { Row(key: $0, values: []) }]
+        return part
+    }
+
+    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) throws {
+        let tags = parts.flatMap { $0.lists.joined().map(\.key) }
+        try budget.spend(200 * tags.count)
+        let sorted = Set(tags).sorted { $0.lexicographicallyPrecedes($1) }
+        reply.set(sorted.count)
+        for tag in sorted { reply.bulk(tag) }
+    }
+}

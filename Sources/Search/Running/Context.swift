@@ -1,0 +1,117 @@
+// The way from a running query to the documents, which only a worker can read.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import ApusSystem
+internal import Glibc
+
+struct Context {
+    typealias Filler = (inout Row, StoredDocument) throws -> Void
+
+    enum Place {
+        /// The call has locked all partitions.
+        case worker(Call, mayLeave: Bool)
+        case thread(Core, worker: Int, _ isCurrent: @Sendable () -> Bool)
+    }
+
+    let place: Place
+    let budget: Budget
+    let isJSON: Bool
+    let scope: Scope
+    /// Whether no other shard adds rows.
+    let hasAllDocuments: Bool
+    /// Whether the node has answered for its own slots already.
+    let isSupplement: Bool
+
+    /// Fills the rows from `start` on, and removes those whose keys are gone.
+    func read(_ rows: inout [Row], from start: Int, _ fill: @escaping Filler) throws {
+        guard start < rows.count else { return }
+        var reading = Reading(rest: rows[start...], done: Array(rows[..<start]), isJSON: isJSON, fill: fill)
+        rows = []
+        switch place {
+        case .worker(let call, let mayLeave):
+            try budget.spend(150 * reading.rest.count)
+            while !reading.rest.isEmpty {
+                guard let byteCount = try reading.readNext(call) else {
+                    throw mayLeave ? SearchError.takesLong : SearchError.isBusy
+                }
+                try budget.spend(byteCount / 8)
+            }
+        case .thread(let core, let worker, let isCurrent):
+            let shared = Handover(reading)
+            while !shared.value.rest.isEmpty {
+                try budget.checkTime()
+                try Self.readSlice(shared, core, worker: worker, isCurrent)
+            }
+            reading = shared.value
+        }
+        rows = reading.done
+    }
+
+    private static func readSlice(
+        _ shared: Handover<Reading>,
+        _ core: Core,
+        worker: Int,
+        _ isCurrent: @escaping @Sendable () -> Bool
+    ) throws {
+        let result: Result<Bool, SearchError> = awaitResult { finish in
+            core.post(
+                .perform { executor in
+                    var result = Result<Bool, SearchError>.success(true)
+                    executor.withPartitions(executor.core.partitions.all) {
+                        result =
+                            isCurrent()
+                            ? Result(of: { try shared.value.readSlice(executor.call) }) : .failure(.replaced)
+                    }
+                    finish(result)
+                },
+                to: worker
+            )
+        }
+        if try !result.get() { usleep(1000) }
+    }
+}
+
+private struct Reading {
+    var rest: ArraySlice<Row>
+    var done: [Row]
+    let isJSON: Bool
+    let fill: Context.Filler
+    var room = Room()
+
+    /// Returns false if it has stopped at a key whose value is lent.
+    mutating func readSlice(_ call: Call) throws -> Bool {
+        let deadline = Clock.monotonicNanoseconds() + Scheduler.sliceNanoseconds / 2
+        while !rest.isEmpty, Clock.monotonicNanoseconds() < deadline {
+            guard try readNext(call) != nil else { return false }
+        }
+        return true
+    }
+
+    /// Returns the size of the row; nil if a long command has borrowed the value.
+    mutating func readNext(_ call: Call) throws -> Int? {
+        var row = rest[rest.startIndex]
+        let name = row.key
+        return try name.withBytes { name -> Int? in
+            let key = call.key(of: name)
+            let (keyspace, entry) = (call.keyspace(of: key), call.keyspace(of: key).storedEntry(of: key, in: 0))
+            guard entry?.isLent != true else { return nil }
+            rest.removeFirst()
+            guard let document = entry.flatMap({ StoredDocument($0, in: keyspace, isJSON: isJSON) }) else {
+                // The key may live on in another shard, which has not counted it.
+                if let map = call.executor.slotMap, !map.holds(key.slot) || map.migrationTarget(of: key.slot) != nil {
+                    throw SearchError.slotsChanged
+                }
+                return 0
+            }
+            try fill(&row, document)
+            let byteCount = row.byteCount
+            try room.take(byteCount: byteCount)
+            done.append(row)
+            return byteCount
+        }
+    }
+}

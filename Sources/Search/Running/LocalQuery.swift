@@ -1,0 +1,168 @@
+// Runs a request on the documents of this node.
+//
+// It begins on the worker, while all partitions are locked. If it needs more than a millisecond, it begins again on a
+// thread, with the same snapshot. In a transaction or a script, it stays on the worker.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import ApusSystem
+
+struct LocalQuery: Sendable {
+    private let submission: Submission
+    /// Nil if this node has all documents, and writes the reply.
+    private let order: Order?
+    private let allows: (@Sendable (Bytes) -> Bool)?
+
+    /// All that a thread needs.
+    private struct Work {
+        let request: any Request
+        let snapshot: IndexSnapshot
+        let scope: Scope
+        let openSlots: SlotSet
+        let deadline: Int64
+        /// Whether the snapshot is still one of database 0.
+        let isCurrent: @Sendable () -> Bool
+    }
+
+    private enum Delay {
+        case scan
+        case thread(Work)
+    }
+
+    static func run(_ submission: Submission, _ order: Order?, _ call: Call) throws {
+        let executor = call.executor
+        let query = LocalQuery(submission: submission, order: order, allows: executor.keyFilter())
+        let mayLeave = !executor.isInTransaction && !executor.isInScript && executor.featureHost != nil
+        if let delay = try query.attempt(call, mayLeave: mayLeave, call.reply) {
+            query.resume(after: delay, Outlet(call), executor)
+        }
+    }
+
+    /// Returns nil if it has written the reply.
+    private func attempt(_ call: Call, mayLeave: Bool, _ reply: ReplyBuffer) throws -> Delay? {
+        let catalog = call.executor.core.catalog
+        guard let item = catalog.item(named: submission.words[1]),
+            order?.fingerprint ?? item.schema.fingerprint == item.schema.fingerprint
+        else {
+            throw order == nil
+                ? submission.type.error(forUnknownIndex: submission.words[1]) : SearchError.otherDefinition
+        }
+        let (request, deadline) = try submission.parse(
+            for: item.schema,
+            order?.settings ?? catalog.settings,
+            catalog.cursors
+        )
+        let mayLeave = mayLeave && !request.changesKeys
+        if !item.index.isComplete, !call.executor.core.conditions.current.isLoading {
+            let mustFinish = !mayLeave && request.waitsForScan
+            _ = item.index.continueScan(
+                call,
+                until: mustFinish ? .max : Clock.monotonicNanoseconds() + Scheduler.sliceNanoseconds
+            )
+        }
+        guard item.index.isComplete || !request.waitsForScan else {
+            guard mayLeave, Budget.now < deadline else { throw mayLeave ? SearchError.isBuilding : SearchError.isBusy }
+            return .scan
+        }
+        let (scope, openSlots) = try scope(call)
+        let work = Work(
+            request: request,
+            snapshot: item.index.snapshot(call, as: item.schema),
+            scope: scope,
+            openSlots: openSlots,
+            deadline: deadline,
+            isCurrent: { [index = item.index, generation = item.index.generation] in
+                index.generation == generation && catalog.indexes.contains { $0 === index }
+            }
+        )
+        let mark = reply.mark
+        do {
+            try answer(work, .worker(call, mayLeave: mayLeave), Budget(isQuick: mayLeave, deadline: deadline), reply)
+            return nil
+        } catch {
+            reply.rewind(to: mark)
+            guard error as? SearchError == .takesLong else { throw error }
+            return .thread(work)
+        }
+    }
+
+    private func scope(_ call: Call) throws -> (scope: Scope, openSlots: SlotSet) {
+        var scope = Scope(now: call.now, allows: allows)
+        guard let map = call.executor.slotMap else { return (scope, SlotSet()) }
+        let ownership = call.executor.core.catalog.ownership(in: map)
+        if let order, let wanted = order.openSlots {
+            scope.slots =
+                map.health == .fail || call.executor.hasLeaseEnded ? SlotSet() : ownership.received(among: wanted)
+            scope.excludedKeys = order.openKeys
+            return (scope, SlotSet())
+        }
+        guard map.health != .fail && !call.executor.hasLeaseEnded || map.allowsReadsWhenDown else {
+            throw SearchError.clusterDown
+        }
+        // The roles may have changed while the query has waited for a scan.
+        guard order == nil ? ownership.hasAllKeys : map.isPrimary && !map.hasWaitingSlots else {
+            throw SearchError.slotsChanged
+        }
+        scope.slots = ownership.own
+        return (scope, ownership.open)
+    }
+
+    private func resume(after delay: Delay, _ outlet: Outlet, _ executor: Executor) {
+        let (core, worker, scheduler) = (executor.core, executor.index, executor.core.catalog.scheduler)
+        guard case .thread(let work) = delay else {
+            scheduler.startScans(of: core.catalog, executor)
+            return scheduler.later(on: executor) { retry(outlet, $0) }
+        }
+        let shared = Handover(work)
+        scheduler.queries.run(on: executor) {
+            outlet.send { reply in
+                let work = shared.value
+                try answer(
+                    work,
+                    .thread(core, worker: worker, work.isCurrent),
+                    try outlet.budget(until: work.deadline),
+                    reply
+                )
+            }
+        }
+    }
+
+    private func retry(_ outlet: Outlet, _ executor: Executor) {
+        guard !outlet.isAbandoned else { return }
+        executor.withPartitions(executor.core.partitions.all) {
+            _ = outlet.sendIfDone { reply in
+                guard let delay = try attempt(executor.call, mayLeave: true, reply) else { return true }
+                resume(after: delay, outlet, executor)
+                return false
+            }
+        }
+    }
+
+    private func answer(_ work: Work, _ place: Context.Place, _ budget: Budget, _ reply: ReplyBuffer) throws {
+        var (snapshot, part, start) = (work.snapshot, Part(), Clock.monotonicNanoseconds())
+        try snapshot.restrict(to: work.scope, budget)
+        if order?.wantsOnlyStatistics == true, let leg = work.request.rankedLeg {
+            part.statistics = try leg.statistics(of: try leg.clauses(in: snapshot, budget), in: snapshot, budget)
+        } else {
+            let context = Context(
+                place: place,
+                budget: budget,
+                isJSON: snapshot.schema.definition.isJSON,
+                scope: work.scope,
+                hasAllDocuments: order == nil,
+                isSupplement: order?.openSlots != nil
+            )
+            part = try work.request.answer(in: snapshot, statistics: order?.statistics, context)
+        }
+        part.microseconds = Int((Clock.monotonicNanoseconds() - start) / 1000)
+        guard order != nil else { return try work.request.write([part], to: reply, budget) }
+        (part.slots, part.openSlots) = (work.scope.slots ?? SlotSet(), work.openSlots)
+        if !work.openSlots.isEmpty { part.openKeys = try snapshot.keys(inSlots: work.openSlots.contains, budget) }
+        try budget.spend(part.lists.joined().reduce(0) { $0 + $1.byteCount } / 4)
+        reply.array(1)
+        part.packed.withBytes { reply.bulk($0) }
+    }
+}

@@ -1,0 +1,117 @@
+// A command that reads an index. Each shard gives a `Part`, and the entry node makes the reply of them.
+
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+/// Thread: one at a time.
+protocol Request {
+    /// - Parameter words: the arguments after the name of the index.
+    init(_ words: inout WordReader, _ setting: RequestSetting) throws
+
+    static func error(forUnknownIndex name: [UInt8]) -> SearchError
+
+    /// Nil for a request that searches nothing.
+    var plan: Plan? { get }
+    var waitsForScan: Bool { get }
+    var changesKeys: Bool { get }
+
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> Part
+    /// Must announce its work before it has any other effect.
+    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) throws
+}
+
+extension Request {
+    static func error(forUnknownIndex name: [UInt8]) -> SearchError { SearchError("\(name.shown): no such index") }
+
+    var plan: Plan? { nil }
+    var waitsForScan: Bool { true }
+    var changesKeys: Bool { false }
+
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> Part {
+        try plan?.answer(in: snapshot, statistics: statistics, context) ?? Part()
+    }
+
+    /// The leg whose scores depend on the documents of all shards.
+    var rankedLeg: Leg? { plan?.legs.first(where: \.needsStatistics) }
+}
+
+struct RequestSetting {
+    let schema: Schema
+    let settings: SearchSettings
+    let cursors: Cursors
+    /// The name of the user.
+    let user: [UInt8]
+}
+
+/// A request as a client has sent it. It is parsed again for each attempt, because its index may have changed.
+struct Submission: @unchecked Sendable {
+    let type: any Request.Type
+    /// All words of the command.
+    let words: [[UInt8]]
+    let user: [UInt8]
+    /// In monotonic milliseconds.
+    let startTime = Budget.now
+
+    /// - Returns: also the time at which the request fails, in monotonic milliseconds.
+    func parse(for schema: Schema, _ settings: SearchSettings, _ cursors: Cursors) throws -> (
+        request: any Request, deadline: Int64
+    ) {
+        var reader = WordReader(words, from: 2)
+        let request = try type.init(
+            &reader,
+            RequestSetting(schema: schema, settings: settings, cursors: cursors, user: user)
+        )
+        guard reader.isAtEnd else { throw reader.unknownArgument }
+        let timeout = (request.plan?.legs.first?.options.settings ?? settings).timeoutMilliseconds
+        return (request, timeout == 0 ? .max : startTime + Int64(timeout))
+    }
+}
+
+/// The way to a client that waits for its reply. Thread: any.
+struct Outlet: Sendable {
+    private let core: Core
+    private let ticket: Ticket
+    private let version: UInt8
+
+    init(_ call: Call) {
+        (core, ticket, version) = (call.executor.core, call.leaveGap(pausesTransaction: true), call.reply.version)
+    }
+
+    var isAbandoned: Bool { ticket.isAbandoned }
+
+    /// Returns the budget of a thread, or throws if it is spent already.
+    func budget(until deadline: Int64) throws -> Budget {
+        let budget = Budget(isQuick: false, deadline: deadline) { isAbandoned }
+        try budget.checkTime()
+        return budget
+    }
+
+    /// Sends what `write` writes, or the error that it throws.
+    func send(_ write: (ReplyBuffer) throws -> Void) {
+        _ = sendIfDone {
+            try write($0); return true
+        }
+    }
+
+    /// - Parameter write: returns false if the reply comes later.
+    func sendIfDone(_ write: (ReplyBuffer) throws -> Bool) -> Bool {
+        let reply = ReplyBuffer()
+        reply.version = version
+        do {
+            guard try write(reply) else { return false }
+        } catch {
+            reply.clear()
+            reply.error("\(error)")
+        }
+        core.post(.answer(ticket, reply.unsent.array), to: ticket.worker)
+        return true
+    }
+}
+
+/// Moves a value to another thread, while the first one no longer uses it.
+final class Handover<Value>: @unchecked Sendable {
+    var value: Value
+
+    init(_ value: Value) { self.value = value }
+}

@@ -1,0 +1,104 @@
+// A definition that was checked, with what indexing and queries derive from it.
+
+internal import ApusProtocol
+
+/// A bit for each TEXT field.
+typealias FieldMask = UInt128
+
+final class Schema: Sendable {
+    static let fieldLimit = 1024
+    /// The limit for an encoded definition, with its synonyms.
+    private static let byteLimit = 1 << 20
+
+    private static let usualStopWords = """
+        a an and are as at be but by for if in into is it no not of on or such that the their then there these they this \
+        to was will with
+        """.split(separator: " ").map { Array($0.utf8) }
+
+    let definition: Definition
+    /// Equal on all nodes that have the same definition.
+    let fingerprint: UInt64
+    /// Where the value of each field is.
+    let properties: [Property]
+    let languageProperty, scoreProperty, payloadProperty: Property?
+    /// The FILTER, and the properties in the columns that it reads.
+    let filter: (condition: Expression, properties: [Property])?
+    /// The bit of each field; 0 unless it is an indexed TEXT field.
+    let masks: [FieldMask]
+    /// The fields that are indexed with stems.
+    let stemmedFields: FieldMask
+    private let stopWords: Set<[UInt8]>
+    private let longestStopWord: Int
+    private let numbersByName: [[UInt8]: Int]
+    /// The words of each group of synonyms.
+    private let groups: [[UInt8]: [[UInt8]]]
+
+    init(_ definition: Definition) throws {
+        let (fields, isJSON, encoded) = (definition.fields, definition.isJSON, definition.encoded)
+        try Self.check(definition, byteCount: encoded.count)
+        var (numbersByName, masks, next) = ([[UInt8]: Int](), [FieldMask](), FieldMask(1))
+        for (number, field) in fields.enumerated() {
+            guard numbersByName.updateValue(number, forKey: field.name) == nil else {
+                throw SearchError("Duplicate field in schema - \(field.name.shown)")
+            }
+            masks.append(field.isText && !field.options.contains(.noIndex) ? exchange(&next, with: next << 1) : 0)
+        }
+        func property(_ identifier: [UInt8]) throws -> Property { try Property(identifier, isJSON: isJSON) }
+        (self.definition, self.numbersByName, self.masks) = (definition, numbersByName, masks)
+        fingerprint = encoded.withBytes(CRC64.checksum)
+        properties = try fields.map { try property($0.identifier) }
+        languageProperty = try definition.languageField.map(property)
+        scoreProperty = try definition.scoreField.map(property)
+        payloadProperty = try definition.payloadField.map(property)
+        stemmedFields = zip(fields, masks).reduce(0) { $1.0.options.contains(.noStem) ? $0 : $0 | $1.1 }
+        stopWords = Set(definition.stopWords ?? Self.usualStopWords)
+        longestStopWord = stopWords.lazy.map(\.count).max() ?? 0
+        groups = definition.sortedSynonyms.reduce(into: [:]) { groups, synonym in
+            for group in synonym.groups { groups[group, default: []].append(synonym.word) }
+        }
+        filter = try definition.filter.map { text in
+            var properties: [Property] = []
+            let condition = try ExpressionParser.parse(text, parameters: [:]) { name in
+                properties.append(
+                    name == Property.keyName
+                        ? .key : try property(numbersByName[name].map { fields[$0].identifier } ?? name)
+                )
+                return properties.count - 1
+            }
+            return (condition, properties)
+        }
+    }
+
+    private static func check(_ definition: Definition, byteCount: Int) throws {
+        guard definition.fields.count <= fieldLimit else {
+            throw SearchError("Schema is limited to \(fieldLimit) fields")
+        }
+        guard definition.fields.count(where: \.isText) <= FieldMask.bitWidth else {
+            throw SearchError("Schema is limited to \(FieldMask.bitWidth) TEXT fields")
+        }
+        guard definition.name.count <= 256, byteCount <= byteLimit else {
+            throw SearchError("ERR The name of an index has at most 256 bytes, and its definition at most 1 MB")
+        }
+        guard (0...1).contains(definition.score) else { throw SearchError("Invalid score") }
+        for case .text(let weight) in definition.fields.map(\.kind) where !(0...65_535).contains(weight) {
+            throw SearchError.badArguments(for: "WEIGHT", "Expected a number from 0 to 65535")
+        }
+    }
+
+    var fields: [Field] { definition.fields }
+
+    func number(ofField name: [UInt8]) -> Int? { numbersByName[name] }
+
+    func covers(_ key: Bytes) -> Bool { definition.prefixes.contains { $0.withBytes(key.starts(with:)) } }
+
+    func isStopWord(_ word: ArraySlice<UInt8>) -> Bool {
+        word.count <= longestStopWord && stopWords.contains(Array(word))
+    }
+
+    /// The other words in the groups of `word`.
+    func synonyms(of word: [UInt8]) -> [[UInt8]] {
+        guard !groups.isEmpty, let names = definition.synonyms[word] else { return [] }
+        var known: Set = [word]
+        return names.flatMap { groups[$0] ?? [] }.filter { known.insert($0).inserted }
+    }
+}

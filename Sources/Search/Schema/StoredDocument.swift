@@ -1,0 +1,96 @@
+// Reads the properties of a hash or a JSON document where it is stored.
+
+internal import ApusJSON
+internal import ApusKeyspace
+internal import ApusProtocol
+
+/// A field of a hash, or a path in a JSON document.
+struct Property {
+    static let keyName = Array<UInt8>("__key")
+    /// Stands for the name of the key.
+    static let key = Property(identifier: keyName, path: nil, isKey: true)
+
+    let identifier: [UInt8]
+    let path: JSONPath?
+    let isKey: Bool
+}
+
+extension Property {
+    init(_ identifier: [UInt8], isJSON: Bool) throws {
+        self.init(identifier: identifier, path: isJSON ? identifier.withBytes(JSONPath.init) : nil, isKey: false)
+        guard path != nil || !isJSON else { throw SearchError("Invalid JSONPath '\(identifier.shown)'") }
+    }
+}
+
+/// It is valid until its keyspace changes.
+struct StoredDocument {
+    private enum Content {
+        case hash(HashValue)
+        case json(JSONValue)
+    }
+
+    private let key: Bytes
+    private let content: Content
+    /// In Unix milliseconds.
+    private let now: Int64
+
+    /// Nil if the entry has the other type, or any third one.
+    init?(_ entry: Entry, in keyspace: Keyspace, isJSON: Bool) {
+        if isJSON, let root = JSONValue(entry) {
+            content = .json(root)
+        } else if !isJSON, entry.type == .hash {
+            content = .hash(HashValue(entry: entry, keyspace: keyspace))
+        } else {
+            return nil
+        }
+        (key, now) = (entry.key, keyspace.now)
+    }
+
+    /// Returns the field of a hash, unless it has expired.
+    func field(_ property: Property) -> (value: StringValue, expiry: Int64?)? {
+        guard case .hash(let hash) = content, let found = property.identifier.withBytes(hash.findIncludingExpired),
+            found.expiry ?? .max >= now
+        else { return nil }
+        return (found.value, found.expiry)
+    }
+
+    /// Returns the values at the path of a JSON document; nil if the path needs too much work.
+    func matches(_ property: Property) -> [JSONValue]? {
+        guard case .json(let root) = content, let path = property.path else { return [] }
+        return path.values(in: root)
+    }
+
+    /// - Parameter hasAllMatches: whether a path gives a JSON array of its matches, and not the first one.
+    func value(_ property: Property, hasAllMatches: Bool = false) throws -> Value {
+        if property.isKey { return .text(key.array) }
+        guard property.path != nil else {
+            return field(property).map { .text($0.value.withBytes(\.array)) } ?? .missing
+        }
+        guard let matches = matches(property) else { throw SearchError("ERR A path needs too much work") }
+        guard let first = matches.first else { return .missing }
+        if hasAllMatches { return .text([0x5B] + matches.map(\.text).joined(separator: [0x2C]) + [0x5D]) }
+        return switch first.content {
+        case .null: .null
+        case .boolean(let isTrue): .number(isTrue ? 1 : 0)
+        case .string(let string): .text(string)
+        // The text of a number has all its digits.
+        case .number, .array, .object: .text(first.text)
+        }
+    }
+
+    /// Returns the names and values of all fields in turn. A JSON document has the one field `$`.
+    func allFields(hasAllMatches: Bool) -> [Value] {
+        switch content {
+        case .json(let root): return [.text([0x24]), .text(hasAllMatches ? [0x5B] + root.text + [0x5D] : root.text)]
+        case .hash(let hash):
+            var fields: [Value] = []
+            fields.reserveCapacity(2 * hash.count)
+            hash.forEach { name, value in
+                fields.append(.text(name.withBytes(\.array)))
+                fields.append(.text(value.withBytes(\.array)))
+                return true
+            }
+            return fields
+        }
+    }
+}
