@@ -60,6 +60,9 @@ static const unsigned char icon_svg[] = {
 static const unsigned char index_html[] = {
 #embed "web/index.html"
 };
+static const unsigned char keys_indexes_js[] = {
+#embed "web/keys/indexes.js"
+};
 static const unsigned char keys_page_js[] = {
 #embed "web/keys/page.js"
 };
@@ -143,6 +146,7 @@ static const struct {
     PAGE("/console.js", console_js),
     PAGE("/icon.svg", icon_svg),
     PAGE("/index.html", index_html),
+    PAGE("/keys/indexes.js", keys_indexes_js),
     PAGE("/keys/page.js", keys_page_js),
     PAGE("/keys/readers.js", keys_readers_js),
     PAGE("/keys/scan.js", keys_scan_js),

@@ -279,6 +279,28 @@ def test_keys_of_all_nodes_and_types_are_shown_page_by_page(pair, browser):
     browser.wait_for(".value pre", '"<b>name</b>": [\n    "<img src=x>"')
 
 
+def test_indexes_and_suggestions_are_shown(start, browser):
+    node = start_with_web(start)
+    node.call("FT.SUGADD", "hints", MARKUP, 1000)
+    with node.wire() as wire:
+        wire.pipeline([("FT.SUGADD", "hints", f"item{number:03}", 1) for number in range(100)])
+    browser.open(node.web.url + "/#/keys")
+    browser.click(".keys button", "hints")
+    browser.wait_for(".value td", MARKUP)
+    browser.click(".value button", "Next")
+    browser.wait_for(".value .remark", "page 2")
+    assert browser.texts(".value td:first-child") == ["item099"] and browser.texts(".indexes:not([hidden])") == []
+
+    for key, price in [("a", 1), ("b", 2), ("c", "no number")]:
+        node.call("HSET", key, "price", price)
+    assert node.call("FT.CREATE", MARKUP, "SCHEMA", "price", "NUMERIC") == "OK"
+
+    wait_for_value([MARKUP, "ready", "2", "1"], lambda: browser.texts(".indexes:not([hidden]) td"), 20)
+    assert browser.texts("main img, main i") == []
+    node.call("ACL", "SETUSER", "default", "-ft.info")
+    browser.wait_for(".indexes[hidden]")
+
+
 def test_commands_run_on_the_owner_of_their_key(pair, browser):
     browser.open(pair[0].web.url + "/#/commands")
     browser.type("[name=command]", "getr")

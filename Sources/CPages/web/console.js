@@ -47,7 +47,7 @@ function show(watch) {
   const home = watch.session.isCluster ? () => mapPage(watch, signal) : () => nodePage(watch, "", signal);
   const pages = new Map([
     ["node", () => nodePage(watch, id, signal)],
-    ["keys", () => keysPage(watch)],
+    ["keys", () => keysPage(watch, signal)],
     ["commands", () => commandsPage(watch, signal)],
   ]);
   const notice = html("div");

@@ -7,6 +7,7 @@ import { button, code } from "../base/widgets.js";
 /** @type {[RegExp, string][]} */
 const dangers = [
   [/^(flushall|flushdb|sflush|trimslots|cluster flushslot) /, "deletes keys"],
+  [/^ft\._?dropindex(ifx)? /, "deletes an index, and with DD its keys"],
   [/^swapdb /, "exchanges the keys of two databases"],
   [/^(function (flush|delete|restore)|script flush) /, "deletes functions or scripts"],
   [/^acl (deluser|load) /, "may lock users out"],

@@ -3,12 +3,16 @@
 import { html, update } from "../base/dom.js";
 import { bytes, counted, duration, shortened, text } from "../base/format.js";
 import { button, card, empty, form, labelled, problem, select } from "../base/widgets.js";
+import { indexList } from "./indexes.js";
 import { readers } from "./readers.js";
 import { KeyScan } from "./scan.js";
 import { valueView } from "./value.js";
 
-/** @param {import("../base/watch.js").Watch} watch */
-export function keysPage(watch) {
+/**
+ * @param {import("../base/watch.js").Watch} watch
+ * @param {AbortSignal} signal
+ */
+export function keysPage(watch, signal) {
   const pattern = html("input", {
     name: "pattern",
     placeholder: "user:*",
@@ -82,6 +86,7 @@ export function keysPage(watch) {
     html(
       "div",
       { class: "stack" },
+      indexList(signal),
       html("section", { class: "card query" }, query),
       html("div", { class: "browser" }, card("Keys", status, list), value),
     ),

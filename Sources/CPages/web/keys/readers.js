@@ -117,6 +117,19 @@ export const readers = {
       return { rows: [[`This ${text(reply)} is too large to show. Use JSON.GET with a path.`]] };
     },
   },
+  trietype0: {
+    length: "FT.SUGLEN",
+    unit: "suggestion",
+    headings: ["Suggestion", "#Score for an empty prefix"],
+    start: "0",
+    // The command has no offset, so it also returns the earlier pages.
+    command: (key, cursor) => ["FT.SUGGET", key, "", "MAX", String(Number(cursor) + rowCount), "WITHSCORES"],
+    page(reply, cursor, length) {
+      const end = Number(cursor) + rowCount;
+      const rows = pairs(reply ?? []).slice(Number(cursor));
+      return { rows: rows.map((row) => row.map(text)), next: end < length ? String(end) : undefined };
+    },
+  },
   stream: {
     length: "XLEN",
     unit: "message",
