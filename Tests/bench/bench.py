@@ -29,6 +29,7 @@ from nodes import commands_of
 from rebalancing import Rebalancing
 from replication import Replication
 from scripts import Scripts
+from search import search
 from space import Space
 from transactions import transactions
 from vectors import vectors
@@ -52,6 +53,7 @@ PARTS = {
     "commands": commands,
     "vectors": vectors,
     "documents": documents,
+    "search": search,
     "eviction": lambda *setting: Space(*setting).eviction(),
     "expiry": lambda *setting: Space(*setting).expiry(),
     "growth": growth,
