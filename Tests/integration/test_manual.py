@@ -30,6 +30,7 @@ GUIDES = [
     "operations",
     "security",
     "scripts",
+    "search",
 ]
 PATIENCE_SECONDS = 60
 STEP = re.compile(r"^```sh\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.MULTILINE | re.DOTALL)
