@@ -235,7 +235,7 @@ class TestBlocking:
 
         cluster.primaries[0].kill()
         cluster.fail_over(0, "TAKEOVER")
-        cluster.primaries[0].call("RPUSH", "{b}", "job")
+        assert cluster.primaries[0].gateway.call("RPUSH", "{b}", "job") == 1
 
         assert wire.read() == [b"{b}", b"job"]
 
