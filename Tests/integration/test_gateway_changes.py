@@ -115,6 +115,16 @@ class TestCommands:
         assert wire.call("MGET", *expected) == [value.encode() for value in expected.values()]
         assert wire.call("DBSIZE") == 4
 
+    def test_opening_and_closing_a_slot_keeps_the_links_of_replicas(self, cluster):
+        def resynchronizations():
+            return [node.client().info("stats")["sync_partial_ok"] for node in cluster.primaries]
+
+        before = resynchronizations()
+
+        cluster.move_key_by_key("{b}", 1)
+
+        assert resynchronizations() == before
+
     def test_a_hiccup_of_the_target_of_a_move_gives_no_error(self, cluster):
         _, target, node = cluster.primaries
         wire = cluster.connect(node)

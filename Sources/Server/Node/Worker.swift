@@ -210,7 +210,8 @@ extension Worker: ExecutorHost {
     package func resume(_ session: Session, with reply: ReplyBuffer?) {
         guard let client = session as? Client, !client.isClosed else { return }
         clients.noteActivity(of: client)
-        guard let reply else { return makeReady(client) }
+        // A primary would take a reply for a request, and close the link.
+        guard let reply, !client.isPrimary else { return makeReady(client) }
         guard !client.obstacles.contains(.killed) else { return close(client) }
         // A write that began before the disk failed must not be confirmed with `appendfsync always`.
         let isUnsaved = replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies
