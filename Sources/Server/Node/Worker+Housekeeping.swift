@@ -29,6 +29,8 @@ package struct Housekeeping {
     var awaitingDefragmentation = PartitionSet.none
     /// The second of the last check for idle clients.
     var lastSecond: Int64 = 0
+    /// Until this time, the memory of the process is not measured.
+    fileprivate var busFloodEnd: Int64 = 0
     var snapshotPace = SnapshotPace()
     /// When the present turn began, in steady microseconds.
     var turnStart: Int64 = 0
@@ -79,6 +81,8 @@ extension Worker {
         for _ in 0..<max(2, 8 / max(1, housekeeping.partitions.count)) {
             housekeeping.partitions.forEach { maintain($0) }
         }
+        // During a flood, the cluster's thread has messages that neither its mailbox nor its links count.
+        if index == 0, busByteCount >= 128 << 10 { housekeeping.busFloodEnd = executor.now + 1000 }
         if executor.now / 1000 != housekeeping.lastSecond {
             housekeeping.lastSecond = executor.now / 1000
             closeIdleClients()
@@ -189,18 +193,19 @@ extension Worker {
         let isQuiet = queuedByteCount < 1 << 20 && !node.isServingVisitors.load(ordering: .relaxed)
         // The buffers of a move must evict no keys, on either node.
         let isMoving = core.conditions.current.keysInTransit > 0 || node.slotMigrations.isAnyRunning
-        if isQuiet, !isMoving, let heap = node.host.heapByteCount {
+        if isQuiet, !isMoving, executor.now >= housekeeping.busFloodEnd, let heap = node.host.heapByteCount {
             core.memory.noteBase(max(0, heap - counted))
         }
         if core.memory.room >= 0 { core.memory.noteExceeded(false, at: Clock.monotonicNanoseconds()) }
     }
 
+    private var busByteCount: Int { node.cluster.map { $0.unsentByteCount + $0.mailbox.byteCount } ?? 0 }
+
     /// The bytes on their way to workers, to other nodes and to the disk.
     private var queuedByteCount: Int {
-        let bus = node.cluster.map { $0.unsentByteCount + $0.mailbox.byteCount } ?? 0
         let disk = core.snapshotByteCount + node.storage.appendOnlyFile.unwrittenByteCount
         let gateway = node.workers.reduce(0) { $0 + $1.gatewayByteCount.load(ordering: .relaxed) }
-        return core.inboxes.reduce(bus + disk + gateway) { $0 + $1.byteCount }
+        return core.inboxes.reduce(busByteCount + disk + gateway) { $0 + $1.byteCount }
     }
 
     // MARK: Defragmentation
