@@ -9,12 +9,14 @@ import select
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
 
 import tool
-from gateways import Cluster, Repeater, counter, start_member
+from gateways import Cluster, Repeater, counter, role, start_member
+from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
 PROGRAMS = ["celery_jobs.py", "rq_jobs.py", "sidekiq_jobs.rb", "lock_jobs.py", "bullmq_jobs.py"]
@@ -58,6 +60,12 @@ def run_one_round(applications):
         application.end_round()
 
 
+def is_idle(primary):
+    before = role(primary)["master_repl_offset"]
+    time.sleep(0.3)
+    return role(primary)["master_repl_offset"] == before
+
+
 @pytest.mark.slow
 def test_jobs_run_once_through_failovers_and_a_reshard(start, workers, tmp_path):
     cluster = Cluster([start_member(start, workers=workers) for _ in range(6)])
@@ -76,6 +84,7 @@ def test_jobs_run_once_through_failovers_and_a_reshard(start, workers, tmp_path)
                 tool.run("move", "--node", entry, slots, "--to", cluster.primaries[target], "--yes")
 
         # A crash can leave the outcome of a write unknown, as on one server. So it meets workers that wait for jobs.
+        wait_for(lambda: is_idle(cluster.primaries[1]), 30, what="the workers have finished their writes")
         cluster.crash(1)
         run_one_round(applications)
 
