@@ -30,7 +30,7 @@ package struct GeoPosition: Equatable, Sendable {
     }
 
     /// Returns the distance in metres between the parallels of the two positions.
-    package func latitudeDistance(to other: GeoPosition) -> Double {
+    func latitudeDistance(to other: GeoPosition) -> Double {
         Earth.radius * abs(other.latitude.inRadians - latitude.inRadians)
     }
 }

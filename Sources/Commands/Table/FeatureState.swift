@@ -1,4 +1,4 @@
-// What a feature keeps for a whole node besides the values of keys, such as its indexes.
+// A feature's state for a whole node besides the values of keys, such as its indexes.
 
 public import ApusPersistence
 

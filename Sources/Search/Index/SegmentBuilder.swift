@@ -17,7 +17,7 @@ final class SegmentBuilder {
         let weight: UInt16
     }
 
-    /// What is known of a word. Other values are the number of its stem.
+    /// The notes on a word that are not the number of its stem.
     private enum Note {
         static var unknown: Int32 { -1 }
         static var stopWord: Int32 { -2 }

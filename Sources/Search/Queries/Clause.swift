@@ -23,7 +23,7 @@ final class Clause {
         fileprivate var place = 0
     }
 
-    /// What all clauses of one segment share.
+    /// All clauses of one segment share it.
     struct Setting {
         let portion: Portion
         let expansionLimit: Int

@@ -6,13 +6,12 @@ struct PipelineBuilder {
     private(set) var plan = Plan()
     /// The columns that the reply shows.
     private(set) var shown: [(name: [UInt8], column: Int)] = []
-    private(set) var hasLoad = false
     private let schema: Schema
     private let options: QueryOptions
     private var columns: [[UInt8]: Int] = [:]
     private var columnCount: Int
     /// Whether the rows are groups, which have no documents.
-    private(set) var isGrouped = false
+    private var isGrouped = false
 
     /// - Parameter columnCount: the columns that the caller fills.
     init(_ schema: Schema, _ options: QueryOptions, columnCount: Int = 0) {
@@ -114,7 +113,6 @@ struct PipelineBuilder {
 
     private mutating func load(_ outer: inout WordReader) throws {
         guard !isGrouped else { throw SearchError("LOAD cannot be applied after projectors or reducers") }
-        hasLoad = true
         guard !outer.take("*") else { return plan.loadsAll = .beforeSteps }
         var words = WordReader(try outer.list(for: "LOAD"))
         while !words.isAtEnd {

@@ -1,4 +1,4 @@
-// What FT.SEARCH, FT.AGGREGATE and FT.HYBRID have in common: documents become rows, which pass through steps.
+// The common plan of FT.SEARCH, FT.AGGREGATE and FT.HYBRID: documents become rows, which pass through steps.
 //
 // Each shard runs the steps up to the first that needs all rows, and gives only what that step needs. The entry node
 // runs the rest. A node that has all documents takes both roles.
