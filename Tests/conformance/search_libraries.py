@@ -1,0 +1,259 @@
+"""Runs the tests of libraries that use search, against one server and against the gateway of three shards.
+
+Every test must pass or skip itself, unless search_libraries_differences.txt gives a reason. The suites are not a part
+of this project. The first run installs the libraries, and downloads their source packages. The packages of LangChain
+and LangGraph have no tests for pytest, so the folder `libraries` has those.
+
+The suites have fixed ports, and some tests connect to wrong addresses on purpose. So each server runs with its tests in
+a network namespace that has only the loopback interface.
+"""
+
+import argparse
+import contextlib
+import os
+import shutil
+import subprocess
+import sys
+import tarfile
+import tempfile
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from pathlib import Path
+from xml.etree import ElementTree
+
+from gateways import Entry, running_cluster
+from nodes import ROOT, Node
+
+DIFFERENCES = Path(__file__).with_name("search_libraries_differences.txt")
+OWN_TESTS = Path(__file__).resolve().with_name("libraries")
+REQUIREMENTS = OWN_TESTS / "requirements.txt"
+FOLDER = ROOT / ".cache/search-libraries"
+VENV = FOLDER / "venv"
+PYTHON = VENV / "bin/python"
+MODES = ["standalone", "gateway"]
+#: redis-om's tests name this port.
+PORT = 6380
+URL = f"redis://localhost:{PORT}"
+#: The ordinary ports of the shards. redisvl's tests name the first two.
+CLUSTER_PORTS = [7000, 7001, 7002]
+#: The libraries use FT.HYBRID and expiring hash fields only if the server reports a version that has them.
+OPTIONS = ["--compatible-version", "8.8"]
+
+
+@dataclass(frozen=True)
+class Suite:
+    #: The package that has the tests, or None if they are in `OWN_TESTS`.
+    package: str | None
+    #: The arguments of pytest for a full run, and for a quick one. Quick tests do not sleep or depend on timing.
+    full: list[str]
+    quick: list[str]
+    #: Further arguments, for all runs and for those on a cluster.
+    options: tuple[str, ...] = ()
+    cluster_options: tuple[str, ...] = ()
+
+
+def redisvl_files(*names: str) -> list[str]:
+    return [f"tests/integration/test_{name}" for name in names]
+
+
+#: These need an outside service, a model that ranks texts, or an MCP server.
+REDISVL_LEFT_OUT = redisvl_files(
+    "cross_encoder_reranker.py",
+    "langcache_semantic_cache_integration.py",
+    "mcp",
+    "ollama_vectorizer_integration.py",
+    "rerankers.py",
+    "vectorizers.py",
+)
+SUITES = {
+    "redis-py": Suite(
+        "redis",
+        full=["tests/test_search.py", "tests/test_asyncio/test_search.py"],
+        quick=[
+            f"tests/test_search.py::Test{name}"
+            for name in ("SearchLanguages", "Aggregations", "SearchWithJsonIndex", "DifferentFieldTypesSearch")
+        ],
+        options=("--redis-url", URL, "--redis-mod-url", URL, "-m", "not onlycluster"),
+    ),
+    "redisvl": Suite(
+        "redisvl",
+        full=["tests/integration", *(f"--ignore={path}" for path in REDISVL_LEFT_OUT)],
+        quick=redisvl_files("query.py", "aggregation.py", "hybrid.py", "flow.py"),
+        cluster_options=("--run-cluster-tests",),
+    ),
+    "redis-om": Suite(
+        "redis-om",
+        full=["tests"],
+        quick=[f"tests/test_{name}.py" for name in ("hash_model", "knn_expression")],
+    ),
+    "langgraph": Suite(
+        None, full=["test_langgraph.py"], quick=["test_langgraph.py", "-k", "not test_put and not test_get_tuple"]
+    ),
+    "langchain": Suite(None, full=["test_langchain.py"], quick=["test_langchain.py"]),
+}
+#: Overrides the fixture with which redisvl starts a cluster in Docker.
+REDISVL_CONFTEST = "import pytest\n\n@pytest.fixture(scope='session')\ndef redis_cluster_container(): pass\n"
+
+
+def pinned(package: str) -> str:
+    return next(line for line in REQUIREMENTS.read_text().splitlines() if line.startswith(f"{package}=="))
+
+
+def source_archive(package: str) -> Path:
+    return FOLDER / f"{pinned(package).replace('-', '_').replace('==', '-')}.tar.gz"
+
+
+def install() -> None:
+    """The environment keeps a copy of the requirements, which shows when it must be made again."""
+    installed = VENV / "requirements.txt"
+    pip = [sys.executable, "-m", "pip", "--python", str(PYTHON), "--quiet", "--disable-pip-version-check"]
+    if not installed.exists() or installed.read_text() != REQUIREMENTS.read_text():
+        print("installing the libraries", flush=True)
+        subprocess.run([sys.executable, "-m", "venv", "--clear", "--without-pip", VENV], check=True)
+        subprocess.run([*pip, "install", "--no-deps", "--no-compile", "--requirement", REQUIREMENTS], check=True)
+        shutil.copy(REQUIREMENTS, installed)
+    packages = [suite.package for suite in SUITES.values() if suite.package]
+    if not all(source_archive(package).exists() for package in packages):
+        # pip reads their metadata with the installed hatchling, instead of installing one for each.
+        options = ["--no-deps", "--no-binary", ":all:", "--no-build-isolation", "--dest", str(FOLDER)]
+        subprocess.run([*pip, "download", *options, *map(pinned, packages)], check=True)
+
+
+def unpack(suite: Suite, folder: Path) -> Path:
+    """Returns a new folder with the tests, which write files. It lacks the library, so they use the installed one."""
+    if not suite.package:
+        shutil.copytree(OWN_TESTS, folder, ignore=shutil.ignore_patterns("__pycache__"))
+        return folder
+    wanted = {"tests", "tests_sync", "schemas", "pyproject.toml"}
+    with tarfile.open(source_archive(suite.package)) as archive:
+        archive.extractall(folder, [member for member in archive if wanted & set(member.name.split("/")[1:2])])
+    (source,) = folder.iterdir()
+    if suite.package == "redis-om":
+        # The package has only the synchronous tests, which import from `tests`.
+        (source / "tests_sync").rename(source / "tests")
+    if suite.package == "redisvl":
+        (source / "tests/integration/conftest.py").write_text(REDISVL_CONFTEST)
+    return source
+
+
+@contextlib.contextmanager
+def serving(mode: str, folder: Path) -> Iterator[None]:
+    if mode == "gateway":
+        with running_cluster(folder, *OPTIONS, ports=[PORT, PORT + 1, PORT + 2, *CLUSTER_PORTS]):
+            yield
+        return
+    node = Node("apus", folder, *OPTIONS, "--enable-debug-command", "yes", port=PORT)
+    try:
+        node.start()
+        yield
+    finally:
+        if node.crash():
+            print(f"{node} has crashed: {node.crash()}")
+        node.kill()
+
+
+def report_of(name: str, mode: str) -> Path:
+    return FOLDER / f"{name}-{mode}.xml"
+
+
+def run_suite(name: str, mode: str, is_quick: bool, folder: Path) -> None:
+    suite, report = SUITES[name], report_of(name, mode)
+    command = [str(PYTHON), "-m", "pytest", *(suite.quick if is_quick else suite.full), *suite.options]
+    command += ["-p", "stand_ins", "-p", "no:cacheprovider", "-p", "no:langsmith_plugin", "--asyncio-mode=auto"]
+    command += ["--tb=short", "--timeout=120", f"--junit-xml={report}", f"--basetemp={folder / 'temporary'}"]
+    # The rest of the environment may have keys of outside services, or other addresses of Redis.
+    environment = {"PATH": f"{VENV / 'bin'}:{os.defpath}", "HOME": str(folder), "PYTHONPATH": str(OWN_TESTS)}
+    environment |= {"REDIS_URL": URL, "REDIS_OM_URL": f"{URL}?decode_responses=True", "PYTHONHASHSEED": "0"}
+    if mode == "gateway":
+        command += suite.cluster_options
+        environment["REDIS_CLUSTER_URL"] = f"redis://localhost:{CLUSTER_PORTS[0]}"
+    source = unpack(suite, folder / name)
+    assert Entry(PORT).call("FLUSHALL") == "OK"
+    with report.with_suffix(".log").open("w") as log:
+        run = subprocess.run(command, cwd=source, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+    if run.returncode not in (0, 1):
+        # pytest has not run all tests, so its report does not count.
+        report.unlink(missing_ok=True)
+
+
+def run_in_namespace(mode: str, names: list[str], is_quick: bool) -> None:
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    with tempfile.TemporaryDirectory() as folder, serving(mode, Path(folder) / "server"):
+        for name in names:
+            run_suite(name, mode, is_quick, Path(folder))
+        assert Entry(PORT).call("PING") == "PONG"
+
+
+def known_differences(mode: str) -> list[str]:
+    lines = [line for line in DIFFERENCES.read_text().splitlines() if line and not line.startswith("#")]
+    return [line.removeprefix(f"{mode}: ") for line in lines]
+
+
+def outcomes(name: str, mode: str) -> dict[str, str]:
+    """Returns "pass", "skip", "known" or "fail" for each test. A test with a failing teardown is reported twice."""
+    if not report_of(name, mode).exists():
+        return {f"{name} has not run to its end": "fail"}
+    known = known_differences(mode)
+    result: dict[str, str] = {}
+    for case in ElementTree.parse(report_of(name, mode)).iter("testcase"):
+        test = f"{name}.{case.attrib['classname'].removeprefix('tests.').removeprefix('integration.')}"
+        test += f".{case.attrib['name']}"
+        tags = {child.tag for child in case}
+        if tags & {"failure", "error"}:
+            is_known = any(test == line or fnmatchcase(test.partition("[")[0], line) for line in known)
+            result[test] = "known" if is_known else "fail"
+        else:
+            result.setdefault(test, "skip" if "skipped" in tags else "pass")
+    if "pass" not in result.values():
+        result[f"{name} has no passing test"] = "fail"
+    return result
+
+
+def summary(counts: Counter[str]) -> str:
+    return (
+        f"{counts['pass']} tests pass, {counts['skip']} skip themselves, {counts['known']} fail for a known reason,"
+        f" and {counts['fail']} fail without one"
+    )
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./test search-libraries", description=__doc__.splitlines()[0])
+    parser.add_argument("suites", nargs="*", default=list(SUITES), help=f"{', '.join(SUITES)}; all if none")
+    parser.add_argument("--quick", action="store_true", help="run a selection that does not depend on timing")
+    parser.add_argument("--mode", choices=MODES, help="run only against this kind of server")
+    parser.add_argument("--in-namespace", action="store_true", help=argparse.SUPPRESS)
+    arguments = parser.parse_args()
+    if unknown := set(arguments.suites) - set(SUITES):
+        parser.error(f"unknown suite: {', '.join(sorted(unknown))}")
+    if arguments.in_namespace:
+        run_in_namespace(arguments.mode, arguments.suites, arguments.quick)
+        return 0
+
+    install()
+    modes = [arguments.mode] if arguments.mode else MODES
+    runs = [(name, mode) for name in arguments.suites for mode in modes]
+    for name, mode in runs:
+        report_of(name, mode).unlink(missing_ok=True)
+    command = ["unshare", "--net", *(["--map-root-user"] if os.getuid() else []), sys.executable, __file__]
+    command += ["--in-namespace", *(["--quick"] if arguments.quick else []), *arguments.suites]
+    processes = {mode: subprocess.Popen([*command, "--mode", mode]) for mode in modes}
+
+    total: Counter[str] = Counter()
+    for mode, process in processes.items():
+        if process.wait():
+            print(f"fails: the run on {mode} has ended with the code {process.returncode}")
+            total["fail"] += 1
+    for name, mode in runs:
+        results = outcomes(name, mode)
+        for test in sorted(test for test, outcome in results.items() if outcome == "fail"):
+            print(f"fails on {mode}: {test}")
+        print(f"{name}, {mode}: {summary(Counter(results.values()))}")
+        total.update(results.values())
+    print(f"{summary(total)}. The logs are in {FOLDER.relative_to(ROOT)}")
+    return 1 if total["fail"] else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
