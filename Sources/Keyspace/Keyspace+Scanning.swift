@@ -73,6 +73,15 @@ extension Keyspace {
         }
     }
 
+    /// Visits the slots that have keys in a database, also hidden ones.
+    public func forEachUsedSlot(in database: Int, _ body: (Int) -> Void) {
+        var start = 0
+        while let slot = self[database].slotWithKeys(from: start, includingHidden: true) {
+            body(slot)
+            start = slot + 1
+        }
+    }
+
     /// Visits each unexpired key of a slot once until `body` returns false. `body` must not change the keyspace.
     public func forEachKey(inSlot slot: Int, of database: Int, while body: (Entry) -> Bool) {
         let table = self[database][slot]

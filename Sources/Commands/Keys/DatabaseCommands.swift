@@ -23,11 +23,12 @@ extension KeyCommands {
         let pattern = KeyPattern(call.arguments[1])
         let opening = call.reply.openArray()
         var count = 0
-        for keyspace in call.keyspaces {
-            keyspace.forEachKey(in: call.database) { entry in
-                guard pattern.fits(entry.key) else { return }
+        forEachShownSlot(call) { keyspace, slot in
+            keyspace.forEachKey(inSlot: slot, of: call.database) { entry in
+                guard pattern.fits(entry.key) else { return true }
                 call.reply.bulk(entry.key)
                 count += 1
+                return true
             }
         }
         call.reply.closeArray(opening, count: count)
@@ -133,7 +134,23 @@ extension KeyCommands {
         tips: ["request_policy:all_shards", "response_policy:agg_sum"],
         scope: .everything
     ) { call throws(CommandError) in
-        call.reply.integer(count(call))
+        guard call.host.isForGateway, call.isClusterEnabled else { return call.reply.integer(count(call)) }
+        var count = 0
+        forEachShownSlot(call) { count += $0.count(inSlot: $1, of: call.database) }
+        call.reply.integer(count)
+    }
+
+    /// The gateway adds up the shards, so only the slot map decides for it. After a move, the keys of a lost slot are
+    /// deleted, and those of a won slot are revealed, a moment later than the map changes.
+    private static func forEachShownSlot(_ call: Call, _ body: (Keyspace, _ slot: Int) -> Void) {
+        let (host, followsMap) = (call.host, call.host.isForGateway && call.isClusterEnabled)
+        for keyspace in call.keyspaces {
+            keyspace.forEachUsedSlot(in: call.database) { slot in
+                if followsMap ? host.presence(ofSlot: slot) != .absent : !keyspace.isHidden(slot) {
+                    body(keyspace, slot)
+                }
+            }
+        }
     }
 
     private static func count(_ call: Call) -> Int {
