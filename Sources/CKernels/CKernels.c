@@ -17,6 +17,7 @@ typedef uint16_t pairs16 __attribute__((vector_size(32)));
 typedef uint32_t words8 __attribute__((vector_size(32)));
 typedef uint64_t longs4 __attribute__((vector_size(32)));
 typedef float floats8 __attribute__((vector_size(32)));
+typedef int16_t short1 __attribute__((aligned(1), may_alias));
 typedef float float1 __attribute__((aligned(1), may_alias));
 typedef uint64_t long1 __attribute__((aligned(1), may_alias));
 

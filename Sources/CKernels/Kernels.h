@@ -168,6 +168,23 @@ static int32_t KERNEL(dot_int8)(const void *first_start, const void *second_star
     return total;
 }
 
+static int32_t KERNEL(dot_int16)(const void *first_start, const void *second_start, size_t count) {
+    const short1 *first = first_start, *second = second_start;
+    uint32_t total = 0;
+    size_t index = 0;
+#ifdef HAS_AVX2
+    words8 sums = {0};
+    for (; count - index >= 64; index += 64) {
+        for (size_t part = index; part < index + 64; part += 16) {
+            sums += (words8)_mm256_madd_epi16((__m256i)LOAD(first + part), (__m256i)LOAD(second + part));
+        }
+    }
+    total = __builtin_reduce_add(sums);
+#endif
+    for (; index < count; index++) total += (uint32_t)(first[index] * second[index]);
+    return (int32_t)total;
+}
+
 // All instruction sets add in the same order and round each product, so a replica gets the same bits.
 static float KERNEL(dot_float)(const void *first_start, const void *second_start, size_t count) {
 #pragma STDC FP_CONTRACT OFF
@@ -221,6 +238,7 @@ static const apus_kernels KERNEL(kernels) = {
     KERNEL(unite_dense),
     KERNEL(count_registers),
     KERNEL(dot_int8),
+    KERNEL(dot_int16),
     KERNEL(dot_float),
     KERNEL(squared_distance),
     KERNEL(count_differing),

@@ -42,6 +42,12 @@ public protocol FeatureHost: AnyObject {
     func startThread(named name: String, _ body: @escaping @Sendable () -> Void) -> Bool
 }
 
+extension FeatureHost {
+    public func removeSharedDefinitions(then completion: @escaping @Sendable (String?) -> Void) {
+        share({ $0.filter { $0.value != nil }.mapValues { _ in nil } }, then: completion)
+    }
+}
+
 extension Executor {
     /// Nil in a simulation.
     public var featureHost: (any FeatureHost)? { host as? any FeatureHost }

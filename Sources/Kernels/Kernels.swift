@@ -14,6 +14,16 @@ public struct Kernels: @unchecked Sendable {
         case andNot
         /// Replaces the target with the complement of the source.
         case not
+
+        fileprivate var code: apus_bits {
+            switch self {
+            case .and: apus_bits_and
+            case .or: apus_bits_or
+            case .xor: apus_bits_xor
+            case .andNot: apus_bits_and_not
+            case .not: apus_bits_not
+            }
+        }
     }
 
     private let table: UnsafePointer<apus_kernels>
@@ -41,6 +51,7 @@ public struct Kernels: @unchecked Sendable {
 
     /// Returns the number of bits that are 1.
     public func onesCount(in bytes: Bytes) -> Int { unsafe table.pointee.count_ones(bytes.base, bytes.count) }
+    public func onesCount(in words: [UInt64]) -> Int { unsafe table.pointee.count_ones(words, 8 * words.count) }
 
     /// Returns the offset of the first byte that is not `skipped`, or the number of bytes.
     public func firstOffset(in bytes: Bytes, otherThan skipped: UInt8) -> Int {
@@ -53,15 +64,12 @@ public struct Kernels: @unchecked Sendable {
     /// Changes the first `source.count` bytes of `target`.
     public func combine(_ target: inout [UInt8], _ operation: Operation, _ source: Bytes) {
         precondition(source.count <= target.count, "the source is longer than the target")
-        let code: apus_bits =
-            switch operation {
-            case .and: apus_bits_and
-            case .or: apus_bits_or
-            case .xor: apus_bits_xor
-            case .andNot: apus_bits_and_not
-            case .not: apus_bits_not
-            }
-        unsafe table.pointee.combine(code, &target, source.base, source.count)
+        unsafe table.pointee.combine(operation.code, &target, source.base, source.count)
+    }
+
+    public func combine(_ target: inout [UInt64], _ operation: Operation, _ source: [UInt64]) {
+        precondition(source.count <= target.count, "the source is longer than the target")
+        unsafe table.pointee.combine(operation.code, &target, source, 8 * source.count)
     }
 
     /// Raises each register, which has one byte, to its value in the six-bit form `dense`.
@@ -112,6 +120,12 @@ public struct Kernels: @unchecked Sendable {
     public func dotProduct(ofInt8 first: Bytes, _ second: Bytes) -> Int32 {
         precondition(first.count == second.count && first.count <= 65_536)
         return unsafe table.pointee.dot_int8(first.base, second.base, first.count)
+    }
+
+    /// The result wraps around if it does not fit.
+    public func dotProduct(ofInt16 first: Bytes, _ second: Bytes) -> Int32 {
+        precondition(first.count == second.count)
+        return unsafe table.pointee.dot_int16(first.base, second.base, first.count / 2)
     }
 
     public func dotProduct(ofFloats first: Bytes, _ second: Bytes) -> Float {

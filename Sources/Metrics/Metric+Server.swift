@@ -145,6 +145,15 @@ extension Metric {
         }
     }
 
+    static let search = MetricSection("Search", isDefault: false) {
+        gauge("search_number_of_indexes", "The indexes of FT.CREATE.") {
+            $0.core.featureStates.reduce(0) { $0 + $1.definitionCount }
+        }
+        .exported(as: "apus_search_indexes")
+        gauge("search_used_memory_indexes", "The bytes that they take on this node.") { $0.core.memory.indexBytes }
+            .exported(as: "apus_search_index_bytes")
+    }
+
     private static let instanceLabels = [
         "maxmemory_policy", "os", "process_id", "redis_build_id", "redis_mode", "redis_version", "role", "run_id",
         "tcp_port",

@@ -49,7 +49,7 @@ private let conversations: [[String]] = [
         "FT.CREATE i SCHEMA t TEXT", "FT._CREATEIFNX j SCHEMA t TAG", "FT.ALTER i SCHEMA ADD n NUMERIC",
         "FT._ALTERIFNX i SCHEMA ADD g GEO", "FT.ALIASADD x i", "FT._ALIASADDIFNX y i", "FT.ALIASUPDATE x j",
         "FT.ALIASDEL x", "FT._ALIASDELIFX y", "FT.SYNUPDATE i g a b", "HSET a t x", "FT._DROPDOCUMENTS i", "HSET b t x",
-        "FT.DROPINDEX i DD", "FT._DROPINDEXIFX j",
+        "HSET c t x", "FT.DEL i c", "FT.DROPINDEX i DD", "FT._DROPINDEXIFX j",
     ],
     [
         "_FT._CREATEIFNX i SCHEMA t TAG", "_FT._ALTERIFNX i SCHEMA ADD g GEO", "_FT._ALIASADDIFNX x i",

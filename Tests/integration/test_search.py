@@ -87,17 +87,17 @@ def test_an_index_counts_towards_maxmemory_and_follows_eviction(start, workers):
 
 
 def test_a_cache_with_a_large_index_keeps_its_size(start, workers):
-    """The index takes four times the memory of the keys. Evictions must count what they will free there."""
+    """The index takes twice the memory of the keys. Evictions must count what they will free there."""
     node = start("apus", "--maxmemory", "60mb", "--maxmemory-policy", "allkeys-lru", workers=workers)
     run(node, "FT.CREATE i SCHEMA v VECTOR FLAT 6 TYPE INT8 DIM 1024 DISTANCE_METRIC L2")
     sizes = []
     with node.wire() as wire:
         for batch in range(60):
-            wire.pipeline([("HSET", f"{batch}:{n}", "v", "x" * 1024) for n in range(400)])
+            wire.pipeline([("HSET", f"{batch}:{n}", "v", "x" * 1024) for n in range(600)])
             sizes.append(wire.call("DBSIZE"))
             time.sleep(0.02)
 
-    assert min(sizes[30:]) > 4000 and max(sizes) < 13_000, sizes
+    assert min(sizes[30:]) > 7000 and max(sizes) < 22_000, sizes
 
 
 def test_a_query_fails_if_its_database_is_replaced(server):

@@ -36,6 +36,8 @@ typedef struct {
     void (*count_registers)(const void *registers, ptrdiff_t *histogram);
     /// Returns the sum of the products of at most 65,536 pairs of bytes, each from −127 to 127.
     int32_t (*dot_int8)(const void *first, const void *second, size_t count);
+    /// Returns the sum of the products of pairs of 16-bit numbers, modulo 2³².
+    int32_t (*dot_int16)(const void *first, const void *second, size_t count);
     float (*dot_float)(const void *first, const void *second, size_t count);
     /// Returns the sum of the squared differences of pairs of floats.
     float (*squared_distance)(const void *first, const void *second, size_t count);

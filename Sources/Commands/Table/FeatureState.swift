@@ -14,6 +14,9 @@ public protocol FeatureState: AnyObject, Sendable {
 
     init()
 
+    /// The number of its indexes, for INFO.
+    var definitionCount: Int { get }
+
     /// Returns what a file must contain; nil for nothing.
     func save() -> SavedState?
     /// - Parameter isStaged: whether the data belong to the staged databases.

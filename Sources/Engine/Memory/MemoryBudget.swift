@@ -89,6 +89,9 @@ public final class MemoryBudget: Sendable {
     }
 
     func keysDidGrow(by byteCount: Int) { keys.add(byteCount, ordering: .relaxed) }
+
+    public var indexBytes: Int { indexes.load(ordering: .relaxed) }
+
     /// An index must report the removal of a key at once. Otherwise, more keys would be evicted for its memory.
     public func indexesDidGrow(by byteCount: Int, live liveByteCount: Int) {
         indexes.add(byteCount, ordering: .relaxed)

@@ -26,9 +26,7 @@ final class FlushJob: Job {
             reply.clear()
             let outcome = Outcome()
             self.outcome = outcome
-            host.share { definitions in
-                definitions.filter { $0.value != nil }.mapValues { _ in nil }
-            } then: { error in
+            host.removeSharedDefinitions { error in
                 outcome.reply.withLock { $0 = error.map { "-\($0)\r\n" } ?? "+OK\r\n" }
             }
         }

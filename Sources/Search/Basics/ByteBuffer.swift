@@ -27,6 +27,12 @@ final class ByteBuffer: @unchecked Sendable {
         count += bytes.count
     }
 
+    /// Appends the bytes of another buffer, and empties that.
+    func take(_ other: ByteBuffer) {
+        append(other.bytes)
+        other.removeAll()
+    }
+
     @inline(__always)
     func append(byte: UInt8) {
         reserve(1)

@@ -1,5 +1,7 @@
 // Some documents of a segment, as one bit for each.
 
+internal import ApusKernels
+
 struct DocumentSet {
     private var words: [UInt64]
 
@@ -16,34 +18,37 @@ struct DocumentSet {
     /// The steps of an operation on the whole set.
     var work: Int { 8 + words.count / 2 }
     var isEmpty: Bool { words.allSatisfy { $0 == 0 } }
-    var count: Int { words.reduce(0) { $1 == 0 ? $0 : $0 &+ $1.nonzeroBitCount } }
+    var count: Int { Kernels.chosen.onesCount(in: words) }
 
     @inline(__always) func contains(_ document: Int) -> Bool { words[document >> 6] &>> document & 1 != 0 }
     @inline(__always) mutating func insert(_ document: Int) { words[document >> 6] |= 1 &<< document }
     @inline(__always) mutating func remove(_ document: Int) { words[document >> 6] &= ~(1 &<< document) }
 
-    mutating func formUnion(_ other: DocumentSet) { for index in words.indices { words[index] |= other.words[index] } }
-    mutating func subtract(_ other: DocumentSet) { for index in words.indices { words[index] &= ~other.words[index] } }
+    mutating func formUnion(_ other: DocumentSet) { Kernels.chosen.combine(&words, .or, other.words) }
+    mutating func subtract(_ other: DocumentSet) { Kernels.chosen.combine(&words, .andNot, other.words) }
 
     func intersection(_ other: DocumentSet) -> DocumentSet {
         var result = self
-        for index in words.indices { result.words[index] &= other.words[index] }
+        Kernels.chosen.combine(&result.words, .and, other.words)
         return result
-    }
-
-    /// False if no document from `first` to `last` is in the set. It may be true although none is.
-    func mayHave(from first: Int, to last: Int) -> Bool {
-        words[first >> 6..<min(words.count, last >> 6 + 1)].contains { $0 != 0 }
     }
 
     /// Visits the documents in ascending order.
     @inline(__always)
     func forEach(_ body: (Int) throws -> Void) rethrows {
-        for index in words.indices {
-            var rest = words[index]
-            while rest != 0 {
-                try body(index << 6 &+ rest.trailingZeroBitCount)
-                rest &= rest &- 1
+        let words = words.span
+        for start in stride(from: 0, to: words.count, by: 64) {
+            // In a sparse set, a branch for each word could not be predicted.
+            var used: UInt64 = 0
+            for index in start..<min(words.count, start + 64) { used |= (words[index] != 0 ? 1 : 0) &<< index }
+            while used != 0 {
+                let index = start &+ used.trailingZeroBitCount
+                var rest = words[index]
+                repeat {
+                    try body(index << 6 &+ rest.trailingZeroBitCount)
+                    rest &= rest &- 1
+                } while rest != 0
+                used &= used &- 1
             }
         }
     }

@@ -19,6 +19,9 @@ final class StringTable: @unchecked Sendable {
         @inline(__always) get { buffer.bytes[(index == 0 ? 0 : Int(ends[index &- 1]))..<Int(ends[index])] }
     }
 
+    /// A string, and all bytes that follow it.
+    func bytes(from index: Int) -> Bytes { buffer.bytes[(index == 0 ? 0 : Int(ends[index - 1]))..<buffer.count] }
+
     func append(_ string: Bytes) {
         buffer.append(string)
         endString()

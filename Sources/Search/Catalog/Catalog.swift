@@ -143,6 +143,8 @@ extension Catalog: FeatureState {
         }
     }
 
+    var definitionCount: Int { state.withLock { $0.items.count } }
+
     func save() -> SavedState? {
         let all = definitions.values.sorted { $0.name.lexicographicallyPrecedes($1.name) }
         guard !all.isEmpty else { return nil }
@@ -186,10 +188,7 @@ extension Catalog: FeatureState {
             host.hasSharedDefinitions
         else { return }
         state.withLock { $0.shared = $0.shared.mapValues { _ in nil } }
-        host.share {
-            $0.filter { $0.value != nil }.mapValues { _ in nil }
-        } then: { _ in
-        }
+        host.removeSharedDefinitions { _ in }
     }
 
     func tick(_ call: Call) {
@@ -198,8 +197,7 @@ extension Catalog: FeatureState {
         defer { for queue in [scheduler.queries, scheduler.maintenance] { queue.startThreads(executor) } }
         cursors.removeIdle(executor, scheduler.maintenance)
         guard !indexes.isEmpty || !graphs.all.isEmpty, !executor.core.isLoadingKeys else { return }
-        let needed = Set(indexes.flatMap(\.graphIdentities))
-        graphs.keep(where: needed.contains)
+        if !graphs.all.isEmpty { graphs.keep(where: Set(indexes.flatMap(\.graphIdentities)).contains) }
         scheduler.startScans(of: self, executor)
         for index in indexes {
             index.noteTick()

@@ -7,7 +7,7 @@ internal import ApusProtocol
 
 extension Feature {
     public static let search = Feature(
-        commands: SearchCommands.all + DefinitionCommands.all + SuggestionCommands.all,
+        commands: SearchCommands.all + DefinitionCommands.all + DocumentCommands.all + SuggestionCommands.all,
         valueTypes: [Suggestions.self],
         module: Module("search", version: 80800, isAlwaysListed: true),
         state: Catalog.self

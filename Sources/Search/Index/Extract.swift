@@ -4,6 +4,7 @@ internal import ApusCommands
 internal import ApusJSON
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusVectorSets
 
 struct Extract {
     enum Item {
@@ -87,7 +88,7 @@ struct Extract {
         case .text, .tag: (item, byteCount) = (.text(text.array), byteCount + text.count + 1)
         case .numeric: item = parseDouble(text).map(Item.number)
         case .geo: item = GeoPosition(text.array).map(Item.place)
-        case .vector(let settings): item = settings.record(of: text).map(Item.record)
+        case .vector(let settings): item = settings.vector(of: text).map { .record(settings.measure.record(of: $0)) }
         }
         guard let item else { return false }
         items.append((field, item))
@@ -110,8 +111,8 @@ struct Extract {
     private mutating func addVectors(_ matches: [JSONValue], to field: Int, _ settings: VectorSettings) -> Bool {
         matches.allSatisfy { match in
             if case .null = match.content { return true }
-            guard let record = match.numbers.flatMap(settings.record(of:)) else { return false }
-            items.append((field, .record(record)))
+            guard let vector = match.numbers.flatMap(settings.vector(of:)) else { return false }
+            items.append((field, .record(settings.measure.record(of: vector))))
             return true
         }
     }

@@ -1,107 +1,179 @@
-// The documents of one term in a segment.
+// The documents of one term in a segment. Each number can be read without those before it.
 //
-//     list      count, size of the postings, skips, postings, positions
-//     skip      for each 128 postings after the first: the document before them, and their two offsets; 4 bytes each
-//     posting   (distance from the last document) × 4 + form, and by the form:
-//                 0   nothing, for a tag
-//                 1   the fields; the frequency is 1, and the position has one byte
-//                 2   the fields, the frequency, and the size of the positions
-//     positions for each posting, the distances from the last position
+//     list    count (varying), skips, blocks of 128 postings
+//     skip    for each block, if there are several: its last document, its offset, and its `Peak`; 4 bytes each
+//     block   the heads of five `PackedNumbers`, their bits, and the positions
 //
-// All other numbers have variable length.
+// The five are the documents, the frequencies, the lengths of the documents, the codes of the fields, and the ends of the
+// positions. With the lengths here, ranking reads only consecutive bytes. A code is a place in the segment's list of
+// field masks. Positions are varying distances from the last position in the document.
 
 internal import ApusProtocol
 
 struct Posting {
-    var document = 0
-    var frequency = 1
-    var fields = FieldMask.max
-    /// The place of its positions in `PostingList.positions`.
-    var positions = 0..<0
+    fileprivate let block: PostingList.Block
+    fileprivate let place: Int
+
+    var document: Int { @inline(__always) get { block.documents[place] } }
+    var frequency: Int { @inline(__always) get { block.frequencies[place] } }
+    /// That of the document; 0 for a tag.
+    var length: Int { @inline(__always) get { block.lengths[place] } }
+    var fields: FieldMask { @inline(__always) get { block.fields(at: place) } }
+
+    /// Empty for a tag.
+    var positions: Bytes {
+        @inline(__always) get { block.positions[(place == 0 ? 0 : block.ends[place &- 1])..<block.ends[place]] }
+    }
 }
 
-private let blockLength = 128
-private let skipByteCount = 12
+/// Limits the scores of some postings, whatever the statistics of a query are.
+struct Peak {
+    static let unknown = Peak(frequency: .max, sparseness: 0)
+    static let sparsenessUnit = 16
+
+    /// The greatest.
+    var frequency: UInt32 = 0
+    /// The least quotient of a document's length and the frequency, times `sparsenessUnit`.
+    var sparseness = UInt32.max
+
+    mutating func include(_ other: Peak) {
+        (frequency, sparseness) = (max(frequency, other.frequency), min(sparseness, other.sparseness))
+    }
+}
 
 /// It is valid as long as its segment.
 struct PostingList {
-    let count: Int
-    let positions: Bytes
-    private let skips: Bytes
-    private let postings: Bytes
+    struct Block {
+        fileprivate let count: Int
+        fileprivate let documents, frequencies, lengths, codes, ends: PackedNumbers
+        /// Other bytes follow the positions.
+        fileprivate let positions: Bytes
+        private let masks: Bytes
 
-    init(_ bytes: Bytes) {
-        var offset = 0
-        count = bytes.varying(at: &offset)
-        let byteCount: Int = bytes.varying(at: &offset)
-        let start = offset + (count - 1) / blockLength * skipByteCount
-        (skips, postings) = (bytes[offset..<start], bytes[start..<start + byteCount])
-        positions = bytes[start + byteCount..<bytes.count]
-    }
-
-    /// Visits the postings of `candidates`. Blocks without any are not read.
-    @inline(__always)
-    func forEach(among candidates: DocumentSet, _ body: (Posting) -> Void) {
-        let blockCount = skips.count / skipByteCount + 1
-        func skip(_ block: Int, _ part: Int) -> Int {
-            block == 0 ? 0 : Int(skips.word32(at: (block - 1) * skipByteCount + 4 * part))
+        fileprivate init(_ bytes: Bytes, count: Int, masks: Bytes) {
+            var offset = 0
+            @inline(__always) func head() -> PackedNumbers.Head { PackedNumbers.Head(bytes, at: &offset) }
+            @inline(__always) func numbers(_ head: PackedNumbers.Head) -> PackedNumbers {
+                PackedNumbers(head, count: count, in: bytes, at: &offset)
+            }
+            let heads = (head(), head(), head(), head(), head())
+            (documents, frequencies, lengths) = (numbers(heads.0), numbers(heads.1), numbers(heads.2))
+            (codes, ends) = (numbers(heads.3), numbers(heads.4))
+            (self.count, self.masks, positions) = (count, masks, bytes[offset..<bytes.count])
         }
-        for block in 0..<blockCount {
-            var (document, offset, end) = (skip(block, 0), skip(block, 1), skip(block, 2))
-            if block + 1 < blockCount, !candidates.mayHave(from: document, to: skip(block + 1, 0)) { continue }
-            for _ in 0..<min(blockLength, count - block * blockLength) {
-                let (head, start) = (postings.varying(at: &offset, as: Int.self), end)
-                var (fields, frequency) = (FieldMask.max, 1)
-                document &+= head >> 2
-                if head & 3 != 0 { fields = postings.varying(at: &offset, as: FieldMask.self) }
-                if head & 2 != 0 {
-                    frequency = postings.varying(at: &offset)
-                    end &+= postings.varying(at: &offset)
-                } else {
-                    end &+= head & 1
-                }
-                guard candidates.contains(document) else { continue }
-                body(Posting(document: document, frequency: frequency, fields: fields, positions: start..<end))
+
+        @inline(__always)
+        fileprivate func fields(at place: Int) -> FieldMask {
+            let offset = 16 &* codes[place]
+            return FieldMask(masks.word64(at: offset &+ 8)) << 64 | FieldMask(masks.word64(at: offset))
+        }
+
+        /// Visits the postings that have one of some fields.
+        @inline(__always)
+        func forEach(in wanted: FieldMask, _ body: (Posting) -> Void) {
+            let areAlike = codes.areEqual
+            guard !areAlike || fields(at: 0) & wanted != 0 else { return }
+            for place in 0..<count where areAlike || fields(at: place) & wanted != 0 {
+                body(Posting(block: self, place: place))
             }
         }
     }
-}
 
-/// Writes one list after the other.
-final class PostingWriter {
-    private let (skips, postings, positions) = (ByteBuffer(), ByteBuffer(), ByteBuffer())
-    private var (count, lastDocument) = (0, 0)
+    static let blockLength = 128
+    private static let skipByteCount = 16
 
-    var isEmpty: Bool { count == 0 }
+    let count: Int
+    private let skips: Bytes
+    private let blocks: Bytes
+    private let masks: Bytes
 
-    /// - Parameter encoded: the positions; empty for a tag.
-    func add(_ document: Int, frequency: Int, fields: FieldMask, positions encoded: Bytes) {
-        if count > 0, count % blockLength == 0 {
-            for number in [lastDocument, postings.count, positions.count] { skips.append(fixed: UInt32(number)) }
-        }
-        let form = encoded.isEmpty ? 0 : frequency == 1 && encoded.count == 1 ? 1 : 2
-        postings.append(varying: (document - lastDocument) << 2 | form)
-        if form != 0 { postings.append(varying: fields) }
-        if form == 2 {
-            postings.append(varying: frequency)
-            postings.append(varying: encoded.count)
-        }
-        positions.append(encoded)
-        (count, lastDocument) = (count + 1, document)
+    /// - Parameter bytes: the list, and at least `PackedNumbers.padding` further bytes.
+    init(_ bytes: Bytes, masks: Bytes) {
+        var offset = 0
+        count = bytes.varying(at: &offset)
+        let start = offset + (count > Self.blockLength ? ((count - 1) / Self.blockLength + 1) * Self.skipByteCount : 0)
+        (skips, blocks, self.masks) = (bytes[offset..<start], bytes[start..<bytes.count], masks)
     }
 
-    /// Adds the list to a table, and begins the next one.
-    func finish(into table: StringTable) {
-        table.buffer.append(varying: count)
-        table.buffer.append(varying: postings.count)
-        func move(_ part: ByteBuffer) {
-            table.buffer.append(part.bytes)
-            part.removeAll()
+    var blockIndices: Range<Int> { 0..<max(1, skips.count / Self.skipByteCount) }
+
+    @inline(__always)
+    private func skip(_ block: Int, _ part: Int) -> UInt32 {
+        skips.word32(at: block &* Self.skipByteCount &+ 4 &* part)
+    }
+
+    @inline(never)
+    func block(_ index: Int) -> Block {
+        let start = index == 0 ? 0 : Int(skip(index, 1))
+        return Block(
+            blocks[start..<blocks.count],
+            count: min(Self.blockLength, count - index * Self.blockLength),
+            masks: masks
+        )
+    }
+
+    @inline(__always)
+    func peak(ofBlock index: Int) -> Peak {
+        skips.isEmpty ? .unknown : Peak(frequency: skip(index, 2), sparseness: skip(index, 3))
+    }
+
+    /// Visits the postings of `candidates` that have one of some fields, in ascending order.
+    ///
+    /// - Parameter estimate: at least the number of candidates. Few of them are looked up one by one.
+    @inline(__always)
+    func forEach(among candidates: DocumentSet, estimate: Int, in fields: FieldMask = .max, _ body: (Posting) -> Void) {
+        if 12 * estimate + candidates.work < count {
+            var cursor = Cursor(self, in: fields)
+            return candidates.forEach { if cursor.find($0) { body(cursor.posting) } }
         }
-        move(skips)
-        move(postings)
-        move(positions)
-        table.endString()
-        (count, lastDocument) = (0, 0)
+        for index in blockIndices {
+            block(index).forEach(in: fields) { if candidates.contains($0.document) { body($0) } }
+        }
+    }
+
+    /// Looks up documents. It is fastest if they ascend.
+    struct Cursor {
+        let list: PostingList
+        let fields: FieldMask
+        private var block: Block
+        private var (index, place) = (0, 0)
+        /// The documents that belong into the block.
+        private var covered: Range<Int>
+        private var lastDocument = 0
+
+        init(_ list: PostingList, in fields: FieldMask) {
+            (self.list, self.fields, block) = (list, fields, list.block(0))
+            covered = 0..<(list.skips.isEmpty ? .max : Int(list.skip(0, 0)) + 1)
+        }
+
+        /// That of the last document that was found.
+        var posting: Posting { @inline(__always) get { Posting(block: block, place: place) } }
+
+        /// Returns whether the document has the term in one of the fields.
+        mutating func find(_ document: Int) -> Bool {
+            if !covered.contains(document) { enterBlock(of: document) } else if document < lastDocument { place = 0 }
+            lastDocument = document
+            let documents = block.documents
+            if documents[place] < document {
+                // These steps need no branches. They end at the last place if all documents are smaller.
+                var (start, length) = (place, block.count &- place)
+                while length > 1 {
+                    let half = length >> 1
+                    start &+= half & ((documents[start &+ half &- 1] &- document) >> 63)
+                    length &-= half
+                }
+                place = start
+            }
+            return documents[place] == document && block.fields(at: place) & fields != 0
+        }
+
+        private mutating func enterBlock(of document: Int) {
+            let (list, last) = (list, list.blockIndices.upperBound - 1)
+            let isNext = document >= covered.upperBound && document <= list.skip(index + 1, 0)
+            index = isNext ? index + 1 : (0..<last).partitioningIndex { list.skip($0, 0) >= document }
+            (block, place) = (list.block(index), 0)
+            let end = index == last ? .max : Int(list.skip(index, 0)) + 1
+            covered = (index == 0 ? 0 : Int(list.skip(index - 1, 0)) + 1)..<end
+        }
     }
 }

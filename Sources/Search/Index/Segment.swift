@@ -9,26 +9,26 @@ final class Segment: Sendable {
     /// Sorted.
     let terms: StringTable
     private let postings: StringTable
+    private let masks: ByteBuffer
     let columns: Columns
     let usedBytes: Int
     let postingCount: Int
     let positionByteCount: Int
 
-    init(keys: StringIndex, terms: StringTable, postings: StringTable, columns: consuming Columns, _ schema: Schema) {
+    init(keys: StringIndex, terms: StringTable, _ writer: PostingWriter, columns: consuming Columns, _ schema: Schema) {
+        (postings, masks) = (writer.lists, writer.masks)
+        (postingCount, positionByteCount) = (writer.postingCount, writer.positionByteCount)
+        for _ in 0..<PackedNumbers.padding { postings.buffer.append(byte: 0) }
         for table in [keys.strings, terms, postings] { table.fit() }
         columns.finish(schema.fields)
-        (postingCount, positionByteCount) = (0..<postings.count).reduce((0, 0)) { sums, term in
-            let list = PostingList(postings[term])
-            return (sums.0 + list.count, sums.1 + list.positions.count)
-        }
-        usedBytes = keys.usedBytes + terms.usedBytes + postings.usedBytes + columns.usedBytes
-        (self.keys, self.terms, self.postings, self.columns) = (keys, terms, postings, columns)
+        usedBytes = keys.usedBytes + terms.usedBytes + postings.usedBytes + masks.capacity + columns.usedBytes
+        (self.keys, self.terms, self.columns) = (keys, terms, columns)
     }
 
     var count: Int { keys.count }
     var postingByteCount: Int { terms.usedBytes + postings.usedBytes }
 
-    func postings(of term: Int) -> PostingList { PostingList(postings[term]) }
+    func postings(of term: Int) -> PostingList { PostingList(postings.bytes(from: term), masks: masks.bytes) }
 
     func find(term: Bytes) -> Int? {
         let index = terms.lowerBound(of: term)
@@ -43,7 +43,7 @@ final class Segment: Sendable {
 
     /// Creates a segment with the documents of `portions`, in their order.
     convenience init(merging portions: [Portion], _ schema: Schema) {
-        let (keys, terms, postings, writer) = (StringIndex(), StringTable(), StringTable(), PostingWriter())
+        let (keys, terms) = (StringIndex(), StringTable())
         var (columns, starts) = (Columns(fieldCount: schema.fields.count), [Int]())
         keys.reserve(portions.reduce(0) { $0 + $1.count })
         for portion in portions {
@@ -53,7 +53,7 @@ final class Segment: Sendable {
                 keys.append(portion.segment.keys[$0], hash: StringIndex.hash(of: portion.segment.keys[$0]))
             }
         }
-        let ranks = portions.map { DocumentSet.Ranks($0.documents) }
+        let (ranks, writer) = (portions.map { DocumentSet.Ranks($0.documents) }, PostingWriter())
         var next = Heap<NextTerm>()
         for (place, portion) in portions.enumerated() where portion.segment.terms.count > 0 {
             next.insert(NextTerm(text: portion.segment.terms[0], portion: place, index: 0))
@@ -61,12 +61,13 @@ final class Segment: Sendable {
         while let term = next.first {
             let (portion, start, rank) = (portions[term.portion], starts[term.portion], ranks[term.portion])
             let (list, index) = (portion.segment.postings(of: term.index), term.index + 1)
-            list.forEach(among: portion.documents) {
+            list.forEach(among: portion.documents, estimate: portion.count) {
                 writer.add(
                     start + rank[$0.document],
                     frequency: $0.frequency,
+                    length: $0.length,
                     fields: $0.fields,
-                    positions: list.positions[$0.positions]
+                    positions: $0.positions
                 )
             }
             if index < portion.segment.terms.count {
@@ -76,10 +77,10 @@ final class Segment: Sendable {
             }
             guard !writer.isEmpty, next.first?.text.isEqual(to: term.text) != true else { continue }
             terms.append(term.text)
-            writer.finish(into: postings)
+            writer.endList()
         }
         extendLifetime(portions)
-        self.init(keys: keys, terms: terms, postings: postings, columns: columns, schema)
+        self.init(keys: keys, terms: terms, writer, columns: columns, schema)
     }
 
     private struct NextTerm: HeapElement {

@@ -172,7 +172,7 @@ final class SegmentBuilder {
 
     /// Returns the documents as a segment, and begins the next one.
     func finish() -> Portion {
-        let (sortedTerms, postings, writer, positions) = (StringTable(), StringTable(), PostingWriter(), ByteBuffer())
+        let (sortedTerms, writer, positions) = (StringTable(), PostingWriter(), ByteBuffer())
         let (order, starts) = groupByTerm()
         let (masks, hasFrequencies) = (schema.masks, !schema.definition.options.contains(.noFrequencies))
         for term in sortedTermNumbers() where starts[term] < starts[term + 1] {
@@ -190,7 +190,8 @@ final class SegmentBuilder {
                     index += 1
                 }
                 frequency = hasFrequencies ? min(frequency, Int(Int32.max)) : 1
-                writer.add(document, frequency: frequency, fields: fields, positions: positions.bytes)
+                let length = Int(columns.facts[document].length)
+                writer.add(document, frequency: frequency, length: length, fields: fields, positions: positions.bytes)
                 positions.removeAll()
                 columns.facts[document].greatestFrequency = max(
                     columns.facts[document].greatestFrequency,
@@ -198,10 +199,10 @@ final class SegmentBuilder {
                 )
             }
             sortedTerms.append(terms[term])
-            writer.finish(into: postings)
+            writer.endList()
         }
         let values = exchange(&columns, with: Columns(fieldCount: schema.fields.count))
-        var portion = Portion(Segment(keys: keys, terms: sortedTerms, postings: postings, columns: values, schema))
+        var portion = Portion(Segment(keys: keys, terms: sortedTerms, writer, columns: values, schema))
         for document in removed { portion.remove(document) }
         (keys, terms, removed, notes, occurrences, byteCount) = (StringIndex(), StringIndex(), [], [], [], 0)
         return portion

@@ -5,22 +5,17 @@ internal import ApusProtocol
 
 /// Thread: that of its query.
 final class Clause {
-    /// A term of the segment, and where it occurs among the candidates of the last `match`.
+    /// A term of the segment, in the fields that the query names.
     struct Occurrences {
-        struct Hit {
-            let document: UInt32
-            let frequency: UInt32
-            let positionStart: UInt32
-            let positionEnd: UInt32
-        }
-
         let term: Int
-        let list: PostingList
-        let fields: FieldMask
-        /// In the order of their documents; empty unless scores or positions are needed.
-        var hits: [Hit] = []
-        /// Where the last search in `hits` has ended.
-        fileprivate var place = 0
+        var cursor: PostingList.Cursor
+
+        var count: Int { cursor.list.count }
+
+        @inline(__always)
+        func forEach(among candidates: DocumentSet, estimate: Int, _ body: (Posting) -> Void) {
+            cursor.list.forEach(among: candidates, estimate: estimate, in: cursor.fields, body)
+        }
     }
 
     /// All clauses of one segment share it.
@@ -33,7 +28,7 @@ final class Clause {
     let condition: Condition
     private(set) var parts: [Clause] = []
     private(set) var terms: [Occurrences] = []
-    /// The result of `match` for an intersection whose hits were kept.
+    /// The result of `match` for an intersection, if it was kept.
     private(set) var matches: DocumentSet?
     /// The most documents that it can match.
     private var estimate: Int
@@ -48,7 +43,7 @@ final class Clause {
         case .nothing: estimate = 0
         case .terms(let wanted):
             try find(wanted, limit: setting.expansionLimit)
-            estimate = terms.reduce(0) { $0 + $1.list.count }
+            estimate = terms.reduce(0) { $0 + $1.count }
         case .numbers(let field, let range):
             estimate =
                 segment.columns.numbers[field].documents(in: range).count + segment.columns.numbers[field].others.count
@@ -70,7 +65,7 @@ final class Clause {
 
     private func find(_ wanted: Terms, limit: Int) throws {
         func add(_ term: Int, _ fields: FieldMask) {
-            terms.append(Occurrences(term: term, list: segment.postings(of: term), fields: fields))
+            terms.append(Occurrences(term: term, cursor: .init(segment.postings(of: term), in: fields)))
         }
         try budget.spend(60 * (wanted.exact.count + wanted.patterns.count))
         for (text, fields) in wanted.exact { if let term = text.withBytes(segment.find(term:)) { add(term, fields) } }
@@ -105,14 +100,17 @@ final class Clause {
     /// Returns the matching documents among `candidates`. It is called once.
     ///
     /// - Parameters:
-    ///   - keepsHits: whether scores or positions will be needed.
+    ///   - count: at least the number of candidates.
+    ///   - keepsMatches: whether intersections keep their matches, which scores and positions need.
     ///   - ranges: gives the documents of this segment that a VECTOR_RANGE has found.
-    func match(_ candidates: DocumentSet, keepsHits: Bool, _ ranges: (_ probe: Int) -> [Int]) throws -> DocumentSet {
+    func match(_ candidates: DocumentSet, count: Int, keepsMatches: Bool, _ ranges: (_ probe: Int) -> [Int]) throws
+        -> DocumentSet
+    {
         try budget.spend(2 * candidates.work)
         guard estimate > 0 else { return candidates.emptied }
         switch condition {
         case .everything, .nothing: return candidates
-        case .terms(let wanted): return try matchTerms(candidates, keepsHits: keepsHits && wanted.areWords)
+        case .terms: return try matchTerms(candidates, count: count)
         case .numbers(let field, let range): return try matchNumbers(candidates, segment.columns.numbers[field], range)
         case .circle(let field, let center, let metres): return try matchPlaces(candidates, field, center, metres)
         case .vectors(let probe):
@@ -120,49 +118,36 @@ final class Clause {
             for document in ranges(probe) where candidates.contains(document) { found.insert(document) }
             return found
         case .all(_, let proximity):
-            var rest = candidates
+            var (rest, count) = (candidates, count)
             for part in parts.sorted(by: { $0.estimate < $1.estimate }) where !rest.isEmpty {
-                rest = try part.match(rest, keepsHits: keepsHits || proximity != nil, ranges)
+                rest = try part.match(rest, count: count, keepsMatches: keepsMatches || proximity != nil, ranges)
+                count = min(count, part.estimate)
             }
             if let proximity { rest = try keep(rest, within: proximity) }
-            if keepsHits { matches = rest }
+            if keepsMatches { matches = rest }
             return rest
         case .any:
             var found = candidates.emptied
-            for part in parts { found.formUnion(try part.match(candidates, keepsHits: keepsHits, ranges)) }
+            for part in parts {
+                found.formUnion(try part.match(candidates, count: count, keepsMatches: keepsMatches, ranges))
+            }
             return found
         case .not:
             var rest = candidates
-            rest.subtract(try parts[0].match(candidates, keepsHits: false, ranges))
+            rest.subtract(try parts[0].match(candidates, count: count, keepsMatches: false, ranges))
             return rest
         case .optional:
-            if keepsHits { _ = try parts[0].match(candidates, keepsHits: true, ranges) }
+            if keepsMatches { _ = try parts[0].match(candidates, count: count, keepsMatches: true, ranges) }
             return candidates
-        case .weighted: return try parts[0].match(candidates, keepsHits: keepsHits, ranges)
+        case .weighted: return try parts[0].match(candidates, count: count, keepsMatches: keepsMatches, ranges)
         }
     }
 
-    private func matchTerms(_ candidates: DocumentSet, keepsHits: Bool) throws -> DocumentSet {
+    private func matchTerms(_ candidates: DocumentSet, count: Int) throws -> DocumentSet {
         var found = candidates.emptied
-        for index in terms.indices {
-            let (list, fields) = (terms[index].list, terms[index].fields)
-            try budget.spend(10 + list.count * (keepsHits ? 2 : 1))
-            var hits: [Occurrences.Hit] = []
-            if keepsHits { hits.reserveCapacity(min(list.count, 4096)) }
-            list.forEach(among: candidates) { posting in
-                guard posting.fields & fields != 0 else { return }
-                found.insert(posting.document)
-                guard keepsHits else { return }
-                hits.append(
-                    Occurrences.Hit(
-                        document: UInt32(truncatingIfNeeded: posting.document),
-                        frequency: UInt32(truncatingIfNeeded: posting.frequency),
-                        positionStart: UInt32(truncatingIfNeeded: posting.positions.lowerBound),
-                        positionEnd: UInt32(truncatingIfNeeded: posting.positions.upperBound)
-                    )
-                )
-            }
-            terms[index].hits = hits
+        for term in terms {
+            try budget.spend(20 + min(term.count, 12 * count + candidates.work))
+            term.forEach(among: candidates, estimate: count) { found.insert($0.document) }
         }
         return found
     }
@@ -215,16 +200,20 @@ final class Clause {
 
     /// Returns the number of terms that have added some.
     private func appendPositions(in document: Int, to positions: inout [Int]) throws -> Int {
-        guard matches?.contains(document) != false else { return 0 }
+        switch condition {
+        case .not: return 0
+        case .all: guard matches?.contains(document) == true else { return 0 }
+        default: break
+        }
         var count = 0
         for part in parts { count += try part.appendPositions(in: document, to: &positions) }
-        try budget.spend(4 + 4 * terms.count)
-        for index in terms.indices {
-            guard let hit = terms[index].hit(in: document) else { continue }
-            var (offset, position) = (Int(hit.positionStart), 0)
-            try budget.spend(Int(hit.positionEnd) - offset)
-            while offset < hit.positionEnd {
-                position &+= terms[index].list.positions.varying(at: &offset)
+        try budget.spend(4 + 8 * terms.count)
+        for index in terms.indices where terms[index].cursor.find(document) {
+            let encoded = terms[index].cursor.posting.positions
+            var (offset, position) = (0, 0)
+            try budget.spend(encoded.count)
+            while offset < encoded.count {
+                position &+= encoded.varying(at: &offset)
                 positions.append(position)
             }
             count += 1
@@ -246,14 +235,6 @@ final class Clause {
             }
             return count < 2 || proximity.holds(for: lists[..<count], &places)
         }
-    }
-}
-
-extension Clause.Occurrences {
-    fileprivate mutating func hit(in document: Int) -> Hit? {
-        if place > 0, hits[place - 1].document >= document { place = 0 }
-        while place < hits.count, hits[place].document < document { place += 1 }
-        return place < hits.count && hits[place].document == document ? hits[place] : nil
     }
 }
 

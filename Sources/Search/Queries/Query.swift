@@ -70,8 +70,7 @@ struct Probe {
     }
 
     let field: Int
-    /// The stored form of the vector.
-    let record: [UInt8]
+    let vector: [Double]
     let reach: Reach
     /// EF_RUNTIME, if the query has it.
     var breadth: Int?
@@ -85,7 +84,7 @@ extension Probe {
         guard let field = schema.number(ofField: name), let settings = schema.fields[field].vector else {
             throw SearchError("Expected a VECTOR field, but found `\(name.shown)`")
         }
-        guard let record = blob.withBytes(settings.record(of:)) else {
+        guard let vector = blob.withBytes(settings.vector(of:)) else {
             throw SearchError(
                 "Error parsing vector similarity query: query vector blob size (\(blob.count)) does not match index's "
                     + "expected size (\(settings.byteCount))."
@@ -94,7 +93,7 @@ extension Probe {
         if case .radius(let radius) = reach, radius < 0 {
             throw SearchError("The radius of a range must not be negative")
         }
-        self.init(field: field, record: record, reach: reach)
+        self.init(field: field, vector: vector, reach: reach)
     }
 
     /// The hints for Redis's choice of a method have no effect, because no method here needs them.

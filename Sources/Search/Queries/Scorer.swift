@@ -43,9 +43,11 @@ struct Statistics: Equatable {
         var known: Set<Int> = []
         try root.forEachWord { word in
             guard known.insert(word.term).inserted else { return }
-            try budget.spend(portion.isWhole ? 60 : 60 + word.list.count)
-            var count = portion.isWhole ? word.list.count : 0
-            if !portion.isWhole { word.list.forEach(among: portion.documents) { _ in count &+= 1 } }
+            try budget.spend(portion.isWhole ? 60 : 60 + word.count)
+            var count = portion.isWhole ? word.count : 0
+            if !portion.isWhole {
+                word.cursor.list.forEach(among: portion.documents, estimate: portion.count) { _ in count &+= 1 }
+            }
             frequencies[portion.segment.terms[word.term].array, default: 0] += count
         }
     }
@@ -56,27 +58,28 @@ struct Scoring {
     let scorer: Scorer
     let statistics: Statistics
     let segment: Segment
+    let root: Clause
     let matches: DocumentSet
     /// The number of matches.
     let count: Int
+    let defaultScore: Double
+    /// The query's, for HAMMING.
+    let payload: [UInt8]?
     let budget: Budget
 
+    var isSumOfBM25: Bool {
+        (scorer == .bm25 || scorer == .normalizedBM25) && segment.columns.scores.isEmpty && defaultScore == 1
+    }
+
+    static func weight(_ weight: Double, times factor: Double) -> Double { min(weight * factor, 1e100) }
+
     /// Returns the scores in the order of the documents.
-    ///
-    /// - Parameter payload: the query's, for HAMMING.
-    func scores(of root: Clause, defaultScore: Double, payload: [UInt8]?) throws -> [Double] {
+    func scores() throws -> [Double] {
         let columns = segment.columns
         try budget.spend(matches.work + 2 * count)
         var scores = [Double](repeating: 0, count: count)
-        if let word = root.terms.first, root.terms.count == 1, word.hits.count == count {
-            try add(word, weight: 1, among: nil, to: &scores)
-        } else if scorer.usesWords {
-            try add(root, weight: 1, among: matches, DocumentSet.Ranks(matches), to: &scores)
-        }
-        let isDone =
-            scorer == .dismax
-            || (scorer == .bm25 || scorer == .normalizedBM25) && columns.scores.isEmpty && defaultScore == 1
-        guard !isDone else { return scores }
+        if scorer.usesWords { try add(root, weight: 1, among: matches, DocumentSet.Ranks(matches), to: &scores) }
+        guard scorer != .dismax, !isSumOfBM25 else { return scores }
         var (rank, lists) = (0, (last: [Int](), next: [Int]()))
         try matches.forEach { document in
             let (own, facts) = (columns.scores[document] ?? defaultScore, columns.facts[document])
@@ -108,9 +111,9 @@ struct Scoring {
         case .everything:
             try budget.spend(scores.count)
             active.forEach { scores[ranks[$0]] += weight }
-        case .terms:
-            for word in clause.terms where !word.hits.isEmpty {
-                try add(word, weight: weight, among: (active, ranks), to: &scores)
+        case .terms(let wanted):
+            for word in clause.terms where wanted.areWords {
+                try add(word, weight: weight, among: active, ranks, to: &scores)
             }
         case .all:
             guard let own = clause.matches?.intersection(active) else { return }
@@ -128,45 +131,46 @@ struct Scoring {
         case .any, .optional:
             for part in clause.parts { try add(part, weight: weight, among: active, ranks, to: &scores) }
         case .weighted(_, let factor):
-            try add(clause.parts[0], weight: min(weight * factor, 1e100), among: active, ranks, to: &scores)
+            try add(clause.parts[0], weight: Self.weight(weight, times: factor), among: active, ranks, to: &scores)
         case .nothing, .numbers, .circle, .vectors, .not: break
         }
     }
 
-    /// - Parameter chosen: nil if the hits of the word are exactly the matches.
     private func add(
         _ word: Clause.Occurrences,
         weight: Double,
-        among chosen: (active: DocumentSet, ranks: DocumentSet.Ranks)?,
+        among active: DocumentSet,
+        _ ranks: DocumentSet.Ranks,
         to scores: inout [Double]
     ) throws {
-        try budget.spend(60 + 2 * word.hits.count)
+        try budget.spend(60 + 2 * min(word.count, 12 * count + active.work))
+        let (having, all, meanLength) = counts(of: word)
+        let bm25 = bm25(of: word, weight: weight)
+        let rarity = weight * log2(1 + (all + 1) / having).rounded(.down)
+        word.forEach(among: active, estimate: count) { posting in
+            let (document, frequency) = (posting.document, Double(posting.frequency))
+            let score =
+                switch scorer {
+                case .bm25, .normalizedBM25, .boundedBM25:
+                    bm25.score(frequency: posting.frequency, length: posting.length)
+                case .olderBM25: rarity * frequency / (frequency + BM25.k * (0.5 + 0.5 * meanLength))
+                case .tfidf, .tfidfByLength: rarity * frequency
+                case .dismax, .documentScore, .hamming: weight * frequency
+                }
+            scores[ranks[document]] += score
+        }
+    }
+
+    func bm25(of word: Clause.Occurrences, weight: Double) -> BM25 {
+        let (having, all, meanLength) = counts(of: word)
+        return BM25(weight: weight, having: having, among: all, meanLength: meanLength)
+    }
+
+    private func counts(of word: Clause.Occurrences) -> (having: Double, all: Double, meanLength: Double) {
         // Documents may have come since the shards were asked for their counts.
         let having = Double(max(1, statistics.frequencies[segment.terms[word.term].array] ?? 1))
         let all = max(having, Double(statistics.documentCount))
-        let (meanLength, facts) = (Double(max(1, statistics.totalLength)) / all, segment.columns.facts)
-        @inline(__always)
-        func add(_ score: (_ frequency: Double, _ document: Int) -> Double) {
-            guard let (active, ranks) = chosen else {
-                return scores = word.hits.map { score(Double($0.frequency), Int($0.document)) }
-            }
-            for hit in word.hits where active.contains(Int(hit.document)) {
-                scores[ranks[Int(hit.document)]] += score(Double(hit.frequency), Int(hit.document))
-            }
-        }
-        // Redis has this parameter of BM25 in single precision.
-        let k = Double(Float(1.2))
-        let rarity = weight * log2(1 + (all + 1) / having).rounded(.down)
-        switch scorer {
-        case .bm25, .normalizedBM25, .boundedBM25:
-            let (factor, slope) = (
-                weight * log(1 + (all - having + 0.5) / (having + 0.5)) * (k + 1), 0.75 * k / meanLength
-            )
-            add { factor * $0 / ($0 + 0.25 * k + slope * Double(facts[$1].length)) }
-        case .olderBM25: add { frequency, _ in rarity * frequency / (frequency + k * (0.5 + 0.5 * meanLength)) }
-        case .tfidf, .tfidfByLength: add { frequency, _ in rarity * frequency }
-        case .dismax, .documentScore, .hamming: add { frequency, _ in weight * frequency }
-        }
+        return (having, all, Double(max(1, statistics.totalLength)) / all)
     }
 
     /// The root of the summed squares of the least distances between neighbouring parts, as a whole number.

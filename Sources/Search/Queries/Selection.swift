@@ -44,27 +44,31 @@ struct Selection {
     let snapshot: IndexSnapshot
     /// For each portion.
     private(set) var matches: [DocumentSet] = []
-    /// For each portion, in the order of its matches; empty if no scores are needed.
-    private var scores: [[Double]] = []
+    /// For each portion; empty if no scores are needed.
+    private var scorings: [Scoring] = []
     /// For each probe of the query.
     private(set) var distances: [[Address: Double]] = []
     private(set) var count = 0
 
     /// - Parameter statistics: those of the cluster; nil if the snapshot has all documents.
-    init(_ leg: Leg, in snapshot: IndexSnapshot, statistics: Statistics?, _ budget: Budget) throws {
+    init(_ leg: Leg, in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws {
+        let budget = context.budget
         self.snapshot = snapshot
-        let (clauses, keepsHits) = (
+        let (clauses, keepsMatches) = (
             try leg.clauses(in: snapshot, budget), leg.needsScores && leg.options.scorer.usesWords
         )
         let candidates = try snapshot.portions.map { try Self.documents(of: $0, withKeys: leg.keys, budget) }
         let ranges = try leg.query.probes.dropLast(leg.query.nearest == nil ? 0 : 1).map {
-            try search($0, among: candidates, budget)
+            try search($0, among: candidates, context)
         }
         for (place, clause) in clauses.enumerated() {
-            matches.append(try clause.match(candidates[place], keepsHits: keepsHits) { ranges[$0][place] })
+            let count = min(snapshot.portions[place].count, leg.keys?.count ?? .max)
+            matches.append(
+                try clause.match(candidates[place], count: count, keepsMatches: keepsMatches) { ranges[$0][place] }
+            )
         }
         if let (probe, _) = leg.query.nearest {
-            let nearest = try search(leg.query.probes[probe], among: matches, budget)
+            let nearest = try search(leg.query.probes[probe], among: matches, context)
             matches = zip(matches, nearest).map { $1.reduce(into: $0.emptied) { $0.insert($1) } }
         }
         let counts = matches.map(\.count)
@@ -72,17 +76,18 @@ struct Selection {
         guard leg.needsScores, count > 0 else { return }
         let statistics =
             try statistics ?? (leg.needsStatistics ? leg.statistics(of: clauses, in: snapshot, budget) : Statistics())
-        scores = try clauses.indices.map { place in
-            let segment = snapshot.portions[place].segment
-            return try Scoring(
+        scorings = clauses.indices.map { place in
+            Scoring(
                 scorer: leg.options.scorer,
                 statistics: statistics,
-                segment: segment,
+                segment: snapshot.portions[place].segment,
+                root: clauses[place],
                 matches: matches[place],
                 count: counts[place],
+                defaultScore: snapshot.schema.definition.score,
+                payload: leg.payload,
                 budget: budget
             )
-            .scores(of: clauses[place], defaultScore: snapshot.schema.definition.score, payload: leg.payload)
         }
     }
 
@@ -99,60 +104,58 @@ struct Selection {
     }
 
     /// Notes the distances of the next probe, and returns its documents for each portion.
-    private mutating func search(_ probe: Probe, among candidates: [DocumentSet], _ budget: Budget) throws -> [[Int]] {
-        let found = try VectorSearch(probe, among: candidates, in: snapshot, budget).run()
-        try budget.spend(20 * found.count)
+    private mutating func search(_ probe: Probe, among candidates: [DocumentSet], _ context: Context) throws -> [[Int]]
+    {
+        let found = try VectorSearch(probe, among: candidates, in: snapshot, context).run()
+        try context.budget.spend(20 * found.count)
         distances.append(Dictionary(found.lazy.map { ($0.address, $0.distance) }) { $1 })
         return found.reduce(into: Array(repeating: [], count: candidates.count)) {
             $0[$1.address.portion].append($1.address.document)
         }
     }
 
-    var greatestScore: Double { scores.joined().max() ?? 0 }
-
     /// Visits the hits in the order in which their documents were written.
     @inline(__always)
-    func forEach(_ body: (Hit) throws -> Void) rethrows {
-        for (place, documents) in matches.enumerated() {
-            let scores = scores.isEmpty ? [] : scores[place]
-            var rank = 0
-            try documents.forEach { document in
-                try body(Hit(address: Address(place, document), score: scores.isEmpty ? 0 : scores[rank]))
-                rank &+= 1
-            }
+    func forEach(_ body: (Hit) throws -> Void) throws { for place in matches.indices { try forEach(in: place, body) } }
+
+    @inline(__always)
+    private func forEach(in place: Int, _ body: (Hit) throws -> Void) throws {
+        let scores = scorings.isEmpty ? [] : try scorings[place].scores()
+        var rank = 0
+        try matches[place].forEach { document in
+            try body(Hit(address: Address(place, document), score: scores.isEmpty ? 0 : scores[rank]))
+            rank &+= 1
         }
     }
 
     /// Returns the first hits in an order. Those with equal ranks are ordered by their keys.
     func best(_ limit: Int, by order: Leg.Order, _ budget: Budget) throws -> [Hit] {
-        guard limit > 0 else { return [] }
+        guard limit > 0, count > 0 else { return [] }
         try budget.spend(3 * count + 60 * min(count, limit))
-        let tables = snapshot.portions.map(\.segment.keys.strings)
-        var best = Best<(rank: Double, hit: Hit, key: Bytes)>(limit: limit) {
-            $0.rank != $1.rank ? $0.rank < $1.rank : $0.key.precedes(key: $1.key)
-        }
-        @inline(__always)
-        func offerAll(_ rank: (Hit) -> Double) {
-            forEach { hit in
-                let rank = rank(hit)
-                if let bound = best.bound, rank > bound.rank { return }
-                let key = tables[hit.address.portion][hit.address.document]
-                if let bound = best.bound, rank == bound.rank, bound.key.precedes(key: key) { return }
-                best.offer((rank, hit, key))
+        var leaders = Leaders(limit: limit)
+        for place in matches.indices {
+            let segment = snapshot.portions[place].segment
+            @inline(__always)
+            func offerAll(_ rank: (Hit) -> Double) throws {
+                try forEach(in: place) { leaders.offer($0, rank: rank($0), in: segment) }
+            }
+            switch order {
+            case .score:
+                guard !scorings.isEmpty, var ranker = Ranker(scorings[place], portion: place) else {
+                    try offerAll { -$0.score }
+                    continue
+                }
+                try ranker.offerBest(to: &leaders)
+            case .distance(let probe): try offerAll { distances[probe][$0.address] ?? .infinity }
+            case .number(let field, let isAscending):
+                let column = segment.columns.numbers[field]
+                // A document without the field comes last, also after an infinite number.
+                try offerAll { hit in
+                    column[hit.address.document].map { min(isAscending ? $0 : -$0, .greatestFiniteMagnitude) }
+                        ?? .infinity
+                }
             }
         }
-        switch order {
-        case .score: offerAll { -$0.score }
-        case .distance(let probe): offerAll { distances[probe][$0.address] ?? .infinity }
-        case .number(let field, let isAscending):
-            let columns = snapshot.portions.map(\.segment.columns.numbers[field])
-            // A document without the field comes last, also after an infinite number.
-            offerAll { hit in
-                columns[hit.address.portion][hit.address.document].map {
-                    min(isAscending ? $0 : -$0, .greatestFiniteMagnitude)
-                } ?? .infinity
-            }
-        }
-        return withExtendedLifetime(tables) { best.finish().map(\.hit) }
+        return withExtendedLifetime(snapshot) { leaders.hits }
     }
 }

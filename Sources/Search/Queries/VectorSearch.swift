@@ -1,11 +1,16 @@
 // Finds the nearest documents of a vector, or those within a radius. It uses the graph only where that is faster than
 // comparing all candidates, so a rare filter gives exact results.
+//
+// If the index has rounded copies of the vectors, those only limit each distance. The documents that may belong to the
+// result are then read for their exact distances.
 
 internal import ApusProtocol
 internal import ApusVectorSets
 
 struct VectorSearch {
     typealias Found = (address: Address, distance: Double)
+    private typealias Limits = (least: Double, greatest: Double)
+    private typealias Estimate = (address: Address, limits: Limits)
 
     private let snapshot: IndexSnapshot
     private let store: VectorStore
@@ -14,22 +19,23 @@ struct VectorSearch {
     /// For each portion.
     private let candidates: [DocumentSet]
     private let candidateCount: Int
-    private let budget: Budget
+    private let context: Context
+    private var budget: Budget { context.budget }
 
     /// About so many distances are computed for each node that a search expands.
     private static let distancesPerStep = 16
 
-    init(_ probe: Probe, among candidates: [DocumentSet], in snapshot: IndexSnapshot, _ budget: Budget) throws {
+    init(_ probe: Probe, among candidates: [DocumentSet], in snapshot: IndexSnapshot, _ context: Context) throws {
         guard let store = snapshot.vectors[probe.field] else { throw SearchError.otherDefinition }
-        (self.snapshot, self.store, self.probe, self.candidates, self.budget) = (
-            snapshot, store, probe, candidates, budget
+        (self.snapshot, self.store, self.probe, self.candidates, self.context) = (
+            snapshot, store, probe, candidates, context
         )
         (measure, candidateCount) = (store.settings.measure, candidates.reduce(0) { $0 + $1.count })
     }
 
     /// A document with several vectors has the distance of the nearest. The results have no order.
     func run() throws -> [Found] {
-        try probe.record.withBytes { query in
+        try measure.record(of: probe.vector).withBytes { query in
             switch probe.reach {
             case .nearest(let count): try nearest(count, query)
             case .radius(let radius): try within(radius, query)
@@ -39,53 +45,94 @@ struct VectorSearch {
 
     private func nearest(_ count: Int, _ query: Bytes) throws -> [Found] {
         guard count > 0 else { return [] }
-        var best = Best<Found>(limit: count) { [snapshot] in
+        var (estimates, bounds) = ([Estimate](), Best<Double>(limit: count, by: <))
+        func offer(_ estimate: Estimate) {
+            guard estimate.limits.least <= bounds.bound ?? .infinity else { return }
+            estimates.append(estimate)
+            bounds.offer(estimate.limits.greatest)
+        }
+        // Some nodes may belong to one document.
+        if let found = try searchGraph(from: count, query, until: { limits, _ in limits.count >= count }) {
+            for (address, limits) in found { offer((address, limits)) }
+        } else {
+            try compareAll(query, offer)
+        }
+        let bound = bounds.finish().last ?? .infinity
+        var found = try distances(of: estimates.filter { $0.limits.least <= bound })
+        guard found.count > count else { return found }
+        try budget.spend(60 * found.count)
+        found.sort {
             $0.distance != $1.distance
                 ? $0.distance < $1.distance : snapshot.key(at: $0.address).precedes(key: snapshot.key(at: $1.address))
         }
-        var nodeCount = count
-        while let found = try searchGraph(for: nodeCount, query) {
-            // Some nodes may belong to one document.
-            if found.distances.count >= count {
-                for (address, distance) in found.distances { best.offer((address, distance)) }
-                return best.finish()
-            }
-            nodeCount *= 4
-        }
-        try compareAll(query) { if $0.distance <= best.bound?.distance ?? .infinity { best.offer($0) } }
-        return best.finish()
+        return Array(found.prefix(count))
     }
 
     private func within(_ radius: Double, _ query: Bytes) throws -> [Found] {
-        var nodeCount = 64
-        while let found = try searchGraph(for: nodeCount, query) {
-            // The far half shows that the search has left the radius.
-            if found.median > radius { return found.distances.filter { $0.value <= radius }.map { ($0.key, $0.value) } }
-            nodeCount *= 4
+        var estimates: [Estimate] = []
+        func offer(_ estimate: Estimate) { if estimate.limits.least <= radius { estimates.append(estimate) } }
+        // The far half shows that the search has left the radius.
+        if let found = try searchGraph(from: 64, query, until: { _, median in median > radius }) {
+            for (address, limits) in found { offer((address, limits)) }
+        } else {
+            try compareAll(query, offer)
         }
-        var found: [Found] = []
-        try compareAll(query) { if $0.distance <= radius { found.append($0) } }
-        return found
+        return try distances(of: estimates).filter { $0.distance <= radius }
     }
 
-    private func compareAll(_ query: Bytes, _ visit: (Found) -> Void) throws {
+    /// Leaves out the documents that have lost their vectors since the snapshot.
+    private func distances(of estimates: [Estimate]) throws -> [Found] {
+        guard measure.form == .rounded else { return estimates.map { ($0.address, $0.limits.least) } }
+        let (settings, exact) = (store.settings, store.settings.exactMeasure)
+        let (query, property) = (exact.record(of: probe.vector), snapshot.schema.properties[probe.field])
+        try budget.spend(estimates.count * 2 * settings.dimension)
+        var rows = estimates.enumerated().map { Row(key: snapshot.key(at: $1.address).array, values: [Value($0)]) }
+        try context.read(&rows, from: 0) { row, document in
+            let distances = settings.vectors(property, of: document).map { vector in
+                exact.record(of: vector).withBytes { record in query.withBytes { exact.distance($0, record) } }
+            }
+            row[1] = distances.min().map(Value.number) ?? .missing
+        }
+        return rows.compactMap { row in row[1].number.map { (estimates[row[0].integer].address, $0) } }
+    }
+
+    private func compareAll(_ query: Bytes, _ visit: (Estimate) -> Void) throws {
         for (place, documents) in candidates.enumerated() {
             let labels = snapshot.portions[place].segment.columns.numbers[probe.field]
             try budget.spend((documents.count + labels.others.count) * store.settings.work)
             documents.forEach { document in
-                var least: Double?
+                var limits: Limits?
                 labels.forEachValue(of: document) { label in
-                    least = min(least ?? .infinity, store.withRecord(of: Int(label)) { measure.distance(query, $0) })
+                    limits = Self.nearer(limits, store.withRecord(of: Int(label)) { measure.limits(query, $0) })
                 }
-                if let least { visit((Address(place, document), least)) }
+                if let limits { visit((Address(place, document), limits)) }
             }
         }
+    }
+
+    @inline(__always)
+    private static func nearer(_ one: Limits?, _ other: Limits) -> Limits {
+        one.map { (min($0.least, other.least), min($0.greatest, other.greatest)) } ?? other
+    }
+
+    /// Searches for more and more nodes, until their documents are enough. Returns nil if the graph does not help.
+    private func searchGraph(
+        from nodeCount: Int,
+        _ query: Bytes,
+        until isEnough: ([Address: Limits], _ median: Double) -> Bool
+    ) throws -> [Address: Limits]? {
+        var nodeCount = nodeCount
+        while let (limits, median) = try searchGraph(for: nodeCount, query) {
+            if isEnough(limits, median) { return limits }
+            nodeCount *= 4
+        }
+        return nil
     }
 
     /// Returns the documents of about the `count` nearest nodes, and those whose vectors are not linked yet.
     ///
     /// - Returns: nil if the graph does not help.
-    private func searchGraph(for count: Int, _ query: Bytes) throws -> (distances: [Address: Double], median: Double)? {
+    private func searchGraph(for count: Int, _ query: Bytes) throws -> (limits: [Address: Limits], median: Double)? {
         let (linked, work) = (store.linked, store.settings.work)
         guard let settings = store.settings.graph, candidateCount > store.waiting.count, linked.graph.count > count
         else { return nil }
@@ -107,14 +154,14 @@ struct VectorSearch {
             ),
             nodes.count == count
         else { return nil }
-        var distances = [Address: Double](minimumCapacity: count)
+        var limits = [Address: Limits](minimumCapacity: count)
         func note(_ label: Int, _ record: Bytes) {
             guard let address = address(of: label) else { return }
-            distances[address] = min(distances[address] ?? .infinity, measure.distance(query, record))
+            limits[address] = Self.nearer(limits[address], measure.limits(query, record))
         }
         for node in nodes { note(Int(linked.labels[node]), linked.graph[node]) }
         for (label, record) in store.waiting { record.withBytes { note(label, $0) } }
-        return (distances, measure.distance(query, linked.graph[nodes[count / 2]]))
+        return (limits, measure.limits(query, linked.graph[nodes[count / 2]]).least)
     }
 
     /// The document of a vector, if it is a candidate.

@@ -19,15 +19,7 @@ struct DeletionRequest: Request {
         if let allows = call.executor.keyFilter(writing: true), !names.allSatisfy({ $0.withBytes(allows) }) {
             throw SearchError("NOPERM No permissions to access a key")
         }
-        for name in names {
-            name.withBytes { name in
-                let key = call.key(of: name)
-                guard call.keyspace(of: key).remove(key, in: 0) else { return }
-                call.didChange(key, database: 0)
-                call.notify(.deleted, key, database: 0)
-                call.effects?.add("DEL", key, in: 0)
-            }
-        }
+        for name in names { name.withBytes { call.removeDocument(call.key(of: $0)) } }
         call.propagateNothingElse()
         return Part()
     }

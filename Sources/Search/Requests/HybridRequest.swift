@@ -95,6 +95,7 @@ struct HybridRequest: Request {
         }
         while true {
             if similarity.filter == nil, words.take("FILTER") {
+                _ = words.take("1")  // Some clients count the words.
                 similarity.filter = try words.word(for: "FILTER")
             } else if try !takeName(&words, of: Fusion.Column.vectorScore) {
                 return similarity

@@ -21,7 +21,7 @@ struct TagsRequest: Request {
             for term in prefix.withBytes(portion.segment.terms(beginningWith:)) {
                 var (isUsed, list) = (portion.isWhole, portion.segment.postings(of: term))
                 try context.budget.spend(isUsed ? 100 : 100 + list.count)
-                if !isUsed { list.forEach(among: portion.documents) { _ in isUsed = true } }
+                if !isUsed { list.forEach(among: portion.documents, estimate: portion.count) { _ in isUsed = true } }
                 let tag = Array(portion.segment.terms[term].array.dropFirst(prefix.count))
                 if isUsed, tags.insert(tag).inserted { try room.takeRow(byteCount: tag.count) }
             }

@@ -76,7 +76,7 @@ struct Plan {
                 leg,
                 in: snapshot,
                 statistics: leg.needsStatistics ? statistics : nil,
-                context.budget
+                context
             )
             var rows = try rows(of: selection, leg, context)
             if !lateSources.isEmpty || loadsAll == .afterSteps {
@@ -93,7 +93,8 @@ struct Plan {
             part.lists.append(rows)
             part.total += selection.count
             if leg.options.scorer == .normalizedBM25 {
-                part.greatestScore = max(part.greatestScore, selection.greatestScore)
+                let best = try selection.best(1, by: .score, context.budget)
+                part.greatestScore = max(part.greatestScore, best.first?.score ?? 0)
             }
         }
         return part

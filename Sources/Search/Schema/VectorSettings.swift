@@ -1,5 +1,7 @@
 // The options of a VECTOR field, and the forms in which its vectors arrive.
 
+internal import ApusJSON
+internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusVectorSets
 
@@ -28,42 +30,57 @@ struct VectorSettings: Equatable {
     /// Nil for FLAT.
     let graph: Graph?
 
-    var measure: VectorMeasure { VectorMeasure(dimension: dimension, metric: metric, usesDoubles: element == .float64) }
+    /// That of the results of queries.
+    var exactMeasure: VectorMeasure {
+        VectorMeasure(dimension: dimension, metric: metric, form: element == .float64 ? .doubles : .floats)
+    }
+
+    /// That of the index's copies. Short vectors take little room, and may be coordinates that need all their digits.
+    var measure: VectorMeasure {
+        dimension < 64 ? exactMeasure : VectorMeasure(dimension: dimension, metric: metric, form: .rounded)
+    }
+
     var algorithmName: String { graph == nil ? "FLAT" : "HNSW" }
     var byteCount: Int { dimension * element.byteCount }
     /// The steps of one distance.
     var work: Int { 4 + measure.recordByteCount / 48 }
 
-    /// Returns the stored form of the little-endian elements in `blob`; nil if it has another length.
-    func record(of blob: Bytes) -> [UInt8]? {
+    /// Returns the little-endian elements in `blob`; nil if it has another length.
+    func vector(of blob: Bytes) -> [Double]? {
         guard blob.count == byteCount else { return nil }
-        if element == .float32, metric != .cosine { return blob.array }
-        let vector = (0..<dimension).map { index -> Double in
-            switch element {
-            case .float32: Double(Float(bitPattern: blob.word32(at: 4 * index)))
-            case .float64: Double(bitPattern: blob.word64(at: 8 * index))
-            case .bfloat16: Double(Float(bitPattern: UInt32(blob.word16(at: 2 * index)) << 16))
-            case .float16: Double(Float16(bitPattern: blob.word16(at: 2 * index)))
-            case .int8: Double(Int8(bitPattern: blob[index]))
-            case .uint8: Double(blob[index])
-            }
+        var vector = [Double](repeating: 0, count: dimension)
+        @inline(__always)
+        func fill(_ component: (Int) -> Double) {
+            var components = vector.mutableSpan
+            for index in components.indices { components[index] = component(index) }
         }
-        return measure.record(of: vector)
+        switch element {
+        case .float32: fill { Double(Float(bitPattern: blob.word32(at: 4 &* $0))) }
+        case .float64: fill { Double(bitPattern: blob.word64(at: 8 &* $0)) }
+        case .bfloat16: fill { Double(Float(bitPattern: UInt32(blob.word16(at: 2 &* $0)) << 16)) }
+        case .float16: fill { Double(Float16(bitPattern: blob.word16(at: 2 &* $0))) }
+        case .int8: fill { Double(Int8(bitPattern: blob[$0])) }
+        case .uint8: fill { Double(blob[$0]) }
+        }
+        return vector
     }
 
-    /// Returns the stored form of the numbers of a JSON array; nil if there are too few or too many.
-    func record(of numbers: [Double]) -> [UInt8]? {
+    /// Returns the numbers of a JSON array as a hash or a query would have them; nil if there are too few or too many.
+    func vector(of numbers: [Double]) -> [Double]? {
         guard numbers.count == dimension else { return nil }
-        // The same vector must have the same record in a hash and in a query.
-        let rounded =
-            switch element {
-            case .float64: numbers
-            case .float32: numbers.map { Double(Float($0)) }
-            case .bfloat16: numbers.map { Double(Float(bitPattern: (Float($0).bitPattern &+ 0x8000) & 0xFFFF_0000)) }
-            case .float16: numbers.map { Double(Float16(Float($0))) }
-            case .int8, .uint8: numbers.map { $0.rounded(.towardZero) }
-            }
-        return measure.record(of: rounded)
+        return switch element {
+        case .float64: numbers
+        case .float32: numbers.map { Double(Float($0)) }
+        case .bfloat16: numbers.map { Double(Float(bitPattern: (Float($0).bitPattern &+ 0x8000) & 0xFFFF_0000)) }
+        case .float16: numbers.map { Double(Float16(Float($0))) }
+        case .int8, .uint8: numbers.map { $0.rounded(.towardZero) }
+        }
+    }
+
+    /// Returns the valid vectors of a document.
+    func vectors(_ property: Property, of document: StoredDocument) -> [[Double]] {
+        if let (value, _) = document.field(property) { return value.withBytes(vector(of:)).map { [$0] } ?? [] }
+        return (document.matches(property) ?? []).compactMap { $0.numbers.flatMap(vector(of:)) }
     }
 }
 

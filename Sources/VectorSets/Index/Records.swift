@@ -52,7 +52,7 @@ struct Records: @unchecked Sendable {
     @inline(__always)
     func prefetch(_ index: Int) {
         let start = unsafe address(of: index)
-        for offset in Swift.stride(from: 0, to: min(stride, 512) + 56, by: 64) { unsafe apus_prefetch(start + offset) }
+        for offset in Swift.stride(from: 0, to: min(stride, 800) + 56, by: 64) { unsafe apus_prefetch(start + offset) }
     }
 
     /// Adds a record of zeros.

@@ -21,7 +21,7 @@ struct VectorSpace {
     let dimension: Int
     let quantization: Quantization
     let codeByteCount: Int
-    /// Set for the vectors of a `VectorGraph`, whose records are only their components.
+    /// Set for the vectors of a `VectorGraph`, whose records have another form.
     let measure: VectorMeasure?
     private let kernels = Kernels.chosen
 

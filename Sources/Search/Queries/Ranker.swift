@@ -1,0 +1,151 @@
+// Finds the matches of a segment with the best scores by BM25, and does not score most of the others.
+//
+// It takes the words in the order of their greatest scores. A posting, or a block of them, is passed over if it could not
+// lead even with the greatest scores of all later words. Source: MaxScore (Turtle, Flood 1995), with the bounds per block
+// of Ding and Suel (2011).
+
+internal import ApusProtocol
+internal import Glibc
+
+struct Ranker {
+    private struct Word {
+        var cursor: PostingList.Cursor
+        let formula: BM25
+        /// The place in `groups` of the documents in which it counts; nil for all matches.
+        let group: Int?
+        var greatestScore = 0.0
+        /// Whether its documents were offered or passed over.
+        var isDone = false
+    }
+
+    /// Each document is looked up in the postings of all words, so more of them are faster one after the other.
+    private static let wordLimit = 16
+
+    private let scoring: Scoring
+    private let portion: Int
+    /// In the order in which `Scoring` adds them, so that the sums are equal.
+    private var words: [Word] = []
+    private var groups: [DocumentSet] = []
+
+    /// Nil if a score is not the sum of those of a few words.
+    init?(_ scoring: Scoring, portion: Int) {
+        (self.scoring, self.portion) = (scoring, portion)
+        guard scoring.isSumOfBM25, addWords(of: scoring.root, weight: 1, group: nil) else { return nil }
+    }
+
+    private mutating func addWords(of clause: Clause, weight: Double, group: Int?) -> Bool {
+        var (weight, group) = (weight, group)
+        switch clause.condition {
+        case .everything: return false
+        case .terms(let wanted) where wanted.areWords:
+            guard words.count + clause.terms.count <= Self.wordLimit, weight >= 0 else { return false }
+            for term in clause.terms {
+                words.append(Word(cursor: term.cursor, formula: scoring.bm25(of: term, weight: weight), group: group))
+            }
+        case .all where clause !== scoring.root:
+            guard let matches = clause.matches else { return true }
+            groups.append(group.map { matches.intersection(groups[$0]) } ?? matches)
+            group = groups.count - 1
+        case .weighted(_, let factor): weight = Scoring.weight(weight, times: factor)
+        case .not: return true
+        case .all, .any, .optional, .terms, .nothing, .numbers, .circle, .vectors: break
+        }
+        return clause.parts.allSatisfy { addWords(of: $0, weight: weight, group: group) }
+    }
+
+    mutating func offerBest(to leaders: inout Leaders) throws {
+        let postingCount = words.reduce(0) { $0 + $1.cursor.list.count }
+        if scoring.count > leaders.limit, 8 * words.count * scoring.count > postingCount {
+            try scoring.budget.spend(postingCount * words.count)
+            offerByWords(to: &leaders)
+            // Otherwise, a match without any of the words may lead.
+            guard leaders.bound >= 0 else { return }
+        }
+        try scoring.budget.spend(scoring.matches.work + 12 * (1 + words.count) * scoring.count)
+        let matches = scoring.matches
+        matches.forEach { offer($0, to: &leaders) }
+    }
+
+    private mutating func offerByWords(to leaders: inout Leaders) {
+        for index in words.indices {
+            let (list, formula) = (words[index].cursor.list, words[index].formula)
+            words[index].greatestScore = list.blockIndices.reduce(0) { max($0, formula.bound(list.peak(ofBlock: $1))) }
+        }
+        let matches = scoring.matches
+        for index in words.indices.sorted(by: { words[$0].greatestScore > words[$1].greatestScore }) {
+            let (list, fields, formula) = (words[index].cursor.list, words[index].cursor.fields, words[index].formula)
+            let rest = words.indices.reduce(0) { $1 == index || words[$1].isDone ? $0 : $0 + words[$1].greatestScore }
+            for block in list.blockIndices where formula.bound(list.peak(ofBlock: block)) + rest >= -leaders.bound {
+                list.block(block).forEach(in: fields) { posting in
+                    let (frequency, length) = (posting.frequency, posting.length)
+                    guard formula.mayReach(-leaders.bound - rest, frequency: frequency, length: length),
+                        matches.contains(posting.document)
+                    else { return }
+                    offer(
+                        posting.document,
+                        with: (index, formula.score(frequency: frequency, length: length)),
+                        to: &leaders
+                    )
+                }
+            }
+            words[index].isDone = true
+        }
+    }
+
+    /// Scores a match, unless it has a word that is done.
+    ///
+    /// - Parameter known: a word that need not be looked up.
+    @inline(never)
+    private mutating func offer(
+        _ document: Int,
+        with known: (word: Int, score: Double) = (-1, 0),
+        to leaders: inout Leaders
+    ) {
+        let groups = groups
+        var score = 0.0
+        var words = words.mutableSpan
+        for index in words.indices where index == known.word || words[index].cursor.find(document) {
+            if words[index].isDone { return }
+            if let group = words[index].group, !groups[group].contains(document) { continue }
+            let posting = words[index].cursor.posting
+            score +=
+                index == known.word
+                ? known.score : words[index].formula.score(frequency: posting.frequency, length: posting.length)
+        }
+        leaders.offer(.init(address: Address(portion, document), score: score), rank: -score, in: scoring.segment)
+    }
+}
+
+/// The share of one word in the score of a document.
+struct BM25 {
+    /// Redis has this parameter in single precision.
+    static let k = Double(Float(1.2))
+    /// Covers the rounding errors of bounds and of their sums.
+    private static let leeway = 1 + 1e-9
+
+    private let factor: Double
+    private let slope: Double
+
+    /// - Parameter having: the number of documents with the word, among `all`.
+    init(weight: Double, having: Double, among all: Double, meanLength: Double) {
+        factor = weight * log(1 + (all - having + 0.5) / (having + 0.5)) * (Self.k + 1)
+        slope = 0.75 * Self.k / meanLength
+    }
+
+    @inline(__always)
+    func score(frequency: Int, length: Int) -> Double {
+        factor * Double(frequency) / (Double(frequency) + 0.25 * Self.k + slope * Double(length))
+    }
+
+    /// False only if the score is below `least`. It needs no division.
+    @inline(__always)
+    fileprivate func mayReach(_ least: Double, frequency: Int, length: Int) -> Bool {
+        Self.leeway * factor * Double(frequency) >= least * (Double(frequency) + 0.25 * Self.k + slope * Double(length))
+    }
+
+    @inline(__always)
+    fileprivate func bound(_ peak: Peak) -> Double {
+        let sparseness = Double(peak.sparseness) / Double(Peak.sparsenessUnit)
+        return Self.leeway * factor / (1 + 0.25 * Self.k / Double(peak.frequency) + slope * sparseness)
+    }
+}
