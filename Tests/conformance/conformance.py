@@ -511,6 +511,7 @@ def main():
         f"{len(passing)} of {total} tests pass, {waiting} are left for later, "
         f"{len(lost)} no longer pass, {len(new)} are new"
         + (" and recorded" if arguments.update else "")
+        + "".join(f"; lost: {file}: {name}" for file, name in lost[:3])
     )
     return 1 if lost else 0
 
