@@ -71,6 +71,7 @@ func tests(of floor: String, with others: String...) -> Target {
 
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
+let belowQueries = belowFeatures + ["Cluster", "Engine", "Inquiries"]
 let features = ["Arrays", "JSON", "VectorSets"]
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands", "Transactions"]
 let belowServer = belowEngine + ["Coordination", "Engine", "System", "Link", "Storage", "Gateway"]
@@ -108,8 +109,11 @@ let package = Package(
         floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
         floor("Transactions", on: ["Protocol", "Keyspace", "Cluster", "Commands"]),
         floor("Engine", on: belowEngine + ["CSystem", "COpenSSL", "Scripting"]),
-        floor("Search", on: belowFeatures + ["CText", "Kernels", "Cluster", "JSON", "VectorSets", "Engine", "System"]),
-        floor("Features", on: belowFeatures + features + ["COpenSSL", "Search"]),
+        floor("Inquiries", on: ["Protocol", "Cluster", "Commands", "Engine", "System"], settings: small),
+        floor("Search", on: belowQueries + ["CText", "Kernels", "JSON", "VectorSets", "System"]),
+        floor("Sketches", on: belowFeatures + ["CSystem", "Configuration", "Engine"]),
+        floor("TimeSeries", on: belowQueries + ["Configuration"]),
+        floor("Features", on: belowFeatures + features + ["COpenSSL", "Search", "Sketches", "TimeSeries"]),
         floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
         floor("Link", on: ["Protocol", "Cluster", "System"]),
         floor("Storage", on: belowEngine + ["Coordination", "Engine", "System", "Link"]),
@@ -160,7 +164,7 @@ let package = Package(
         tests(of: "Commands", with: "Protocol", "Keyspace"),
         .testTarget(
             name: "FeatureTests",
-            dependencies: modules(features + ["Cluster", "Keyspace", "Persistence", "Protocol", "Search"]),
+            dependencies: modules(features + belowQueries + ["Search", "Sketches", "TimeSeries"]),
             swiftSettings: rules
         ),
         tests(

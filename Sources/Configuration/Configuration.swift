@@ -166,6 +166,7 @@ public struct Configuration: Sendable {
     public var autopilot = AutopilotOptions()
     public var singleShard = SingleShardOptions()
     public var gateway = GatewaySettings()
+    public var typeDefaults = TypeDefaults()
     public var clusterSecretFile = ""
     /// The lines of `clusterSecretFile`, which the server reads.
     public var clusterSecretFileContent = SecretFile()

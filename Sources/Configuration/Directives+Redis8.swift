@@ -17,9 +17,11 @@ extension Directive {
         .ignored("vset-force-single-threaded-execution", .boolean, false),
     ]
 
-    /// Returns the module of Redis 8 that has a setting with this lowercase name; nil if there is none.
+    /// Returns the module of Redis 8 that has a setting with this lowercase name; nil if there is none, or if Apus
+    /// has the directive.
     static func module(ofSetting name: String) -> String? {
-        switch name.prefix(while: { $0 != "-" && $0 != "." }) {
+        guard named(name) == nil else { return nil }
+        return switch name.prefix(while: { $0 != "-" && $0 != "." }) {
         case name[...]: nil
         case "search": "RediSearch"
         case "bf", "cf": "RedisBloom"

@@ -53,6 +53,8 @@ public final class Core: @unchecked Sendable {
     public let trackingTotals = TrackingTotals()
     public let scripts = ScriptRegistry()
     public let featureStates: [any FeatureState]
+    /// The work of features that waits for the next tick.
+    let retries = Mutex<[(worker: Int, retry: @Sendable (Executor) -> Void)]>([])
     /// The open transactions across shards.
     public let ledger: Ledger
     let workspaces: Workspaces

@@ -1,7 +1,9 @@
 // The functions that a feature with a `FeatureState` needs from its worker, and the ways to that state.
 
 public import ApusCommands
+public import ApusConfiguration
 public import ApusProtocol
+internal import Synchronization
 
 public enum Audience: Sendable {
     /// Each primary answers while it has exactly the slots that the entry node expects.
@@ -51,6 +53,27 @@ extension FeatureHost {
 extension Executor {
     /// Nil in a simulation.
     public var featureHost: (any FeatureHost)? { host as? any FeatureHost }
+
+    public var typeDefaults: TypeDefaults { settings.typeDefaults }
+
+    /// Whether a client's command may allocate a block. Evictions make room for it afterwards, if the policy allows them.
+    public func hasRoom(for byteCount: Int) -> Bool {
+        guard settings.isMemoryLimited, origin.isClient, byteCount > 64 << 10 else { return true }
+        publishMemory()
+        return byteCount <= (settings.mayEvict ? core.memory.roomWithoutKeys : core.memory.room)
+    }
+
+    /// Calls `retry` on this worker at the next tick, or at an earlier `resumeRetries`.
+    public func later(_ retry: @escaping @Sendable (Executor) -> Void) {
+        let worker = index
+        core.retries.withLock { $0.append((worker, retry)) }
+    }
+
+    public func resumeRetries() {
+        for (worker, retry) in core.retries.withLock({ exchange(&$0, with: []) }) {
+            core.post(.perform(retry), to: worker)
+        }
+    }
 
     /// Tells the features of an event. All partitions must be locked.
     public func tellFeatures(_ event: FeatureEvent) { for state in core.featureStates { state.handle(event, call) } }

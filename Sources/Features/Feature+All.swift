@@ -5,10 +5,12 @@ package import ApusCommands
 internal import ApusJSON
 package import ApusPersistence
 internal import ApusSearch
+internal import ApusSketches
+internal import ApusTimeSeries
 internal import ApusVectorSets
 
 extension Feature {
-    package static let all: [Feature] = [.arrays, .vectorSets, .json, .search]
+    package static let all: [Feature] = [.arrays, .vectorSets, .json, .search, .sketches, .timeSeries]
 
     package static var allValueTypes: [any StoredValue.Type] { all.flatMap { $0.valueTypes } }
     package static var allStateTypes: [any FeatureState.Type] { all.compactMap { $0.state } }

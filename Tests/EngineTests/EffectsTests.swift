@@ -43,18 +43,6 @@ private let conversations: [[String]] = [
         "JSON.ARRINSERT a $ 0 null", "JSON.ARRPOP a $[3]", "JSON.ARRTRIM a $ 1 3", #"JSON.SET c $ '"x"'"#,
         #"JSON.STRAPPEND c $ '"y"'"#, "JSON.CLEAR a $[0]", "JSON.FORGET a $[0]", "JSON.DEL a",
     ],
-    ["FT.SUGADD a x 1", "FT.SUGADD a x 2 INCR", "FT.SUGADD a y 1", "FT.SUGDEL a x", "FT.SUGDEL a y"],
-    // Indexes
-    [
-        "FT.CREATE i SCHEMA t TEXT", "FT._CREATEIFNX j SCHEMA t TAG", "FT.ALTER i SCHEMA ADD n NUMERIC",
-        "FT._ALTERIFNX i SCHEMA ADD g GEO", "FT.ALIASADD x i", "FT._ALIASADDIFNX y i", "FT.ALIASUPDATE x j",
-        "FT.ALIASDEL x", "FT._ALIASDELIFX y", "FT.SYNUPDATE i g a b", "HSET a t x", "FT._DROPDOCUMENTS i", "HSET b t x",
-        "HSET c t x", "FT.DEL i c", "FT.DROPINDEX i DD", "FT._DROPINDEXIFX j",
-    ],
-    [
-        "_FT._CREATEIFNX i SCHEMA t TAG", "_FT._ALTERIFNX i SCHEMA ADD g GEO", "_FT._ALIASADDIFNX x i",
-        "_FT.ALIASUPDATE y i", "_FT._ALIASDELIFX x", "_FT.SYNUPDATE i g a b", "_FT._DROPINDEXIFX i _FORCEKEEPDOCS",
-    ],
     // Lists
     [
         "RPUSH a 1 2 3 4 5 6 7", "LPUSH a 0", "LPUSHX a -1", "RPUSHX a 8", "LPOP a", "RPOP a 2", "LSET a 1 x",

@@ -30,6 +30,7 @@ from rebalancing import Rebalancing
 from replication import Replication
 from scripts import Scripts
 from search import search
+from sketches import sketches
 from space import Space
 from transactions import transactions
 from vectors import vectors
@@ -54,6 +55,7 @@ PARTS = {
     "vectors": vectors,
     "documents": documents,
     "search": search,
+    "sketches": sketches,
     "eviction": lambda *setting: Space(*setting).eviction(),
     "expiry": lambda *setting: Space(*setting).expiry(),
     "growth": growth,

@@ -71,6 +71,12 @@ KEYS = {
     "vector-set": {"vectors": ["VADD", "VALUES", "2", "1", "0", "a", "SETATTR", '{"a":2,"c":"xy"}']},
     "json": {"document": ["JSON.SET", "$", '{"a":[1,2.5,"x"],"b":true,"c":"x","g":1}']},
     "search": {"suggestions": ["FT.SUGADD", "abc", "1"]},
+    "bf": {"bloom": ["BF.MADD", *map(str, range(300))]},
+    "cf": {"cuckoo": ["CF.INSERT", "CAPACITY", "8", "ITEMS", *"abcdefghijklmn"]},
+    "cms": {"counts": ["CMS.INITBYDIM", "10", "3"]},
+    "topk": {"leaders": ["TOPK.RESERVE", "2"]},
+    "tdigest": {"digest": ["TDIGEST.CREATE", "COMPRESSION", "1"]},
+    "timeseries": {"series": ["TS.ADD", "1", "2", "CHUNK_SIZE", "48", "LABELS", "a", "b"], "minutes": ["TS.CREATE"]},
 }
 
 
@@ -80,6 +86,7 @@ def fillings(tag):
         for name, filling in keys.items():
             if filling:
                 yield [filling[0], tag + name, *filling[1:]]
+    yield ["TS.CREATERULE", tag + "series", tag + "minutes", "AGGREGATION", "twa", "10"]
     for name in ("stream", "longstream"):
         yield ["XGROUP", "CREATE", tag + name, "g", "0"]
     for number in range(2, 300):

@@ -1,6 +1,7 @@
 """Samples of the types of values that are not built in. test_boxed_values.py runs the same tests on each."""
 
 import dataclasses
+import functools
 import json
 import random
 import struct
@@ -24,7 +25,8 @@ class Kind:
     count_command: str
     #: Each returns a command for a key, the number of an element and, to add it, a number that decides its content.
     add: Callable[[str, int, int], Sequence[object]]
-    remove: Callable[[str, int], Sequence[object]]
+    #: None if elements cannot be removed.
+    remove: Callable[[str, int], Sequence[object]] | None
     #: Returns a command that reads all elements, and takes long for `LARGE` of them.
     read: Callable[[str], Sequence[object]]
     #: The reply to COPY.
@@ -35,15 +37,27 @@ class Kind:
     may_be_empty: bool = False
     #: Whether the build of Redis that the tests use has the type.
     is_in_redis: bool = True
+    #: The command that creates the key, and its arguments after the key, if adding an element is not enough.
+    creation: Sequence[object] = ()
+    #: The ACL category, if it is not the name of the group.
+    category: str = ""
+
+    def removal(self, key: str, number: int) -> Sequence[object]:
+        return self.remove(key, number) if self.remove else (self.count_command, key)
 
     def fill(self, node: Any, key: str, count: int, version: int = 0) -> None:
         with node.wire(timeout=60) as wire:
+            if self.creation:
+                wire.call(self.creation[0], key, *self.creation[1:])
             for first in range(0, count, 500):
                 wire.pipeline([self.add(key, number, version) for number in range(first, min(count, first + 500))])
 
 
 #: A value with this many elements has several chunks, and is freed in slices.
 LARGE = 3000
+
+ITEMS = [f"{n} {n % 2}" for n in range(200)]
+sketch = functools.partial(Kind, may_be_empty=True, is_in_redis=False)
 
 KINDS = [
     Kind(
@@ -89,6 +103,60 @@ KINDS = [
         lambda key: ("FT.SUGGET", key, "wort 1", "FUZZY", "WITHSCORES", "MAX", 50),
         "ERR not supported for this module key",
         is_in_redis=False,
+    ),
+    sketch(
+        "MBbloom--",
+        "bf",
+        "BF.CARD",
+        lambda key, n, version: ("BF.ADD", key, f"{n} {version}"),
+        None,
+        lambda key: ("BF.MEXISTS", key, *ITEMS),
+        category="bloom",
+    ),
+    sketch(
+        "MBbloomCF",
+        "cf",
+        "CF.INFO",
+        lambda key, n, version: ("CF.ADD", key, f"{n} {version}"),
+        lambda key, n: ("CF.DEL", key, f"{n} 0"),
+        lambda key: ("CF.MEXISTS", key, *ITEMS),
+        category="cuckoo",
+    ),
+    sketch(
+        "CMSk-TYPE",
+        "cms",
+        "CMS.INFO",
+        lambda key, n, version: ("CMS.INCRBY", key, f"{n} {version}", n + 1),
+        None,
+        lambda key: ("CMS.QUERY", key, *ITEMS),
+        creation=("CMS.INITBYDIM", 7000, 3),
+    ),
+    sketch(
+        "TopK-TYPE",
+        "topk",
+        "TOPK.INFO",
+        lambda key, n, version: ("TOPK.INCRBY", key, f"{n} {version}", n + 1),
+        None,
+        lambda key: ("TOPK.LIST", key, "WITHCOUNT"),
+        creation=("TOPK.RESERVE", 20, 500, 3, 0.9),
+    ),
+    sketch(
+        "TDIS-TYPE",
+        "tdigest",
+        "TDIGEST.INFO",
+        lambda key, n, version: ("TDIGEST.ADD", key, n * 7919 % 1000 + 500 * (version % 9)),
+        None,
+        lambda key: ("TDIGEST.QUANTILE", key, 0.1, 0.5, 0.99),
+        creation=("TDIGEST.CREATE", "COMPRESSION", 200),
+    ),
+    sketch(
+        "TSDB-TYPE",
+        "timeseries",
+        "TS.INFO",
+        lambda key, n, version: ("TS.ADD", key, n, (n + version % 9) / 7, "ON_DUPLICATE", "LAST", "CHUNK_SIZE", 1024),
+        lambda key, n: ("TS.DEL", key, n, n),
+        lambda key: ("TS.RANGE", key, "-", "+", "AGGREGATION", "sum", 100),
+        wrong_type="ERR ",
     ),
 ]
 KINDS_OF_REDIS = [kind for kind in KINDS if kind.is_in_redis]

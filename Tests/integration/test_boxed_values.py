@@ -43,8 +43,8 @@ def change(kind, node, key, seed):
     with node.wire() as wire:
         if node.kind == "redis8":  # It does not record a VADD that replaces a vector.
             numbers = list(dict.fromkeys(numbers))
-            wire.pipeline([kind.remove(key, n) for n in numbers])
-        replies = wire.pipeline([kind.add(key, n, seed) if n % 3 else kind.remove(key, n) for n in numbers])
+            wire.pipeline([kind.removal(key, n) for n in numbers])
+        replies = wire.pipeline([kind.add(key, n, seed) if n % 3 else kind.removal(key, n) for n in numbers])
     assert not any(isinstance(reply, Error) for reply in replies)
 
 
@@ -67,7 +67,7 @@ def test_each_feature_has_a_sample(server, kind):
     }
 
     assert {group.decode() for group in groups} - set(BUILT_IN_GROUPS) == {kind.group for kind in KINDS}
-    assert kind.count_command.lower().encode() in server.call("ACL", "CAT", kind.group.replace("-", ""))
+    assert kind.count_command.lower().encode() in server.call("ACL", "CAT", kind.category or kind.group.replace("-", ""))
 
 
 def test_commands_on_keys(server, kind):
@@ -91,8 +91,8 @@ def test_the_last_element_takes_the_key_along(server, kind):
     with server.wire() as listener:
         server.call("CONFIG", "SET", "notify-keyspace-events", "Kgn")
         listener.call("SUBSCRIBE", "__keyspace@0__:k")
-        server.call(*kind.add("k", 1, 0))
-        assert server.call(*kind.remove("k", 1)) == 1
+        kind.fill(server, "k", 1)
+        assert not kind.remove or server.call(*kind.remove("k", 0)) == 1
         assert server.call("DEL", "k") == kind.may_be_empty
         server.call("CONFIG", "SET", "notify-keyspace-events", "")
 
@@ -119,7 +119,7 @@ def test_memory_is_counted_and_freed(start, kind, workers):
 
     assert 0.5 * len(node.call("DUMP", "k")) < usage and used_by_keys(node) - empty == pytest.approx(usage, abs=2000)
     assert node.call("UNLINK", "k") == 1
-    wait_for_value(1, lambda: node.client().info("memory")["lazyfreed_objects"])
+    wait_for_value(usage > 66_000, lambda: node.client().info("memory")["lazyfreed_objects"])
     assert used_by_keys(node) == pytest.approx(empty, abs=2000)
 
 
@@ -256,7 +256,8 @@ def test_long_reads_see_one_state_while_others_write(server, kind):
                 for payload in payloads:
                     extra = LARGE + 1000
                     wire.pipeline([("MULTI",), ("RESTORE", "k", 0, payload, "REPLACE"), ("EXEC",)])
-                    wire.pipeline([("MULTI",), kind.add("k", extra, 0), kind.remove("k", extra), ("EXEC",)])
+                    undo = kind.remove("k", extra) if kind.remove else ("RESTORE", "k", 0, payload, "REPLACE")
+                    wire.pipeline([("MULTI",), kind.add("k", extra, 0), undo, ("EXEC",)])
 
     writer = threading.Thread(target=write)
     writer.start()
@@ -286,7 +287,7 @@ def test_damaged_payloads_are_refused_or_usable(server, kind):
             assert reply in ("OK", "ERR Bad data format"), SEED
             if reply == "OK":
                 accepted += 1
-                wire.pipeline([kind.read("k"), kind.add("k", 99, 0), *(kind.remove("k", n) for n in range(0, 12, 2))])
+                wire.pipeline([kind.read("k"), kind.add("k", 99, 0), *(kind.removal("k", n) for n in range(0, 12, 2))])
                 assert wire.call("RESTORE", "again", 0, wire.call("DUMP", "k"), "REPLACE") == "OK", SEED
 
     assert 0 < accepted < len(changed)

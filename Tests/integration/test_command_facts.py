@@ -34,10 +34,17 @@ NEWER_IN_REDIS |= {f"v{name}" for name in "add card dim emb getattr info ismembe
 NEWER_IN_REDIS |= {f"json.{name}" for name in """arrappend arrindex arrinsert arrlen arrpop arrtrim clear debug debug|help debug|memory del forget get
     merge mget mset numincrby nummultby numpowby objkeys objlen resp set strappend strlen toggle type""".split()}
 NEWER_IN_REDIS |= {f"ft.{name}" for name in """del get mget
-_aliasaddifnx _aliasdelifx _alterifnx _createifnx _dropdocuments _dropindexifx _list aggregate
+    _aliasaddifnx _aliasdelifx _alterifnx _createifnx _dropdocuments _dropindexifx _list aggregate
     aliasadd aliasdel aliaslist aliasupdate alter config create cursor dropindex explain explaincli hybrid info profile search sugadd
     sugdel sugget suglen syndump synupdate tagvals""".split()}
 NEWER_IN_REDIS |= {f"_ft.{name}" for name in "_aliasaddifnx _aliasdelifx _alterifnx _createifnx _dropindexifx aliasupdate synupdate".split()}
+NEWER_IN_REDIS |= {f"{family}.{name}" for family, names in {
+    "bf": "add card exists info insert loadchunk madd mexists reserve scandump",
+    "cf": "add addnx compact count del exists info insert insertnx loadchunk mexists reserve scandump",
+    "cms": "incrby info initbydim initbyprob merge query", "topk": "add count incrby info list query reserve",
+    "tdigest": "add byrank byrevrank cdf create info max merge min quantile rank reset revrank trimmed_mean",
+    "ts": "add alter create createrule decrby del deleterule get incrby info madd mget mrange mrevrange queryindex range revrange",
+}.items() for name in names.split()}
 NEWER_IN_REDIS |= {"cluster|migration"}
 #: Commands that Valkey has from 9.2 on.
 NEWER_IN_VALKEY = {"hotkeys", "hotkeys|get", "hotkeys|reset", "hotkeys|help"}

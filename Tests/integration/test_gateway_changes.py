@@ -93,6 +93,19 @@ class TestCommands:
         with Repeater(count):
             cluster.change(kind)
 
+    def test_keys_that_are_left_in_a_foreign_slot_do_not_count(self, cluster):
+        """This is the lasting form of the moment between the loss of a slot and the deletion of its keys."""
+        wire, target = cluster.connect(cluster.primaries[2]), cluster.primaries[1]
+        fill(wire, ["{b}1"])
+        cluster.open_slot("{b}", 1)
+        with target.wire() as direct:
+            assert direct.pipeline([("ASKING",), ("SET", "{b}stray", 1)]) == ["OK", "OK"]
+        for node in cluster.primaries[:2]:
+            node.call("CLUSTER", "SETSLOT", node.call("CLUSTER", "KEYSLOT", "{b}"), "STABLE")
+
+        assert target.call("DBSIZE") == 1
+        assert (wire.call("DBSIZE"), wire.call("KEYS", "*")) == (1, [b"{b}1"])
+
     def test_a_half_migrated_slot_serves_all_its_keys(self, cluster):
         keys = [f"{{b}}{number}" for number in range(6)]
         fill(cluster.connect(cluster.primaries[0]), keys)

@@ -98,7 +98,8 @@ def test_resp3_has_numbers_and_nested_types(server):
 
 def test_clients_find_the_module_its_category_and_its_events(server):
     assert server.call("MODULE", "LIST")[0][:4] == [b"name", b"ReJSON", b"ver", 80800]
-    assert [module["name"] for module in server.client().info("modules")["modules"]] == ["ReJSON", "search"]
+    modules = server.client().info("modules")["modules"]
+    assert [module["name"] for module in modules] == ["ReJSON", "search", "bf", "timeseries"]
     assert server.call("COMMAND", "GETKEYS", "JSON.MGET", "a", "b", "$") == [b"a", b"b"]
     with server.wire() as listener:
         server.call("CONFIG", "SET", "notify-keyspace-events", "Kd")

@@ -31,6 +31,7 @@ GUIDES = [
     "security",
     "scripts",
     "search",
+    "sketches",
 ]
 PATIENCE_SECONDS = 60
 STEP = re.compile(r"^```sh\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.MULTILINE | re.DOTALL)

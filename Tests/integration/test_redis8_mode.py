@@ -161,15 +161,12 @@ def test_version_and_modules_are_those_of_redis(pair):
         with node.wire() as wire:
             hello = {name: value for name, value in wire.call("HELLO", 3) if name != b"id"}
             assert wire.call("MODULE", "LIST") == hello[b"modules"]
-        # This build of Redis lacks the modules for JSON and search.
-        hello[b"modules"] = [
-            module for module in hello[b"modules"] if dict(module)[b"name"] not in (b"ReJSON", b"search")
-        ]
+        # This build of Redis lacks these modules.
+        lacking = ("ReJSON", "search", "bf", "timeseries")
+        hello[b"modules"] = [module for module in hello[b"modules"] if dict(module)[b"name"].decode() not in lacking]
         node.call("HSETEX", "h", "EXAT", YEAR_2100, "FIELDS", 1, "a", 1)
         info = node.client().info()
-        modules = [
-            (module["name"], module["ver"]) for module in info["modules"] if module["name"] not in ("ReJSON", "search")
-        ]
+        modules = [(module["name"], module["ver"]) for module in info["modules"] if module["name"] not in lacking]
         return hello, info["redis_version"], modules, info["db0"], "expired_subkeys" in info
 
     assert identity(pair[0]) == identity(pair[1])

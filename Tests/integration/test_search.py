@@ -1,6 +1,8 @@
 """Search on one node: a model, every way in which keys change, rights, limits, files and replicas."""
 
+import math
 import random
+import struct
 import threading
 import time
 
@@ -221,6 +223,77 @@ def test_the_queries_of_a_client_that_has_gone_stop(start):
 
     with node.wire() as wire:
         assert len(wire.call("FT.SEARCH", "i", "all", "LIMIT", 0, 5000)) == 10_001
+
+
+def test_the_best_are_the_first_of_all_scored_documents(server):
+    """The best few are found by bounds, while a long list has the score of each match."""
+    chance, words = random.Random(1), [f"walk{n}" for n in range(20)] + ["walking", "walked", "walk"]
+    run(server, "FT.CREATE i SCHEMA t TEXT u TEXT WEIGHT 3 g TAG")
+    forms = ["{0}", "{0} {1}", "{0}|{1}|{2}", '"{0} {1}"', "@u:{0}|({1} {2})", "{0} ~{1} -{2}", "@g:{{1}}|{0}"]
+    forms += ["({0})=>{{$weight: 5}}|{1}", "@g:{{0}} {0}"]
+
+    def text():
+        return " ".join(chance.choices(words, [1 / (1 + n % 20) for n in range(23)], k=chance.randint(1, 9)))
+
+    with server.wire() as wire:
+        for _ in range(3):
+            wire.pipeline([("HSET", chance.randrange(4000), "t", text(), "u", text(), "g", n % 3) for n in range(2000)])
+            for form in forms * 2:
+                query, count = form.format(*chance.choices(words, k=3)), chance.choice([1, 10, 50])
+                best = wire.call("FT.SEARCH", "i", query, "NOCONTENT", "WITHSCORES", "LIMIT", 0, count, "DIALECT", 2)
+                rows = wire.call("FT.AGGREGATE", "i", query, "ADDSCORES", "LOAD", 1, "@__key", "DIALECT", 2)[1:]
+                scores = {row["__key"]: float(row["__score"]) for row in map(pairs, rows)}
+
+                assert best[0] == len(scores), query
+                assert [float(score) for score in best[2::2]] == pytest.approx(sorted(scores.values())[::-1][:count])
+                assert [float(score) for score in best[2::2]] == pytest.approx([scores[key] for key in best[1::2]])
+
+
+@pytest.mark.parametrize("metric", ["L2", "IP", "COSINE"])
+@pytest.mark.parametrize("offset", [0, 3000])
+def test_long_vectors_have_exact_distances(server, metric, offset):
+    """With the offset, the rounded copies in the index differ too little to tell the order."""
+    vectors = [[offset + number for number in random_vector(n, 70)] for n in range(201)]
+    query = vectors.pop()
+    run(server, f"FT.CREATE i SCHEMA v VECTOR FLAT 6 TYPE FLOAT64 DIM 70 DISTANCE_METRIC {metric}")
+    with server.wire() as wire:
+        wire.pipeline([("HSET", n, "v", struct.pack("<70d", *vector)) for n, vector in enumerate(vectors)])
+
+    def distance(vector):
+        product = sum(map(float.__mul__, query, vector))
+        cosine = product / math.hypot(*query) / math.hypot(*vector)
+        return {"L2": math.dist(query, vector) ** 2, "IP": 1 - product, "COSINE": 1 - cosine}[metric]
+
+    expected = sorted((distance(vector), n) for n, vector in enumerate(vectors))[:10]
+    options = ("PARAMS", 2, "q", struct.pack("<70d", *query))
+    reply = server.call("FT.SEARCH", "i", "*=>[KNN 10 @v $q AS d]", "RETURN", 1, "d", "DIALECT", 2, *options)
+
+    assert [int(key) for key in reply[1::2]] == [n for _, n in expected]
+    assert [float(row[1]) for row in reply[2::2]] == pytest.approx([least for least, _ in expected])
+    if metric != "IP":
+        radius = (expected[8][0] + expected[9][0]) / 2
+        assert keys(server, f"@v:[VECTOR_RANGE {radius:.20f} $q]", *options) == sorted(str(n) for _, n in expected[:9])
+
+
+def test_the_old_commands_reach_only_documents(server):
+    run(server, "FT.CREATE i PREFIX 1 d SCHEMA t TEXT", "HSET d1 t x1", "HSET other t x1", "SET d2 text")
+
+    assert run(server, "FT.MGET i d1 other d2") == [[b"t", b"x1"], None, None]
+    assert [run(server, f"FT.DEL i {key}") for key in ("other", "d2", "d1")] == [0, 0, 1] and keys(server, "x1") == []
+    assert server.client().info("search")["search_number_of_indexes"] == 1
+
+
+def test_a_snapshot_has_the_documents_that_are_dropped_meanwhile(start):
+    node = start("apus", "--rdb-key-save-delay", 2000, "--save", "")
+    run(node, "FT.CREATE i SCHEMA t TEXT")
+    fill(node, 500)
+    node.call("BGSAVE")
+    wait_for(lambda: node.client().info("persistence")["current_save_keys_total"])
+    assert run(node, "FT.DROPINDEX i DD", "DBSIZE") == 0
+    node.wait_for_log("Background saving terminated with success")
+    node.kill()
+
+    assert node.start().call("DBSIZE") == 500
 
 
 def test_chinese_text_is_found_by_pairs_of_characters(server):

@@ -70,28 +70,9 @@ struct HyperLogLog {
 
     /// Returns the register of an element, and the length of the run of zeros in its hash, plus one.
     static func register(of element: Bytes) -> (index: Int, value: UInt8) {
-        let hash = murmur(element)
+        let hash = element.murmur64(seed: 0xADC8_3B19)
         let rest = hash >> UInt64(indexBits) | 1 << UInt64(hashBits)
         return (Int(hash & UInt64(registerCount - 1)), UInt8(rest.trailingZeroBitCount + 1))
-    }
-
-    /// MurmurHash64A with the seed that Redis uses.
-    private static func murmur(_ bytes: Bytes) -> UInt64 {
-        let factor: UInt64 = 0xC6A4_A793_5BD1_E995
-        var hash = 0xADC8_3B19 ^ (UInt64(bytes.count) &* factor)
-        var offset = 0
-        while bytes.count - offset >= 8 {
-            var word = bytes.word64(at: offset) &* factor
-            word = (word ^ word >> 47) &* factor
-            hash = (hash ^ word) &* factor
-            offset += 8
-        }
-        if offset < bytes.count {
-            for index in offset..<bytes.count { hash ^= UInt64(bytes[index]) << UInt64(8 * (index - offset)) }
-            hash = hash &* factor
-        }
-        hash = (hash ^ hash >> 47) &* factor
-        return hash ^ hash >> 47
     }
 
     /// Raises the register at `index` to `value` if the register is lower. Returns whether the register changed.

@@ -12,6 +12,12 @@ extension Call {
         host.keyspaceObserversDidChange()
     }
 
+    /// Adds an observer to one locked partition.
+    public func add(_ observer: some KeyChangeObserver, to keyspace: Keyspace) {
+        keyspace.observers.append(observer)
+        host.keyspaceObserversDidChange()
+    }
+
     /// Removes the observers of a type from the locked partitions.
     public func removeObservers<Observer: KeyChangeObserver>(of type: Observer.Type) {
         for keyspace in keyspaces { keyspace.observers.removeAll { $0 is Observer } }

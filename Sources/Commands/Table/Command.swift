@@ -30,6 +30,8 @@ public final class Command: Sendable {
         /// The partitions of the command's keys, or all partitions if the call also touches keys that it does not name.
         /// In a cluster, such keys must be in the slot of the keys that it names.
         case keysAndBeyond(where: @Sendable (Arguments) -> Bool)
+        /// Like `keysAndBeyond`, for a call whose values name the other keys. It still runs where its own keys are.
+        case keysAndCompanions(where: @Sendable (Arguments) -> Bool)
         /// No partition, since the command touches no keys.
         case nothing
         /// The partition of the slot whose number is this argument.
@@ -206,8 +208,12 @@ public final class Command: Sendable {
         self.usesOtherDatabases = usesOtherDatabases
         subcommands = []
         self.body = body
-        let locksEverything = if case .everything = scope { true } else { false }
-        keyRange = KeyRange(of: keys, locksMore: locksEverything)
+        let locksMore =
+            switch scope {
+            case .everything, .keysAndCompanions: true
+            default: false
+            }
+        keyRange = KeyRange(of: keys, locksMore: locksMore)
         prefetchedKey = flags.contains(.runsScript) ? 3 : keyRange.first
         self.isQuick = !keys.isEmpty && !flags.contains(.blocking) && (flags.contains(.fast) || isQuick)
     }

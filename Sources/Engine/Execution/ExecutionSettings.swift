@@ -45,6 +45,7 @@ public struct ExecutionSettings {
     let slowlogArgumentByteCount: Int
     let payloadVersion: RDBVersion
     let denialLogLength: Int
+    let typeDefaults: TypeDefaults
     let followsRedis70: Bool
     let followsRedis88: Bool
     /// Whether a request with other bytes in place of CR and LF is refused, as in Valkey. Redis skips them.
@@ -86,6 +87,7 @@ public struct ExecutionSettings {
         let fileVersion = RDBVersion(configuration.leastDumpVersion.number)
         payloadVersion = fileVersion.isOnlyOfRedis ? fileVersion : .redis7
         denialLogLength = configuration.denialLogLength
+        typeDefaults = configuration.typeDefaults
         followsRedis70 = configuration.compatibleVersion == .redis70
         followsRedis88 = configuration.compatibleVersion == .redis88
         checksLineEnds = !followsRedis70 && !followsRedis88

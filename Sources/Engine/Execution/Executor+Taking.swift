@@ -132,7 +132,9 @@ extension Executor {
             return .only(partitions.partition(ofSlot: hashSlot(of: arguments[first])))
         case .keysAndBeyond(let reachesBeyond) where allowsCrossSlot && reachesBeyond(arguments):
             return partitions.all
-        case .keys, .keysAndBeyond:
+        case .keysAndCompanions(let reachesBeyond) where !isClusterEnabled && reachesBeyond(arguments):
+            return partitions.all
+        case .keys, .keysAndBeyond, .keysAndCompanions:
             var needed = PartitionSet.none
             command.forEachKey(in: arguments) { index in
                 needed.insert(partitions.partition(ofSlot: partitions.key(arguments[index]).slot))

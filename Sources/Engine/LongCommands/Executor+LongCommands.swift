@@ -22,7 +22,8 @@ extension Executor {
         }
         switch call.command.scope {
         case .keys: return true
-        case .keysAndBeyond(let reachesBeyond): return !reachesBeyond(call.arguments)
+        case .keysAndBeyond(let reachesBeyond), .keysAndCompanions(let reachesBeyond):
+            return !reachesBeyond(call.arguments)
         default: return false
         }
     }

@@ -53,6 +53,8 @@ public final class MemoryBudget: Sendable {
         return limit - baseBytes - keys.load(ordering: .relaxed) - charged + max(0, charged - displaceableBytes - free)
     }
 
+    var roomWithoutKeys: Int { limit.load(ordering: .relaxed) - baseBytes }
+
     /// The bytes that keys from other nodes may take; negative if they have taken too much. Nil without a limit.
     ///
     /// They leave a fiftieth of the limit free, so that the next clients evict nothing either.
@@ -104,7 +106,8 @@ public final class MemoryBudget: Sendable {
     /// Updates the memory without keys, clients and waiting changes. The lower of the last two measurements counts, so
     /// that a large temporary reply is ignored.
     public func noteBase(_ measured: Int, isFirst: Bool = false) {
-        let measured = measured - indexes.load(ordering: .relaxed)
+        // The pages of a filter count before they are allocated.
+        let measured = max(0, measured - indexes.load(ordering: .relaxed))
         let lasting = isFirst ? measured : min(measured, lastMeasured.load(ordering: .relaxed))
         lastMeasured.store(measured, ordering: .relaxed)
         if isFirst || abs(lasting - base.load(ordering: .relaxed)) > 1 << 20 { base.store(lasting, ordering: .relaxed) }

@@ -62,6 +62,7 @@ extension Executor {
             if slot >= 0, slot < slotCount { footprint.add(slot: Int(slot)) }
         case .keysAndBeyond(let reachesBeyond) where reachesBeyond(arguments):
             if slotMap?.ownsAllSlots == true { footprint.isEverything = true } else { coversSlots = true }
+        case .keysAndCompanions(let reachesBeyond): coversSlots = reachesBeyond(arguments)
         default:
             if command.needsAllShards, !command.flags.isDisjoint(with: [.write, .readonly]) {
                 footprint.isEverything = true

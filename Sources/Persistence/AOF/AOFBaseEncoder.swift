@@ -87,9 +87,23 @@ public struct AOFBaseEncoder {
             let stream = StreamValue(entry: entry, keyspace: keyspace)
             commands.write(stream, key)
             if writesProducers, let messages = stream.savedMessages { commands.write(messages, of: key) }
-        case .boxed: return write(payload: DumpPayload.encode(entry, in: keyspace), key, expiry: entry.expiry)
+        case .boxed:
+            guard let value = entry.box?.anyValue as? any PiecewiseValue, value.usedBytes > 1 << 20 else {
+                return write(payload: DumpPayload.encode(entry, in: keyspace), key, expiry: entry.expiry)
+            }
+            write(piecesOf: value, key)
         }
         end(key, expiry: entry.expiry)
+    }
+
+    private mutating func write(piecesOf value: any PiecewiseValue, _ key: Bytes) {
+        value.forEachPiece { cursor, piece in
+            commands.begin(type(of: value).loadingCommand, argumentCount: 3)
+            commands.write(key)
+            commands.write(cursor)
+            commands.write(piece)
+            commands.endLargeBlock()
+        }
     }
 
     /// Writes the next key of the current database as one RESTORE.

@@ -1,5 +1,6 @@
 // Bytes that only grow, and numbers of variable length in them: seven bits in each byte, the lowest first.
 
+internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 

@@ -1,33 +1,24 @@
 // The errors of search. Those that libraries look for have the texts of Redis.
 
-struct SearchError: Error, Equatable, CustomStringConvertible {
-    /// The error reply.
-    let description: String
+internal import ApusInquiries
 
-    init(_ text: String) { description = text }
+typealias SearchError = TextError
 
+extension TextError {
     static func unsupported(_ name: String) -> Self { Self("ERR \(name) is not supported") }
     static func badArguments(for name: String, _ reason: String) -> Self {
         Self("Bad arguments for \(name): \(reason)")
     }
     static func unknownArgument(_ word: [UInt8]) -> Self { Self("Unknown argument `\(word.shown)`") }
 
-    /// Whether the same request may succeed after a failover, a move or a loading.
-    var mayPass: Bool { ["TRYAGAIN", "LOADING", "CLUSTERDOWN", "MASTERDOWN"].contains(where: description.hasPrefix) }
-
     static let unknownIndex = Self("Unknown Index name")
     /// No reply: the work starts again on a thread of its own.
     static let takesLong = Self("ERR The query takes long")
     static let timeout = Self("ERR Timeout limit was reached")
-    static let slotsChanged = Self("TRYAGAIN Slots have moved during the query")
     static let replaced = Self("TRYAGAIN The index or its database was replaced during the query")
     static let otherDefinition = Self("TRYAGAIN A shard lacks this definition of the index")
     static let isBuilding = Self("ERR The index is still being built. FT.INFO shows the progress")
     static let isBusy = Self("TRYAGAIN A long command has borrowed a key of the index")
-    static let clusterDown = Self("CLUSTERDOWN The cluster is down")
-    static let needsSecret = Self(
-        "ERR Search on several shards needs cluster-secret or tls-cluster, and members that are all Apus"
-    )
 }
 
 extension Result where Failure == SearchError {

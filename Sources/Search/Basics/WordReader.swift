@@ -1,6 +1,7 @@
 // Reads the arguments of a command one after the other.
 
 internal import ApusCommands
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct WordReader {

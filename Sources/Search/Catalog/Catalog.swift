@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusInquiries
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusVectorSets
@@ -24,7 +25,6 @@ final class Catalog: Sendable {
         var shared: SharedDefinitions = [:]
         var staged: Definitions = [:]
         var settings = SearchSettings()
-        var ownership: Ownership?
     }
 
     let scheduler = Scheduler()
@@ -45,15 +45,6 @@ final class Catalog: Sendable {
     /// - Parameter name: that of an index, or an alias.
     func item(named name: [UInt8]) -> Item? {
         state.withLock { state in state.items[name] ?? state.namesByAlias[name].flatMap { state.items[$0] } }
-    }
-
-    func ownership(in map: SlotMap) -> Ownership {
-        state.withLock { state in
-            if let known = state.ownership, known.map === map { return known }
-            let ownership = Ownership(map)
-            state.ownership = ownership
-            return ownership
-        }
     }
 
     /// Puts definitions into force, and removes the indexes of all others. If it throws, nothing has changed.
@@ -193,7 +184,6 @@ extension Catalog: FeatureState {
 
     func tick(_ call: Call) {
         let (executor, indexes) = (call.executor, indexes)
-        scheduler.wakeWaiters(executor.core)
         defer { for queue in [scheduler.queries, scheduler.maintenance] { queue.startThreads(executor) } }
         cursors.removeIdle(executor, scheduler.maintenance)
         guard !indexes.isEmpty || !graphs.all.isEmpty, !executor.core.isLoadingKeys else { return }

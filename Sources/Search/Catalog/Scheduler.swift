@@ -6,25 +6,12 @@ internal import ApusSystem
 internal import Synchronization
 
 final class Scheduler: Sendable {
-    typealias Waiter = (worker: Int, retry: @Sendable (Executor) -> Void)
-
     /// The longest time for which a scan or a query keeps the partitions.
     static let sliceNanoseconds: Int64 = 1_000_000
 
     let queries = WorkQueue(name: "search-query")
     let maintenance = WorkQueue(name: "search-index")
     private let isScanning = Atomic(false)
-    private let waiters = Mutex<[Waiter]>([])
-
-    /// Calls `retry` on the executor's worker at the next tick, or at the end of the scans.
-    func later(on executor: Executor, _ retry: @escaping @Sendable (Executor) -> Void) {
-        let worker = executor.index
-        waiters.withLock { $0.append((worker, retry)) }
-    }
-
-    func wakeWaiters(_ core: Core) {
-        for (worker, retry) in waiters.withLock({ exchange(&$0, with: []) }) { core.post(.perform(retry), to: worker) }
-    }
 
     func startScans(of catalog: Catalog, _ executor: Executor) {
         guard !catalog.indexes.allSatisfy(\.isComplete), !isScanning.exchange(true, ordering: .relaxed) else { return }
@@ -41,7 +28,7 @@ final class Scheduler: Sendable {
         }
         if continues { return executor.core.post(.perform { self.scan(catalog, $0) }, to: executor.index) }
         isScanning.store(false, ordering: .relaxed)
-        wakeWaiters(executor.core)
+        executor.resumeRetries()
     }
 
     /// Queues the work that is due for an index. Each piece queues the next ones when it ends.

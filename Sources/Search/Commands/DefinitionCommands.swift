@@ -5,6 +5,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusInquiries
 internal import ApusProtocol
 
 enum DefinitionCommands {
@@ -89,11 +90,11 @@ enum DefinitionCommands {
                 status: isLenient ? .system : .current,
                 scope: .everything,
                 syntax: syntax,
-                Command.searching { call in
+                Command.reportingErrors { call in
                     var words = WordReader(call.arguments.arrays, from: 1)
                     guard call.database == 0 || !grows else { throw SearchError("Cannot create index on db != 0") }
                     // An index that no query could use is refused.
-                    if grows, try sharingHost(call) == nil { _ = try Inquiry.isNeeded(for: call) }
+                    if grows, try sharingHost(call) == nil { _ = try Inquiry.isNeeded(forSearch: call) }
                     try apply(try parse(&words, isLenient || call.executor.isReplaying), call)
                 }
             )
@@ -105,7 +106,7 @@ enum DefinitionCommands {
         guard !call.executor.isReplaying else { return nil }
         guard let host = call.executor.featureHost, host.sharesDefinitions else {
             // The gateway's variant of the command is no write.
-            guard call.command.flags.contains(.write) else { throw SearchError.needsSecret }
+            guard call.command.flags.contains(.write) else { throw SearchError.needsSecret("Search") }
             return nil
         }
         guard !call.executor.isInScript else {
@@ -236,7 +237,7 @@ enum DefinitionCommands {
             categories: ["search", "dangerous"],
             scope: .allValues,
             syntax: "<index> [DD]",
-            Command.searching { try drop($0, isLenient: isLenient || $0.executor.isReplaying) }
+            Command.reportingErrors { try drop($0, isLenient: isLenient || $0.executor.isReplaying) }
         )
     }
 
@@ -267,7 +268,7 @@ enum DefinitionCommands {
             }
             return Inquiry.run(deletion, call) { share(change, catalog, host, $0) }
         }
-        _ = try Inquiry.isNeeded(for: call)
+        _ = try Inquiry.isNeeded(forSearch: call)
         let mark = call.reply.mark
         try LocalQuery.run(deletion, nil, call)
         call.reply.rewind(to: mark)
@@ -288,7 +289,7 @@ enum DefinitionCommands {
         categories: ["search", "dangerous"],
         scope: .allValues,
         syntax: "<index> [<order>...]",
-        Command.searching { try SearchCommands.submit(DeletionRequest.self, $0) }
+        Command.reportingErrors { try SearchCommands.submit(DeletionRequest.self, $0) }
     )
 
     // MARK: Reading
@@ -303,7 +304,7 @@ enum DefinitionCommands {
         complexity: "O(N) where N is the number of aliases",
         scope: .nothing,
         syntax: "<index>",
-        Command.searching { call in
+        Command.reportingErrors { call in
             let aliases = try call.schema(orThrow: SearchError("Unknown index name")).definition.aliases
             call.reply.set(aliases.count)
             for alias in aliases { call.reply.bulk(alias) }
@@ -320,7 +321,7 @@ enum DefinitionCommands {
         complexity: "O(N) where N is the number of words",
         scope: .nothing,
         syntax: "<index>",
-        Command.searching { call in
+        Command.reportingErrors { call in
             let synonyms = try call.schema(orThrow: SearchError("Unknown index name")).definition.sortedSynonyms
             call.reply.map(synonyms.count)
             for (word, groups) in synonyms {

@@ -2,6 +2,7 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 
@@ -18,7 +19,7 @@ enum DocumentCommands {
         since: "1.0.0",
         complexity: "O(N) where N is the number of fields",
         syntax: "<index> <key:key>",
-        Command.searching { writeFields(of: $0.key(2), try $0.schema(orThrow: .unknownIndex), $0) }
+        Command.reportingErrors { writeFields(of: $0.key(2), try $0.schema(orThrow: .unknownIndex), $0) }
     )
 
     private static let getSeveral = Command(
@@ -31,7 +32,7 @@ enum DocumentCommands {
         since: "1.0.0",
         complexity: "O(N) where N is the number of fields",
         syntax: "<index> <key:key>...",
-        Command.searching { call in
+        Command.reportingErrors { call in
             let schema = try call.schema(orThrow: .unknownIndex)
             call.reply.array(call.arguments.count - 2)
             for index in 2..<call.arguments.count { writeFields(of: call.key(index), schema, call) }
@@ -47,7 +48,7 @@ enum DocumentCommands {
         group: .search,
         since: "1.0.0",
         syntax: "<index> <key:key> [DD]",
-        Command.searching { call in
+        Command.reportingErrors { call in
             var words = WordReader(call.arguments.arrays, from: 3)
             _ = words.take("DD")
             guard words.isAtEnd else { throw words.unknownArgument }

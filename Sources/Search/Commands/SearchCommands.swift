@@ -3,6 +3,7 @@
 internal import ApusCluster
 public import ApusCommands
 internal import ApusEngine
+internal import ApusInquiries
 internal import ApusProtocol
 
 extension Feature {
@@ -16,15 +17,6 @@ extension Feature {
 
 extension Command.Group {
     static let search = Self("search")
-}
-
-extension Command {
-    /// Returns the body of a command, which replies with the error that `body` throws.
-    static func searching(_ body: @escaping @Sendable (Call) throws -> Void) -> Body {
-        { call throws(CommandError) in
-            do { try body(call) } catch let error as CommandError { throw error } catch { call.reply.error("\(error)") }
-        }
-    }
 }
 
 extension Call {
@@ -62,22 +54,18 @@ enum SearchCommands {
             complexity: "O(N) where N is the number of documents that the command examines",
             scope: .everything,
             syntax: syntax,
-            Command.searching { try submit(type.value, $0) }
+            Command.reportingErrors { try submit(type.value, $0) }
         )
     }
 
     /// Runs the request of a client, or the order of another node.
     static func submit(_ type: any Request.Type, _ call: Call) throws {
-        var (words, order) = (call.arguments.arrays, Order?.none)
-        if call.executor.session?.gateway.role == .guest, words.count >= 4, words[words.count - 2] == Order.mark {
-            order = try Order(packed: words.removeLast())
-            words.removeLast()
-        }
+        var words = call.arguments.arrays
+        let question = try Question.take(from: &words, call)
         let submission = Submission(type: type, words: words, user: call.userName)
-        if order == nil, try Inquiry.isNeeded(for: call) { return Inquiry.run(submission, call) }
-        // A replica has no keys to add, and may be behind with its definitions.
-        if order?.openSlots != nil, call.executor.slotMap?.isPrimary != true { return call.reply.array(0) }
-        try LocalQuery.run(submission, order, call)
+        if question == nil, try Inquiry.isNeeded(forSearch: call) { return Inquiry.run(submission, call) }
+        guard question?.isDismissed(call) != true else { return }
+        try LocalQuery.run(submission, question, call)
     }
 
     private static let search = request(
@@ -144,7 +132,7 @@ enum SearchCommands {
         complexity: "O(N) where N is the number of returned rows",
         scope: .nothing,
         syntax: "action(READ | DEL) <index> <cursor> [COUNT <count>]",
-        Command.searching { call in
+        Command.reportingErrors { call in
             var words = WordReader(call.arguments.arrays, from: 1)
             let reads = words.take("READ")
             guard reads || words.take("DEL") else { throw SearchError("Unknown subcommand") }
@@ -188,7 +176,7 @@ enum SearchCommands {
             since: "1.0.0",
             scope: .nothing,
             syntax: "<index> <query> [<option>...]",
-            Command.searching { call in
+            Command.reportingErrors { call in
                 let schema = try call.schema(orThrow: SearchRequest.error(forUnknownIndex: call.arguments[1].array))
                 let submission = Submission(type: SearchRequest.self, words: call.arguments.arrays, user: call.userName)
                 let request = try submission.parse(for: schema, call.catalog.settings, call.catalog.cursors).request
@@ -221,7 +209,7 @@ enum SearchCommands {
         since: "1.0.0",
         scope: .nothing,
         syntax: "action(GET | SET) <name> [<value>]",
-        Command.searching { call in
+        Command.reportingErrors { call in
             let (words, reply) = (call.arguments.arrays, call.reply)
             let wanted = words[2].isWord("MAXPREFIXEXPANSIONS") ? "MAXEXPANSIONS" : words[2].keyword
             let places = SearchSettings.names.indices.filter {

@@ -1,6 +1,7 @@
 // A condition as it applies to one segment. It finds its documents as a whole set, so the total is exact and cheap.
 
 internal import ApusCommands
+internal import ApusInquiries
 internal import ApusProtocol
 
 /// Thread: that of its query.

@@ -1,5 +1,6 @@
 // HIGHLIGHT and SUMMARIZE: marks the words of a query in a text, and cuts the text to the places around them.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct Highlighter {

@@ -1,6 +1,7 @@
 // A parsed query: a tree of conditions, and the vectors that it compares with.
 
 internal import ApusCommands
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct Query {

@@ -1,5 +1,7 @@
 // The options that FT.SEARCH, FT.AGGREGATE and FT.HYBRID have in common, and the settings of FT.CONFIG.
 
+internal import ApusInquiries
+
 struct SearchSettings: Equatable {
     var dialect = 1
     /// 0 for no limit.

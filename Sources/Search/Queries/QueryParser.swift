@@ -3,6 +3,7 @@
 // From dialect 2 on, a space binds more tightly than `|`, and `-`, `~` and `@field:` apply to one part. In dialect 1,
 // only plain words bind more tightly than `|`. `-` and `~` apply to all that follows, and `@field:` to a whole union.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct QueryParser {

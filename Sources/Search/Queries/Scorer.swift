@@ -1,5 +1,6 @@
 // The formulas that rank text. They are those of Redis, with the counts of the whole cluster.
 
+internal import ApusInquiries
 internal import ApusProtocol
 internal import Glibc
 

@@ -1,6 +1,7 @@
 // The place of a parser in the text of a query or an expression.
 
 internal import ApusCommands
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct TextCursor {

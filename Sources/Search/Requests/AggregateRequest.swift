@@ -1,5 +1,6 @@
 // FT.AGGREGATE: the documents of a query as rows, which pass through steps.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct AggregateRequest: Request {

@@ -2,6 +2,7 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 

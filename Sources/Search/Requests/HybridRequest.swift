@@ -1,5 +1,6 @@
 // FT.HYBRID: one ranking from a query of text and a query of vectors.
 
+internal import ApusInquiries
 internal import ApusProtocol
 internal import ApusSystem
 internal import ApusVectorSets

@@ -1,5 +1,6 @@
 // FT.INFO: the definition of an index, and its figures summed over all shards.
 
+internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusVectorSets

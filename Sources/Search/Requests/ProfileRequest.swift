@@ -1,5 +1,6 @@
 // FT.PROFILE: runs another request, and adds the time and the number of matches of each shard.
 
+internal import ApusInquiries
 internal import ApusProtocol
 internal import ApusSystem
 

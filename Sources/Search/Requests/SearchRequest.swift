@@ -1,5 +1,6 @@
 // FT.SEARCH: the best documents of a query, with their fields.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct SearchRequest: Request {

@@ -1,5 +1,6 @@
 // FT.TAGVALS: the tags of a field that at least one document has.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct TagsRequest: Request {

@@ -1,6 +1,7 @@
 // The functions of expressions. Times are Unix seconds in UTC. Most functions give null for an operand of a wrong type.
 
 internal import ApusCommands
+internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import CApusText

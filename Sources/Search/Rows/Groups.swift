@@ -1,5 +1,6 @@
 // Collects rows in the groups of one GROUPBY.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct Grouping {

@@ -1,5 +1,6 @@
 // Reads the steps of FT.AGGREGATE and FT.HYBRID, and gives each name a column.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct PipelineBuilder {

@@ -1,5 +1,7 @@
 // The reducers of GROUPBY. Each has a state that shards can merge, so only groups travel to the entry node.
 
+internal import ApusInquiries
+
 struct Reducer {
     enum Kind: String {
         case count = "COUNT", sum = "SUM", minimum = "MIN", maximum = "MAX", mean = "AVG", deviation = "STDDEV"

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusSystem

@@ -6,6 +6,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusSystem
@@ -13,6 +14,7 @@ internal import ApusSystem
 struct LocalQuery: Sendable {
     private let submission: Submission
     /// Nil if this node has all documents, and writes the reply.
+    private let question: Question?
     private let order: Order?
     private let allows: (@Sendable (Bytes) -> Bool)?
 
@@ -21,7 +23,7 @@ struct LocalQuery: Sendable {
         let request: any Request
         let snapshot: IndexSnapshot
         let scope: Scope
-        let openSlots: SlotSet
+        let coverage: Coverage
         let deadline: Int64
         /// Whether the snapshot is still one of database 0.
         let isCurrent: @Sendable () -> Bool
@@ -32,9 +34,10 @@ struct LocalQuery: Sendable {
         case thread(Work)
     }
 
-    static func run(_ submission: Submission, _ order: Order?, _ call: Call) throws {
+    static func run(_ submission: Submission, _ question: Question?, _ call: Call) throws {
         let executor = call.executor
-        let query = LocalQuery(submission: submission, order: order, allows: executor.keyFilter())
+        let order = try question.map { try Order(packed: $0.content) }
+        let query = LocalQuery(submission: submission, question: question, order: order, allows: executor.keyFilter())
         let mayLeave = !executor.isInTransaction && !executor.isInScript && executor.featureHost != nil
         if let delay = try query.attempt(call, mayLeave: mayLeave, call.reply) {
             query.resume(after: delay, Outlet(call), executor)
@@ -67,12 +70,12 @@ struct LocalQuery: Sendable {
             guard mayLeave, Budget.now < deadline else { throw mayLeave ? SearchError.isBuilding : SearchError.isBusy }
             return .scan
         }
-        let (scope, openSlots) = try scope(call)
+        let coverage = try Coverage(question, call)
         let work = Work(
             request: request,
             snapshot: item.index.snapshot(call, as: item.schema),
-            scope: scope,
-            openSlots: openSlots,
+            scope: Scope(now: call.now, slots: coverage.slots, allows: allows, excludedKeys: coverage.excludedKeys),
+            coverage: coverage,
             deadline: deadline,
             isCurrent: { [index = item.index, generation = item.index.generation] in
                 index.generation == generation && catalog.indexes.contains { $0 === index }
@@ -89,32 +92,11 @@ struct LocalQuery: Sendable {
         }
     }
 
-    private func scope(_ call: Call) throws -> (scope: Scope, openSlots: SlotSet) {
-        var scope = Scope(now: call.now, allows: allows)
-        guard let map = call.executor.slotMap else { return (scope, SlotSet()) }
-        let ownership = call.executor.core.catalog.ownership(in: map)
-        if let order, let wanted = order.openSlots {
-            scope.slots =
-                map.health == .fail || call.executor.hasLeaseEnded ? SlotSet() : ownership.received(among: wanted)
-            scope.excludedKeys = order.openKeys
-            return (scope, SlotSet())
-        }
-        guard map.health != .fail && !call.executor.hasLeaseEnded || map.allowsReadsWhenDown else {
-            throw SearchError.clusterDown
-        }
-        // The roles may have changed while the query has waited for a scan.
-        guard order == nil ? ownership.hasAllKeys : map.isPrimary && !map.hasWaitingSlots else {
-            throw SearchError.slotsChanged
-        }
-        scope.slots = ownership.own
-        return (scope, ownership.open)
-    }
-
     private func resume(after delay: Delay, _ outlet: Outlet, _ executor: Executor) {
         let (core, worker, scheduler) = (executor.core, executor.index, executor.core.catalog.scheduler)
         guard case .thread(let work) = delay else {
             scheduler.startScans(of: core.catalog, executor)
-            return scheduler.later(on: executor) { retry(outlet, $0) }
+            return executor.later { retry(outlet, $0) }
         }
         let shared = Handover(work)
         scheduler.queries.run(on: executor) {
@@ -153,16 +135,15 @@ struct LocalQuery: Sendable {
                 isJSON: snapshot.schema.definition.isJSON,
                 scope: work.scope,
                 hasAllDocuments: order == nil,
-                isSupplement: order?.openSlots != nil
+                isSupplement: question?.isSupplement == true
             )
             part = try work.request.answer(in: snapshot, statistics: order?.statistics, context)
         }
         part.microseconds = Int((Clock.monotonicNanoseconds() - start) / 1000)
         guard order != nil else { return try work.request.write([part], to: reply, budget) }
-        (part.slots, part.openSlots) = (work.scope.slots ?? SlotSet(), work.openSlots)
-        if !work.openSlots.isEmpty { part.openKeys = try snapshot.keys(inSlots: work.openSlots.contains, budget) }
+        let openSlots = work.coverage.openSlots
+        let openKeys = openSlots.isEmpty ? [] : try snapshot.keys(inSlots: openSlots.contains, budget)
         try budget.spend(part.lists.joined().reduce(0) { $0 + $1.byteCount } / 4)
-        reply.array(1)
-        part.packed.withBytes { reply.bulk($0) }
+        work.coverage.answer(with: part.packed, openKeys: openKeys, to: reply)
     }
 }

@@ -1,28 +1,20 @@
 // The messages of a query between nodes: the order of the entry node, and the answer of a shard.
 
-internal import ApusCluster
 internal import ApusProtocol
 
-/// It follows the words of the client's command, after the word `_SHARD`.
 struct Order {
-    static let mark = Array<UInt8>("_SHARD")
-
     var fingerprint: UInt64
     var settings: SearchSettings
     var wantsOnlyStatistics = false
     /// Those of the cluster.
     var statistics: Statistics?
-    /// If set, the node answers only for the keys of these slots that it has got from their owners.
-    var openSlots: SlotSet?
-    /// The documents in `openSlots` that their owners have counted.
-    var openKeys: [[UInt8]] = []
 }
 
 extension Order {
     var packed: [UInt8] {
         Value.list([
             .text(Array("\(fingerprint)")), .list(settings.numbers.map { Value($0) }), Value(wantsOnlyStatistics),
-            statistics?.packed ?? .null, openSlots?.packed ?? .null, .list(openKeys.map(Value.text)),
+            statistics?.packed ?? .null,
         ]).packed
     }
 
@@ -35,8 +27,6 @@ extension Order {
             return value[1][place].integer
         }
         statistics = value[3].isAbsent ? nil : Statistics(packed: value[3])
-        openSlots = value[4].isAbsent ? nil : SlotSet(packed: value[4])
-        openKeys = value[5].elements.compactMap(\.string)
     }
 }
 
@@ -48,11 +38,6 @@ struct Part {
     var greatestScore = 0.0
     var statistics = Statistics()
     var microseconds = 0
-    /// The slots that it answers for.
-    var slots = SlotSet()
-    /// Those among `slots` whose keys are moving one by one, and the documents that the node still has in them.
-    var openSlots = SlotSet()
-    var openKeys: [[UInt8]] = []
     /// The `lists` of another node, until `unpackRows`.
     private var packedLists: [UInt8]?
 
@@ -61,17 +46,15 @@ struct Part {
     var packed: [UInt8] {
         let rows = lists.map { Value.list($0.map { .list([.text($0.key), .list($0.values), .list($0.fields)]) }) }
         return Value.list([
-            Value(total), .number(greatestScore), statistics.packed, Value(microseconds), slots.packed,
-            openSlots.packed,
-            .list(openKeys.map(Value.text)), .text(Value.list(rows).packed),
+            Value(total), .number(greatestScore), statistics.packed, Value(microseconds),
+            .text(Value.list(rows).packed),
         ]).packed
     }
 
     init(packed bytes: Bytes) throws {
         let value = try Value(packed: bytes)
         (total, greatestScore, statistics) = (value[0].integer, value[1].number ?? 0, Statistics(packed: value[2]))
-        (microseconds, slots, openSlots) = (value[3].integer, SlotSet(packed: value[4]), SlotSet(packed: value[5]))
-        (openKeys, packedLists) = (value[6].elements.compactMap(\.string), value[7].string)
+        (microseconds, packedLists) = (value[3].integer, value[4].string)
     }
 
     func unpackingRows(_ budget: Budget) throws -> Part {
@@ -96,17 +79,5 @@ extension Statistics {
     fileprivate init(packed value: Value) {
         let pairs = value[2].elements.map { ($0[0].string ?? [], $0[1].integer) }
         self.init(documentCount: value[0].integer, totalLength: value[1].integer, frequencies: Dictionary(pairs) { $1 })
-    }
-}
-
-extension SlotSet {
-    fileprivate var packed: Value {
-        var bitmap: [UInt8] = []
-        if !isEmpty { appendBitmap(to: &bitmap) }
-        return .text(bitmap)
-    }
-
-    fileprivate init(packed value: Value) {
-        self = value.string.flatMap { $0.count == SlotSet.byteCount ? SlotSet(bitmap: $0[...]) : nil } ?? SlotSet()
     }
 }

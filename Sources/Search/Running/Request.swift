@@ -2,6 +2,7 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusInquiries
 internal import ApusProtocol
 
 /// Thread: one at a time.
@@ -68,50 +69,11 @@ struct Submission: @unchecked Sendable {
     }
 }
 
-/// The way to a client that waits for its reply. Thread: any.
-struct Outlet: Sendable {
-    private let core: Core
-    private let ticket: Ticket
-    private let version: UInt8
-
-    init(_ call: Call) {
-        (core, ticket, version) = (call.executor.core, call.leaveGap(pausesTransaction: true), call.reply.version)
-    }
-
-    var isAbandoned: Bool { ticket.isAbandoned }
-
+extension Outlet {
     /// Returns the budget of a thread, or throws if it is spent already.
     func budget(until deadline: Int64) throws -> Budget {
         let budget = Budget(isQuick: false, deadline: deadline) { isAbandoned }
         try budget.checkTime()
         return budget
     }
-
-    /// Sends what `write` writes, or the error that it throws.
-    func send(_ write: (ReplyBuffer) throws -> Void) {
-        _ = sendIfDone {
-            try write($0); return true
-        }
-    }
-
-    /// - Parameter write: returns false if the reply comes later.
-    func sendIfDone(_ write: (ReplyBuffer) throws -> Bool) -> Bool {
-        let reply = ReplyBuffer()
-        reply.version = version
-        do {
-            guard try write(reply) else { return false }
-        } catch {
-            reply.clear()
-            reply.error("\(error)")
-        }
-        core.post(.answer(ticket, reply.unsent.array), to: ticket.worker)
-        return true
-    }
-}
-
-/// Moves a value to another thread, while the first one no longer uses it.
-final class Handover<Value>: @unchecked Sendable {
-    var value: Value
-
-    init(_ value: Value) { self.value = value }
 }

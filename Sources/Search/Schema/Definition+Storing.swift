@@ -7,6 +7,7 @@
 //
 // A shared entry is one byte with the version, and one definition.
 
+internal import ApusInquiries
 internal import ApusJSON
 internal import ApusPersistence
 internal import ApusProtocol

@@ -1,5 +1,6 @@
 // All that clients have said about an index: FT.CREATE, FT.ALTER, its aliases and its synonyms.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct Definition: Equatable {

@@ -1,5 +1,6 @@
 // One field of an index, as FT.CREATE describes it.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct Field: Equatable {

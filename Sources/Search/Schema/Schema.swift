@@ -1,5 +1,6 @@
 // A definition that was checked, with what indexing and queries derive from it.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 /// A bit for each TEXT field.

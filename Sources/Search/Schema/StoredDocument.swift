@@ -1,5 +1,6 @@
 // Reads the properties of a hash or a JSON document where it is stored.
 
+internal import ApusInquiries
 internal import ApusJSON
 internal import ApusKeyspace
 internal import ApusProtocol

@@ -1,5 +1,6 @@
 // The options of a VECTOR field, and the forms in which its vectors arrive.
 
+internal import ApusInquiries
 internal import ApusJSON
 internal import ApusKeyspace
 internal import ApusProtocol

@@ -1,6 +1,7 @@
 // The commands for suggestions, which are ordinary keys and need no index.
 
 internal import ApusCommands
+internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import Glibc
@@ -20,7 +21,7 @@ enum SuggestionCommands {
         since: "1.0.0",
         complexity: "O(log N) where N is the number of suggestions",
         syntax: "<key:key> <text> <score> [INCR] [PAYLOAD <payload>]",
-        Command.searching { call in
+        Command.reportingErrors { call in
             var (words, increments, payload) = (WordReader(call.arguments.arrays, from: 4), false, [UInt8]?.none)
             while !words.isAtEnd {
                 if words.take("INCR") {
@@ -92,7 +93,7 @@ enum SuggestionCommands {
         since: "1.0.0",
         complexity: "O(N) where N is the number of suggestions with the prefix, or of all with FUZZY",
         syntax: "<key:key> <prefix> [FUZZY] [WITHSCORES] [WITHPAYLOADS] [MAX <count>]",
-        Command.searching { call in
+        Command.reportingErrors { call in
             var (words, limit) = (WordReader(call.arguments.arrays, from: 3), 5)
             var (isFuzzy, showsScores, showsPayloads) = (false, false, false)
             while !words.isAtEnd {

@@ -65,6 +65,7 @@ extension Worker {
             node.storage.appendOnlyFile.slowDownWrites(until: housekeeping.nextTick + 50, executor)
             executor.endDuePauses()
             if core.isClusterEnabled { tendTransactions() }
+            executor.resumeRetries()
             for state in core.featureStates { state.tick(executor.call) }
             core.memory.noteKeys()
             node.encryption.credentials.reloadIfDue(configuration.tls, node.lifecycle, log: node.log)

@@ -13,6 +13,14 @@ public protocol StoredValue: BoxedValue {
     func write(to encoder: inout RDBEncoder)
 }
 
+/// A value that commands can restore piece by piece, so that a large one needs no payload.
+public protocol PiecewiseValue: StoredValue {
+    /// Takes a key, a cursor and a piece.
+    static var loadingCommand: String { get }
+
+    func forEachPiece(_ body: (_ cursor: Int64, Bytes) -> Void)
+}
+
 /// How a type is marked in a file, and how a reader finds the end of a value without decoding it.
 public struct ValueFormat: Sendable {
     let number: UInt8
@@ -94,6 +102,12 @@ extension RDBEncoder {
     public mutating func write(moduleDouble number: Double) {
         write(length: ModuleField.double.rawValue)
         write(fixed: number.bitPattern)
+    }
+
+    /// Begins a string whose bytes follow with `write(raw:)`.
+    public mutating func beginModuleString(byteCount: Int) {
+        write(length: ModuleField.string.rawValue)
+        write(length: UInt64(byteCount))
     }
 
     /// - Parameter compressing: false for bytes that are not worth trying.

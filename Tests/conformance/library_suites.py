@@ -1,6 +1,6 @@
-"""Runs the tests of libraries that use search, against one server and against the gateway of three shards.
+"""Runs the tests of libraries that use the modules of Redis, against one server and against the gateway of three shards.
 
-Every test must pass or skip itself, unless search_libraries_differences.txt gives a reason. The suites are not a part
+Every test must pass or skip itself, unless library_differences.txt gives a reason. The suites are not a part
 of this project. The first run installs the libraries, and downloads their source packages. The packages of LangChain
 and LangGraph have no tests for pytest, so the folder `libraries` has those.
 
@@ -26,10 +26,10 @@ from xml.etree import ElementTree
 from gateways import Entry, running_cluster
 from nodes import ROOT, Node
 
-DIFFERENCES = Path(__file__).with_name("search_libraries_differences.txt")
+DIFFERENCES = Path(__file__).with_name("library_differences.txt")
 OWN_TESTS = Path(__file__).resolve().with_name("libraries")
 REQUIREMENTS = OWN_TESTS / "requirements.txt"
-FOLDER = ROOT / ".cache/search-libraries"
+FOLDER = ROOT / ".cache/libraries"
 VENV = FOLDER / "venv"
 PYTHON = VENV / "bin/python"
 MODES = ["standalone", "gateway"]
@@ -67,6 +67,8 @@ REDISVL_LEFT_OUT = redisvl_files(
     "rerankers.py",
     "vectorizers.py",
 )
+REDIS_PY_OPTIONS = ("--redis-url", URL, "--redis-mod-url", URL, "-m", "not onlycluster")
+TYPE_TESTS = [f"tests/{folder}test_{name}.py" for folder in ("", "test_asyncio/") for name in ("bloom", "timeseries")]
 SUITES = {
     "redis-py": Suite(
         "redis",
@@ -75,8 +77,10 @@ SUITES = {
             f"tests/test_search.py::Test{name}"
             for name in ("SearchLanguages", "Aggregations", "SearchWithJsonIndex", "DifferentFieldTypesSearch")
         ],
-        options=("--redis-url", URL, "--redis-mod-url", URL, "-m", "not onlycluster"),
+        options=REDIS_PY_OPTIONS,
     ),
+    "redis-py-types": Suite("redis", full=TYPE_TESTS, quick=TYPE_TESTS[:1], options=REDIS_PY_OPTIONS),
+    "redis-py-resp2": Suite("redis", full=TYPE_TESTS, quick=TYPE_TESTS[:1], options=(*REDIS_PY_OPTIONS, "--protocol=2")),
     "redisvl": Suite(
         "redisvl",
         full=["tests/integration", *(f"--ignore={path}" for path in REDISVL_LEFT_OUT)],
@@ -114,7 +118,7 @@ def install() -> None:
         subprocess.run([sys.executable, "-m", "venv", "--clear", "--without-pip", VENV], check=True)
         subprocess.run([*pip, "install", "--no-deps", "--no-compile", "--requirement", REQUIREMENTS], check=True)
         shutil.copy(REQUIREMENTS, installed)
-    packages = [suite.package for suite in SUITES.values() if suite.package]
+    packages = sorted({suite.package for suite in SUITES.values() if suite.package})
     if not all(source_archive(package).exists() for package in packages):
         # pip reads their metadata with the installed hatchling, instead of installing one for each.
         options = ["--no-deps", "--no-binary", ":all:", "--no-build-isolation", "--dest", str(FOLDER)]
@@ -219,7 +223,7 @@ def summary(counts: Counter[str]) -> str:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="./test search-libraries", description=__doc__.splitlines()[0])
+    parser = argparse.ArgumentParser(prog="./test libraries", description=__doc__.splitlines()[0])
     parser.add_argument("suites", nargs="*", default=list(SUITES), help=f"{', '.join(SUITES)}; all if none")
     parser.add_argument("--quick", action="store_true", help="run a selection that does not depend on timing")
     parser.add_argument("--mode", choices=MODES, help="run only against this kind of server")

@@ -1,0 +1,116 @@
+// The messages of an inquiry between nodes. Their contents belong to the feature.
+
+internal import ApusCluster
+package import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+/// It follows the words of the client's command, after the word `_SHARD`.
+package struct Question: Sendable {
+    private static let mark = Array("_SHARD".utf8)
+
+    package let content: [UInt8]
+    /// If there are any, the node answers only for the keys of these slots that it has got from their owners.
+    var openSlots = SlotSet()
+    /// The keys in `openSlots` that their owners have counted.
+    var openKeys: [[UInt8]] = []
+
+    /// Whether the node has answered for its own slots already.
+    package var isSupplement: Bool { !openSlots.isEmpty }
+
+    var words: [[UInt8]] { [Self.mark, ([content, openSlots.packed] + openKeys).packed] }
+
+    /// Removes the question from the words of a call; nil if the call is a client's own.
+    package static func take(from words: inout [[UInt8]], _ call: Call) throws -> Question? {
+        guard call.executor.session?.gateway.role == .guest, words.count >= 4, words[words.count - 2] == mark else {
+            return nil
+        }
+        let parts = try [[UInt8]](packed: words[words.count - 1], leastCount: 2)
+        words.removeLast(2)
+        return Question(content: parts[0], openSlots: SlotSet(packed: parts[1]), openKeys: Array(parts[2...]))
+    }
+
+    /// Replies for a node that has nothing to add. A replica has no keys of open slots, and may be behind.
+    package func isDismissed(_ call: Call) -> Bool {
+        guard isSupplement, call.executor.slotMap?.isPrimary != true else { return false }
+        call.reply.array(0)
+        return true
+    }
+}
+
+struct Answer {
+    let content: [UInt8]
+    /// The slots that it answers for.
+    let slots: SlotSet
+    /// Those among `slots` whose keys are moving one by one, and the keys that the node still has in them.
+    let openSlots: SlotSet
+    let openKeys: [[UInt8]]
+
+    func write(to reply: ReplyBuffer) {
+        reply.array(1)
+        ([content, slots.packed, openSlots.packed] + openKeys).packed.withBytes { reply.bulk($0) }
+    }
+
+    /// Reads an array of strings, or throws the error that the reply is.
+    static func all(in reply: Bytes) throws -> [Answer] {
+        var offset = 0
+        func count(after type: Unicode.Scalar) throws -> Int {
+            guard offset < reply.count, let end = (offset + 1..<reply.count).first(where: { reply[$0] == 13 }) else {
+                throw TextError.malformed
+            }
+            let (mark, line) = (reply[offset], reply[offset + 1..<end])
+            guard mark != UInt8(ascii: "-") else { throw TextError(line.text) }
+            offset = end + 2
+            guard mark == UInt8(ascii: type), let count = parseInteger(line), count >= 0, count <= reply.count - offset
+            else { throw TextError.malformed }
+            return Int(count)
+        }
+        return try (0..<count(after: "*")).map { _ in
+            let length = try count(after: "$")
+            let parts = try [[UInt8]](packed: reply[offset..<offset + length].array, leastCount: 3)
+            offset += length + 2
+            return Answer(
+                content: parts[0],
+                slots: SlotSet(packed: parts[1]),
+                openSlots: SlotSet(packed: parts[2]),
+                openKeys: Array(parts[3...])
+            )
+        }
+    }
+}
+
+extension [[UInt8]] {
+    /// Each string after its length, which has 8 bytes.
+    package var packed: [UInt8] {
+        reduce(into: []) { packed, string in
+            for shift in stride(from: 0, to: 64, by: 8) {
+                packed.append(UInt8(truncatingIfNeeded: string.count >> shift))
+            }
+            packed += string
+        }
+    }
+
+    package init(packed: [UInt8], leastCount: Int = 0) throws {
+        self = []
+        var offset = 0
+        while packed.count - offset >= 8, case let length = packed.withBytes({ $0.word64(at: offset) }),
+            length <= packed.count - offset - 8
+        {
+            append(Element(packed[offset + 8..<offset + 8 + Int(length)]))
+            offset += 8 + Int(length)
+        }
+        guard offset == packed.count, count >= leastCount else { throw TextError.malformed }
+    }
+}
+
+extension SlotSet {
+    fileprivate var packed: [UInt8] {
+        var bitmap: [UInt8] = []
+        if !isEmpty { appendBitmap(to: &bitmap) }
+        return bitmap
+    }
+
+    fileprivate init(packed: [UInt8]) {
+        self = packed.count == SlotSet.byteCount ? SlotSet(bitmap: packed[...]) : SlotSet()
+    }
+}

@@ -1,0 +1,140 @@
+// The commands that find series by their labels, on one node or on all shards.
+//
+// The series are chosen while all partitions are locked. Much further work runs on a thread, with copies of them.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusInquiries
+internal import ApusKeyspace
+internal import ApusProtocol
+
+enum LabelCommands {
+    private typealias Match = (key: [UInt8], series: Series, open: Sample?)
+
+    private static let labelSyntax = "[labels(WITHLABELS | SELECTED_LABELS <label>...)] FILTER <filter>..."
+    private static let rangeSyntax = "\(RangeParser.syntax) \(labelSyntax) [grouping(GROUPBY <name> REDUCE <reducer>)]"
+
+    static let all = [
+        command(.keys, "ts.queryindex", "Returns the keys of the series with some labels.", 2, "<filter>..."),
+        command(
+            .lastSamples,
+            "ts.mget",
+            "Returns the last samples of the series with some labels.",
+            3,
+            "[LATEST] " + labelSyntax
+        ),
+        command(.ranges, "ts.mrange", "Returns a range of the series with some labels.", 4, rangeSyntax),
+        command(.reversedRanges, "ts.mrevrange", "Like TS.MRANGE, but the latest samples come first.", 4, rangeSyntax),
+    ]
+
+    private static func command(
+        _ kind: LabelQuery.Kind,
+        _ name: String,
+        _ summary: String,
+        _ arity: Int,
+        _ syntax: String
+    ) -> Command {
+        Command(
+            name,
+            summary,
+            arity: .atLeast(arity),
+            flags: .readonly,
+            group: .timeSeries,
+            since: "8.0.0",
+            complexity: "O(N) where N is the number of series and samples that the command examines",
+            scope: .allValues,
+            syntax: syntax,
+            Command.reportingErrors { try run(kind, $0) }
+        )
+    }
+
+    private static func run(_ kind: LabelQuery.Kind, _ call: Call) throws {
+        var words = call.arguments.arrays
+        let question = try Question.take(from: &words, call)
+        let query = try LabelQuery(kind, call, end: words.count)
+        if question == nil, try Inquiry.isNeeded(for: call, "A query by labels") {
+            return Inquiry.run(words, call) { inquiry in
+                inquiry.collect([]) { contents in
+                    let isLong = contents.reduce(0) { $0 + $1.count } > 16 * Call.longVisit
+                    send(to: inquiry.outlet, isLong ? inquiry.executor : nil) {
+                        query.write(try contents.flatMap(Finding.all), to: $0)
+                    }
+                }
+            }
+        }
+        guard question?.isDismissed(call) != true else { return }
+        let coverage = try Coverage(question, call)
+        let matches = try matches(of: query, coverage, call)
+        let write: @Sendable (ReplyBuffer) throws -> Void = { reply in
+            let findings = try matches.map { try query.finding($0.key, $0.series, open: $0.open) }
+            guard question != nil else { return query.write(findings, to: reply) }
+            let openKeys = findings.map(\.key).filter { coverage.openSlots.contains($0.withBytes { hashSlot(of: $0) }) }
+            coverage.answer(with: findings.map(\.packed).packed, openKeys: openKeys, to: reply)
+        }
+        let (executor, work) = (call.executor, matches.reduce(0) { $0 + 8 + query.range.work(for: $1.series) })
+        let mayLeave = !executor.isInTransaction && !executor.isInScript && executor.featureHost != nil
+        if mayLeave, work > Call.longVisit { send(to: Outlet(call), executor, write) } else { try write(call.reply) }
+    }
+
+    /// - Parameter executor: starts a thread for the work; nil to do it at once.
+    private static func send(
+        to outlet: Outlet,
+        _ executor: Executor?,
+        _ write: @escaping @Sendable (ReplyBuffer) throws -> Void
+    ) {
+        if executor?.featureHost?.startThread(named: "series-query", { outlet.send(write) }) != true {
+            outlet.send(write)
+        }
+    }
+
+    /// A user finds only the series that the user may read.
+    private static func matches(of query: LabelQuery, _ coverage: Coverage, _ call: Call) throws -> [Match] {
+        let (required, allows) = (query.matchers.compactMap(\.required), call.executor.keyFilter())
+        var (matches, excluded) = ([Match](), Set(coverage.excludedKeys))
+        for keyspace in call.keyspaces {
+            let directory = Directory.of(keyspace, call)
+            for name in directory.candidates(withOneOfEach: required, in: call.database)
+            where excluded.remove(name) == nil {
+                try name.withBytes { bytes throws(CommandError) in
+                    let key = call.key(of: bytes)
+                    guard keyspace.storedEntry(of: key, in: call.database) != nil else {
+                        return directory.forget(bytes, in: call.database)
+                    }
+                    guard coverage.slots?.contains(key.slot) != false, allows?(bytes) != false,
+                        let box = call.peek(key, reportsMiss: false)?.box(of: Series.self),
+                        query.matchers.allSatisfy({ $0.matches(box.value) })
+                    else { return }
+                    matches.append(
+                        (name, box.value, query.range.showsOpenBucket ? try Links(of: key, box, call).openSample : nil)
+                    )
+                }
+            }
+        }
+        return matches
+    }
+}
+
+extension Finding {
+    /// The key, the times, the values, and the names and values of the labels.
+    fileprivate var packed: [UInt8] {
+        let columns = [rows.times.map { UInt64($0) }, rows.values.map(\.bitPattern)].map { $0.withBytes(\.array) }
+        return ([key] + columns + labels.flatMap { [$0.name, $0.value] }).packed
+    }
+
+    fileprivate static func all(in packed: [UInt8]) throws -> [Finding] {
+        try [[UInt8]](packed: packed).map { packed in
+            let parts = try [[UInt8]](packed: packed, leastCount: 3)
+            func words(_ part: Int) -> [UInt64] {
+                parts[part].withBytes { bytes in (0..<bytes.count / 8).map { bytes.word64(at: 8 * $0) } }
+            }
+            return Finding(
+                key: parts[0],
+                labels: stride(from: 3, to: parts.count - 1, by: 2).map {
+                    Label(name: parts[$0], value: parts[$0 + 1])
+                },
+                rows: Rows(times: words(1).map { Int(clamping: $0) }, values: words(2).map(Double.init(bitPattern:)))
+            )
+        }
+    }
+}

@@ -1,0 +1,107 @@
+// Finds the other series of a rule, which the command does not name.
+//
+// A rule counts only while both series know each other by their `name`. So a deletion, an expiry or a copy of one needs
+// no change of the other. After a RENAME, the `Directory` knows the key of a name.
+
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import Synchronization
+
+/// A series and its key. It is valid during one command.
+struct Placed {
+    let key: [UInt8]
+    let box: Box<Series>
+}
+
+struct Links {
+    /// Whether this process has ever had a rule. Until then, a command needs only the partitions of its keys.
+    private static let areUsed = Atomic(false)
+
+    static func noteUse() { areUsed.store(true, ordering: .relaxed) }
+
+    static func scope(where needsLinks: @escaping @Sendable (Arguments) -> Bool = { _ in true }) -> Command.Scope {
+        .keysAndCompanions { areUsed.load(ordering: .relaxed) && needsLinks($0) }
+    }
+
+    private let call: Call
+    private let own: Placed
+    private let slot: Int
+
+    init(of key: Key, _ box: Box<Series>, _ call: Call) throws(CommandError) {
+        (self.call, own, slot) = (call, Placed(key: key.bytes.array, box: box), key.slot)
+        // The first rule of the process may be newer than the command's choice of partitions.
+        guard !box.value.hasLinks || call.isClusterEnabled || call.keyspaces.count == call.partitionCount else {
+            throw .text("TRYAGAIN TSDB: a compaction rule was created during the command")
+        }
+    }
+
+    var source: Placed? {
+        source(of: own.box.value).flatMap { destination(named: own.box.value.name, of: $0)?.key == own.key ? $0 : nil }
+    }
+
+    /// For each rule; nil if it does not count.
+    var destinations: [Placed?] {
+        own.box.value.rules.map { rule in
+            destination(named: rule.destination, of: own).flatMap {
+                source(of: $0.box.value)?.key == own.key ? $0 : nil
+            }
+        }
+    }
+
+    /// The open bucket of the rule that writes this series.
+    var openSample: Sample? { source?.box.value.rules.first { $0.destination == own.box.value.name }?.openSample }
+
+    /// Like `destinations`, but throws if a missing one may be on another node.
+    func writableDestinations() throws(CommandError) -> [Placed?] {
+        let found = destinations
+        guard !call.host.isReplaying, found.contains(where: { $0 == nil }) else { return found }
+        switch call.host.presence(ofSlot: slot) {
+        case .served: return found
+        case .migrating, .importing:
+            throw .text("TRYAGAIN TSDB: the series of a compaction rule are moving to another node")
+        case .absent:
+            throw .text("ERR TSDB: a series with compaction rules cannot be changed together with keys of other shards")
+        }
+    }
+
+    private func source(of series: Series) -> Placed? {
+        series.source.flatMap { find($0) { $0.rules.contains { $0.destination == series.name } } }
+    }
+
+    private func destination(named name: [UInt8], of source: Placed) -> Placed? {
+        find(name) { $0.source == source.box.value.name }
+    }
+
+    private func find(_ name: [UInt8], where isWanted: (Series) -> Bool) -> Placed? {
+        func series(at key: [UInt8]) -> Placed? {
+            key.withBytes { bytes in
+                let located = call.key(of: bytes)
+                guard !call.isClusterEnabled || located.slot == slot,
+                    let box = call.peek(located, reportsMiss: false)?.box(of: Series.self), box.value.name == name,
+                    isWanted(box.value)
+                else { return nil }
+                return Placed(key: key, box: box)
+            }
+        }
+        if let found = series(at: name) { return found }
+        let keyspaces = call.isClusterEnabled ? [call.keyspace(ofSlot: slot)] : call.keyspaces
+        let others = keyspaces.flatMap { Directory.of($0, call).keys(named: name, in: call.database) }
+        for key in others.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            if let found = series(at: key) { return found }
+        }
+        return nil
+    }
+}
+
+extension Placed {
+    /// Changes a series that the command does not name.
+    func change(_ event: KeyEvent?, _ call: Call, _ body: (inout Series) -> Void) {
+        key.withBytes { bytes in
+            let key = call.key(of: bytes)
+            call.executor.preserve(key, in: call.database)
+            call.change(box, of: key, event, body)
+        }
+    }
+}
