@@ -164,7 +164,9 @@ let package = Package(
         tests(of: "Commands", with: "Protocol", "Keyspace"),
         .testTarget(
             name: "FeatureTests",
-            dependencies: modules(features + belowQueries + ["Search", "Sketches", "TimeSeries"]),
+            dependencies: modules(
+                features + ["Cluster", "Inquiries", "Keyspace", "Persistence", "Protocol", "Search"]
+            ),
             swiftSettings: rules
         ),
         tests(

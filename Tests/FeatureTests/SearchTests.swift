@@ -1,5 +1,6 @@
 // The parts of search that read bytes from files, other nodes and clients, with mutated input.
 
+import ApusInquiries
 import ApusKeyspace
 import ApusPersistence
 import ApusProtocol
@@ -108,7 +109,7 @@ private func mutations(of bytes: [UInt8], count: Int) -> [[UInt8]] {
     init() throws {
         settings = try #require(definition(sample).fields.last?.vector)
         store = VectorStore(settings)
-        for vector in records { _ = store.replace([], by: [try #require(settings.record(of: vector))], of: 1) }
+        for vector in records { _ = store.replace([], by: [settings.measure.record(of: vector)], of: 1) }
     }
 
     private func saved() -> [UInt8] {
@@ -125,7 +126,7 @@ private func mutations(of bytes: [UInt8], count: Int) -> [[UInt8]] {
     }
 
     @Test func `is refused or usable if it is damaged, even with a right checksum`() throws {
-        let query = try #require(settings.record(of: [1, 1]))
+        let query = settings.measure.record(of: [1, 1])
         for damaged in mutations(of: saved().dropLast(8), count: 200) {
             let checksum = damaged.withBytes(CRC64.checksum)
             let bytes = damaged + (0..<8).map { UInt8(truncatingIfNeeded: checksum >> (8 * $0)) }

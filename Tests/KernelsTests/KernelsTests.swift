@@ -42,6 +42,11 @@ private struct Generator: RandomNumberGenerator {
             let differing = zip(one, other).prefix(count / 8 * 8).reduce(0) { $0 + ($1.0 ^ $1.1).nonzeroBitCount }
             #expect(random.lend(one) { one in other.withBytes { kernels.dotProduct(ofInt8: one, $0) } } == product)
             #expect(random.lend(one) { one in other.withBytes { kernels.differingBitCount(one, $0) } } == differing)
+            let wide = stride(from: 0, to: count - 1, by: 2).reduce(Int32(0)) { sum, start in
+                let pair = [one, other].map { Int32(Int16(bitPattern: UInt16($0[start]) | UInt16($0[start + 1]) << 8)) }
+                return sum &+ pair[0] * pair[1]
+            }
+            #expect(random.lend(one) { one in other.withBytes { kernels.dotProduct(ofInt16: one, $0) } } == wide)
         }
     }
 

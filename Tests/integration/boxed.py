@@ -129,7 +129,7 @@ KINDS = [
         lambda key, n, version: ("CMS.INCRBY", key, f"{n} {version}", n + 1),
         None,
         lambda key: ("CMS.QUERY", key, *ITEMS),
-        creation=("CMS.INITBYDIM", 7000, 3),
+        creation=("CMS.INITBYDIM", 500, 3),
     ),
     sketch(
         "TopK-TYPE",

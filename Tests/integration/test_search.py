@@ -278,7 +278,7 @@ def test_long_vectors_have_exact_distances(server, metric, offset):
 def test_the_old_commands_reach_only_documents(server):
     run(server, "FT.CREATE i PREFIX 1 d SCHEMA t TEXT", "HSET d1 t x1", "HSET other t x1", "SET d2 text")
 
-    assert run(server, "FT.MGET i d1 other d2") == [[b"t", b"x1"], None, None]
+    assert run(server, "FT.MGET i d1 other d2") == [[b"t", b"x1"], *run(server, "MGET none none")]
     assert [run(server, f"FT.DEL i {key}") for key in ("other", "d2", "d1")] == [0, 0, 1] and keys(server, "x1") == []
     assert server.client().info("search")["search_number_of_indexes"] == 1
 

@@ -30,7 +30,7 @@ def count_true(node, command, prefix, count, *options):
         return wire.call("EVAL", script, 1, "f", command, prefix, count, *options)
 
 
-@pytest.mark.parametrize("shape", [(MILLION, "NONSCALING"), (10_000,)], ids=["fixed", "growing"])
+@pytest.mark.parametrize("shape", [(MILLION, "NONSCALING"), (100_000,)], ids=["fixed", "growing"])
 def test_a_bloom_filter_keeps_its_error_rate(server, shape):
     server.call("BF.RESERVE", "f", 0.01, *shape)
 

@@ -79,7 +79,8 @@ def test_a_rule_of_weighted_averages_agrees_with_a_range(server):
         run(wire, "TS.CREATE s; TS.CREATE d; TS.CREATERULE s d AGGREGATION twa 100")
         for _ in range(30):
             change(wire, chance, model, 15)
-            wire.call("DEBUG", "RELOAD")
+            run(wire, f"TS.ADD s {max(model) + 150} nan; TS.ADD s {max(model)} 3 ON_DUPLICATE LAST; DEBUG RELOAD")
+            wire.call("TS.DEL", "s", max(model) + 150, "+")
             expected = samples(wire.call("TS.RANGE", "s", "-", "+", "AGGREGATION", "twa", 100))
 
             found = samples(wire.call("TS.RANGE", "d", "-", "+", "LATEST"))
@@ -107,6 +108,34 @@ def test_a_rule_outlasts_the_retention_of_its_source(server):
 
         assert samples(wire.call("TS.RANGE", "d", "-", "+")) == [(0, sum(range(1000))), (1000, sum(range(1000, 2000)))]
         assert facts["totalSamples"] == 11 and facts["chunkCount"] < 5
+
+
+@pytest.mark.parametrize("name", ["sum", "count", "avg", "max", "first", "last"])
+def test_late_samples_keep_the_part_of_a_bucket_that_the_source_has_lost(server, name):
+    model = {time: float(time) for time in range(0, 1000, 2)} | {995: 2000.0, 998: 1001.0}
+    with server.wire() as wire:
+        run(wire, f"TS.CREATE s RETENTION 10 CHUNK_SIZE 48; TS.CREATE d; TS.CREATERULE s d AGGREGATION {name} 5000")
+        wire.pipeline([("TS.ADD", "s", time, time) for time in range(0, 1000, 2)])
+        run(wire, "TS.ADD s 995 2000; TS.INCRBY s 3 TIMESTAMP 998")
+
+        assert samples([wire.call("TS.GET", "d", "LATEST")]) == aggregated(sorted(model.items()), name, 5000)
+
+
+def test_rules_follow_renamed_series_that_have_had_the_same_names(server):
+    with server.wire() as wire:
+        for n in 1, 2:
+            run(wire, f"TS.CREATE t; TS.CREATE d; TS.CREATERULE t d AGGREGATION sum 10; RENAME t t{n}; RENAME d d{n}")
+        run(wire, "COPY t2 backup; DEBUG RELOAD; TS.MADD t1 1 1 t1 11 0 t2 1 2 t2 11 0")
+
+        assert run(wire, "TS.GET d1; TS.GET d2") == [[0, "1"], [0, "2"]]
+        assert run(wire, "DEL d1; TS.DELETERULE t1 d") == [1, "OK"]
+
+
+def test_the_spread_of_large_numbers_is_exact(server):
+    with server.wire() as wire:
+        run(wire, "TS.ADD s 1 1000000000.25; TS.ADD s 2 1000000000.75")
+
+        assert samples(wire.call("TS.RANGE", "s", "-", "+", "AGGREGATION", "std.p", 10)) == [(0, 0.25)]
 
 
 def test_a_snapshot_has_the_destination_of_its_moment(start, workers):

@@ -27,7 +27,9 @@ struct Pages: @unchecked Sendable {
         deinit { unsafe base.deallocate() }
     }
 
-    private static var pageShift: Int { 16 }
+    /// The bits of an item are far apart, and each may cause the copy of a page. So pages are small.
+    private static var pageShift: Int { 12 }
+    private static var pieceByteCount: Int { 64 << 10 }
     static var pageByteCount: Int { 1 << pageShift }
 
     let count: Int
@@ -63,18 +65,23 @@ struct Pages: @unchecked Sendable {
 
     @inline(__always) func prefetch(_ offset: Int) { unsafe apus_prefetch(address(of: offset, size: 1)) }
 
-    /// Lends the bytes of a range, in pieces.
-    func forEachPiece(in range: Range<Int>, _ body: (Bytes) -> Void) {
-        var offset = range.lowerBound
+    func bytes(in range: Range<Int>) -> [UInt8] {
+        var (bytes, offset) = ([UInt8](), range.lowerBound)
+        bytes.reserveCapacity(range.count)
         while offset < range.upperBound {
             let length = min(range.upperBound - offset, Self.room(after: offset))
-            body(unsafe Bytes(base: address(of: offset, size: length), count: length))
+            bytes.append(unsafe Bytes(base: address(of: offset, size: length), count: length))
             offset += length
         }
         extendLifetime(pages)
+        return bytes
     }
 
-    func forEachPiece(_ body: (Bytes) -> Void) { forEachPiece(in: 0..<count, body) }
+    func forEachPiece(_ body: (Bytes) -> Void) {
+        for start in stride(from: 0, to: count, by: Self.pieceByteCount) {
+            bytes(in: start..<min(count, start + Self.pieceByteCount)).withBytes(body)
+        }
+    }
 
     mutating func replace(at start: Int, with bytes: Bytes) {
         var done = 0
@@ -88,7 +95,7 @@ struct Pages: @unchecked Sendable {
 
     /// Frees about `budget` blocks. Returns whether no page is left.
     mutating func freeSlice(budget: inout Int) -> Bool {
-        while budget > 0, pages.popLast() != nil { budget -= 8 }
+        while budget > 0, pages.popLast() != nil { budget -= 1 }
         return pages.isEmpty
     }
 
@@ -128,9 +135,9 @@ extension Pages {
         self.init(string)
     }
 
-    /// Several pages are not compressed, because that would need them in one block.
+    /// Several pieces are not compressed, because that would need them in one block.
     func write(to encoder: inout RDBEncoder) {
-        guard pages.count > 1 else { return forEachPiece { encoder.write(moduleString: $0) } }
+        guard count > Self.pieceByteCount else { return forEachPiece { encoder.write(moduleString: $0) } }
         encoder.beginModuleString(byteCount: count)
         forEachPiece { encoder.write(raw: $0) }
     }

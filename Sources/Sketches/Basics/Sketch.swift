@@ -26,6 +26,12 @@ enum Limit {
     static let itemCounts = 0...1 << 61
 }
 
+extension Int {
+    /// Adds one to a count, unless no file could have it then.
+    @inline(__always)
+    mutating func countOne() { if self < 1 << 61 { self += 1 } }
+}
+
 extension ValueKind {
     init(module name: StaticString) { self.init(name: name, encodingName: "raw", digestNumber: 5) }
 }

@@ -43,7 +43,7 @@ enum CountMinCommands {
             "cms.incrby",
             "Raises the counts of items, and returns their estimates.",
             arity: .atLeast(4),
-            "items(<item> <increment:integer>)...",
+            "items{<item> <increment:integer>}...",
             in: group,
             increase
         ),

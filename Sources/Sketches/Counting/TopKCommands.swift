@@ -13,7 +13,7 @@ enum TopKCommands {
             "topk.reserve",
             "Creates a sketch that keeps the k most frequent items.",
             arity: .atLeast(3),
-            "<k:integer> [size(<width:integer> <depth:integer> <decay:double>)]",
+            "<k:integer> [size{<width:integer> <depth:integer> <decay:double>}]",
             in: group,
             reserve
         ),
@@ -28,7 +28,7 @@ enum TopKCommands {
             "topk.incrby",
             "Raises the counts of items, and returns the names that they push out of the top k.",
             arity: .atLeast(4),
-            "items(<item> <increment:integer>)...",
+            "items{<item> <increment:integer>}...",
             in: group
         ) { call throws(CommandError) in try add(step: 2, call) },
         asking("topk.query", "Returns whether items are among the top k.") { $2.boolean($0.place(of: $1) != nil) },

@@ -85,8 +85,8 @@ struct BloomFilter {
             all[last].pages[bit >> 3] |= 1 &<< UInt8(truncatingIfNeeded: bit & 7)
             position &+= step
         }
-        all[last].itemCount += 1
-        itemCount += 1
+        all[last].itemCount.countOne()
+        itemCount.countOne()
         return true
     }
 

@@ -215,11 +215,15 @@ enum CuckooCommands {
         guard let box else { throw CuckooFilter.missing }
         let layerLimit = call.host.isReplaying ? .max : call.executor.typeDefaults.cuckooLayerLimit
         var (outcomes, added) = ([Outcome](), [Int]())
+        // Each refusal has tried all moves, so a full filter ends the attempts of a long command.
+        var refusalsLeft = 1 + (1 << 22) / (box.value.iterationLimit * box.value.bucketSize)
         call.keyspace(of: key).change(box) { filter in
             outcomes = (start..<arguments.count).map { index in
                 let hash = CuckooFilter.hash(of: arguments[index])
                 if isUnique, filter.contains(hash) { return .present }
+                guard refusalsLeft > 0 else { return .refused(.text("Filter is full")) }
                 do throws(CommandError) { try filter.add(hash, layerLimit: layerLimit, call.checkedSize) } catch {
+                    refusalsLeft -= 1
                     return .refused(error)
                 }
                 added.append(index)

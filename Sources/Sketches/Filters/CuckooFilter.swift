@@ -91,7 +91,7 @@ struct CuckooFilter {
             append(Pages(count: try check(Double(layers[layers.count - 1].count) * Double(expansion))))
             _ = replace(0, by: hash.fingerprint, for: hash, in: [layers.count - 1])
         }
-        itemCount += 1
+        itemCount.countOne()
     }
 
     /// Moves fingerprints of the newest layer to their other buckets, until one finds a free slot. Otherwise, it undoes
@@ -121,7 +121,8 @@ struct CuckooFilter {
     mutating func remove(_ hash: Hash) {
         let compacts = isWasteful
         guard replace(hash.fingerprint, by: 0, for: hash, in: layers.indices.reversed()) else { return }
-        (itemCount, deletionCount) = (max(0, itemCount - 1), deletionCount + 1)
+        itemCount = max(0, itemCount - 1)
+        deletionCount.countOne()
         if compacts { compact(stopsEarly: true) }
     }
 

@@ -98,9 +98,8 @@ enum FilterCommands<Value: Filter> {
             reply.integer(0)
             return end(reply)
         }
-        var bytes: [UInt8] = []
         let pages = filter[layer: layer]
-        pages.forEachPiece(in: start..<min(pages.count, start + pieceByteCount)) { bytes.append($0) }
+        let bytes = pages.bytes(in: start..<min(pages.count, start + pieceByteCount))
         reply.integer(cursor + bytes.count)
         bytes.withBytes { reply.bulk($0) }
     }

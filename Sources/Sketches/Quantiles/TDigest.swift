@@ -73,7 +73,8 @@ struct TDigest {
                 joined.append(next)
             }
         }
-        (centroids, compressionCount) = (joined, compressionCount + 1)
+        centroids = joined
+        compressionCount.countOne()
     }
 
     /// The difference of the ends may overflow.

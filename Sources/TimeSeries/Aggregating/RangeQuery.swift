@@ -65,8 +65,8 @@ struct RangeQuery {
 
 struct RangeParser {
     static let syntax =
-        "<from> <to> [LATEST] [FILTER_BY_TS <time:integer>...] [values(FILTER_BY_VALUE <min:double> <max:double>)] "
-        + "[COUNT <count:integer>] [ALIGN <align>] [aggregation(AGGREGATION <functions> <duration:integer>)] "
+        "<from> <to> [LATEST] [FILTER_BY_TS <time:integer>...] [values{FILTER_BY_VALUE <min:double> <max:double>}] "
+        + "[COUNT <count:integer>] [ALIGN <align>] [aggregation{AGGREGATION <functions> <duration:integer>}] "
         + "[BUCKETTIMESTAMP <place>] [EMPTY]"
 
     private static let functionLimit = 16

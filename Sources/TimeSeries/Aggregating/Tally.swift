@@ -44,7 +44,10 @@ struct Tally {
     /// That of the samples that are not NaN. Only they count for the rest.
     var count = 0
     var nanCount = 0
-    var (sum, squareSum) = (0.0, 0.0)
+    var sum = 0.0
+    /// The sums of the distances from `origin`, and of their squares.
+    var (offsetSum, squareSum) = (0.0, 0.0)
+    private var origin: Double?
     var (least, greatest) = (Double.greatestFiniteMagnitude, -Double.greatestFiniteMagnitude)
     var first = Sample(time: 0, value: .nan)
     /// Without samples, it is the last one before the bucket.
@@ -54,8 +57,9 @@ struct Tally {
     var areaStart: Int
 
     /// - Parameter time: the start of the bucket, or that of a range which begins later.
-    init(start: Int, from time: Int, after last: Sample?) {
-        (self.start, areaStart, self.last) = (start, max(time, start), last)
+    /// - Parameter origin: 0 for the sums that files have. Otherwise it is the first value, which is more exact.
+    init(start: Int, from time: Int, after last: Sample?, origin: Double? = nil) {
+        (self.start, areaStart, self.last, self.origin) = (start, max(time, start), last, origin)
     }
 
     @inline(__always)
@@ -63,12 +67,14 @@ struct Tally {
         let value = sample.value
         guard !value.isNaN else { return nanCount += 1 }
         if count == 0 {
-            (first, least, greatest) = (sample, value, value)
+            (first, least, greatest, origin) = (sample, value, value, origin ?? value)
             if last == nil { areaStart = sample.time }
             last = last.map { Self.point(at: areaStart, between: $0, sample) }
         }
         if let last { area += Self.area(last, sample) }
-        (count, sum, squareSum, last) = (count + 1, sum + value, squareSum + value * value, sample)
+        let offset = value - (origin ?? 0)
+        (count, sum, last) = (count + 1, sum + value, sample)
+        (offsetSum, squareSum) = (offsetSum + offset, squareSum + offset * offset)
         (least, greatest) = (min(least, value), max(greatest, value))
     }
 
@@ -99,11 +105,8 @@ struct Tally {
         }
     }
 
-    /// The sum of the squared distances from the mean, from the sums that files have.
-    private var spread: Double {
-        let mean = sum / Double(count)
-        return max(0, squareSum - 2 * sum * mean + mean * mean * Double(count))
-    }
+    /// The sum of the squared distances from the mean.
+    private var spread: Double { max(0, squareSum - offsetSum * offsetSum / Double(count)) }
 
     private func weightedAverage(next: (sample: Sample, end: Int)?) -> Double {
         guard let last, count > 0 || next != nil else { return .nan }
@@ -114,7 +117,7 @@ struct Tally {
         return end.time == areaStart ? last.value : (area + Self.area(last, end)) / Double(end.time - areaStart)
     }
 
-    private static func area(_ one: Sample, _ other: Sample) -> Double {
+    static func area(_ one: Sample, _ other: Sample) -> Double {
         (one.value + other.value) / 2 * Double(other.time - one.time)
     }
 

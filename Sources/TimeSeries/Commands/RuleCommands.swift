@@ -12,7 +12,7 @@ enum RuleCommands {
             "ts.createrule",
             "Makes a series write an aggregate of each bucket into another one.",
             .atLeast(6),
-            " aggregation(AGGREGATION <function> <duration:integer>) [<alignment:integer>]",
+            " aggregation{AGGREGATION <function> <duration:integer>} [<alignment:integer>]",
             create
         ),
         command("ts.deleterule", "Removes a compaction rule.", .exactly(3), "", remove),
@@ -69,13 +69,13 @@ enum RuleCommands {
         let buckets = Buckets(duration: aggregation.buckets.duration, alignment: alignment)
         Links.noteUse()
         call.change(source, of: from, .series("ts.createrule:src")) { series in
-            if kept.isEmpty { series.name = from.bytes.array }
+            if kept.isEmpty { (series.name, series.family) = (from.bytes.array, .random(in: 1 ... .max)) }
             (series.source, series.rules) = (
                 nil, kept + [Rule(destination: name, function: aggregation.functions[0], buckets: buckets)]
             )
         }
         call.change(destination, of: to, .series("ts.createrule:dest")) {
-            ($0.name, $0.source, $0.rules) = (name, source.value.name, [])
+            ($0.name, $0.source, $0.rules, $0.family) = (name, source.value.name, [], source.value.family)
         }
         call.reply.ok()
     }
@@ -84,12 +84,18 @@ enum RuleCommands {
         let (from, to) = (call.key(1), call.key(2))
         let (source, wanted) = (try call.series(call.lookUp(from)), to.bytes.array)
         let destinations = try Links(of: from, source, call).destinations
-        guard let index = destinations.firstIndex(where: { $0?.key == wanted }), let destination = destinations[index]
+        // The destination may be gone.
+        guard
+            let index = destinations.indices.first(where: {
+                destinations[$0]?.key ?? source.value.rules[$0].destination == wanted
+            })
         else {
             throw .text("ERR TSDB: compaction rule does not exist")
         }
         call.change(source, of: from, .series("ts.deleterule:src")) { $0.rules.remove(at: index) }
-        call.change(destination.box, of: to, .series("ts.deleterule:dest")) { $0.source = nil }
+        if let box = destinations[index]?.box {
+            call.change(box, of: to, .series("ts.deleterule:dest")) { $0.source = nil }
+        }
         call.reply.ok()
     }
 }

@@ -9,7 +9,7 @@ internal import ApusProtocol
 struct SeriesOptions {
     static let syntax =
         "[RETENTION <retention:integer>] [ENCODING <encoding>] [CHUNK_SIZE <size:integer>] [DUPLICATE_POLICY <policy>] "
-        + "[ignore(IGNORE <time_difference:integer> <value_difference:double>)] [LABELS pairs(<label> <text>)...]"
+        + "[ignore{IGNORE <time_difference:integer> <value_difference:double>}] [LABELS pairs{<label> <text>}...]"
 
     private static let labelLimit = 4096
 

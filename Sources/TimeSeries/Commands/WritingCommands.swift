@@ -39,7 +39,7 @@ enum WritingCommands {
             since: "8.0.0",
             complexity: "O(N) where N is the number of samples",
             scope: Links.scope(),
-            syntax: "samples(<key:key> <time> <value:double>)...",
+            syntax: "samples{<key:key> <time> <value:double>}...",
             addSeveral
         ),
     ]
@@ -169,12 +169,12 @@ enum WritingCommands {
             } rules: { rule, _ in
                 rule.add(latest)
             }
-        case .late(let late):
+        case .late(let late, let old):
             let times = late.time...late.time
             try change(box, of: key, event, call) {
                 $0.replace(times, by: [late])
             } rules: {
-                $0.correct(times, in: $1)
+                $0.amend(by: late, replacing: old, in: $1)
             }
         }
         if call.isRecorded { propagate(sample, policy, of: key, call) }
@@ -198,14 +198,15 @@ enum WritingCommands {
         _ event: KeyEvent,
         _ call: Call,
         _ body: (inout Series) -> Void,
-        rules follow: (inout Rule, Samples) -> Rule.Change?
+        rules follow: (inout Rule, Series) -> Rule.Change?
     ) throws(CommandError) {
         let destinations = box.value.rules.isEmpty ? [] : try Links(of: key, box, call).writableDestinations()
         var changes: [Rule.Change?] = []
         call.change(box, of: key, event) { series in
             body(&series)
-            let samples = series.samples
-            changes = series.rules.indices.map { follow(&series.rules[$0], samples) }
+            var rules = exchange(&series.rules, with: [])
+            changes = rules.indices.map { follow(&rules[$0], series) }
+            series.rules = rules
         }
         for case let (destination?, change?) in zip(destinations, changes) {
             destination.change(.series("ts.add:dest"), call) { $0.replace(change.times, by: change.samples) }
@@ -221,7 +222,8 @@ enum WritingCommands {
             let last = box.value.samples.find(in: wanted, isLast: true)
         else { return call.reply.integer(0) }
         let (times, oldest) = (first.time...last.time, box.value.oldestTime)
-        guard oldest == 0 || box.value.rules.allSatisfy({ $0.buckets.start(of: first.time) >= oldest }) else {
+        let rules = zip(box.value.rules, try Links(of: key, box, call).destinations).filter { $0.1 != nil }.map(\.0)
+        guard oldest == 0 || rules.allSatisfy({ $0.buckets.start(of: first.time) >= oldest }) else {
             throw .text(
                 "ERR TSDB: When a series has compactions, deleting samples or compaction buckets beyond the series retention period is not possible"
             )
@@ -232,7 +234,7 @@ enum WritingCommands {
             if oldest > 0 { series.replace(0...oldest - 1, by: []) }
             series.replace(times, by: [])
         } rules: {
-            $0.correct(times, in: $1)
+            $0.correct(times, in: $1.samples)
         }
         call.reply.integer(count)
     }

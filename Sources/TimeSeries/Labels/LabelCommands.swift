@@ -12,8 +12,9 @@ internal import ApusProtocol
 enum LabelCommands {
     private typealias Match = (key: [UInt8], series: Series, open: Sample?)
 
+    private static let valueLimit = 10_000_000
     private static let labelSyntax = "[labels(WITHLABELS | SELECTED_LABELS <label>...)] FILTER <filter>..."
-    private static let rangeSyntax = "\(RangeParser.syntax) \(labelSyntax) [grouping(GROUPBY <name> REDUCE <reducer>)]"
+    private static let rangeSyntax = "\(RangeParser.syntax) \(labelSyntax) [grouping{GROUPBY <name> REDUCE <reducer>}]"
 
     static let all = [
         command(.keys, "ts.queryindex", "Returns the keys of the series with some labels.", 2, "<filter>..."),
@@ -67,7 +68,15 @@ enum LabelCommands {
         let coverage = try Coverage(question, call)
         let matches = try matches(of: query, coverage, call)
         let write: @Sendable (ReplyBuffer) throws -> Void = { reply in
-            let findings = try matches.map { try query.finding($0.key, $0.series, open: $0.open) }
+            var valueCount = 0
+            let findings = try matches.map { match in
+                let finding = try query.finding(match.key, match.series, open: match.open)
+                valueCount += finding.rows.values.count
+                guard valueCount <= valueLimit else {
+                    throw TextError("ERR TSDB: a query by labels takes at most \(valueLimit) values from a node")
+                }
+                return finding
+            }
             guard question != nil else { return query.write(findings, to: reply) }
             let openKeys = findings.map(\.key).filter { coverage.openSlots.contains($0.withBytes { hashSlot(of: $0) }) }
             coverage.answer(with: findings.map(\.packed).packed, openKeys: openKeys, to: reply)

@@ -80,12 +80,14 @@ struct Links {
                 let located = call.key(of: bytes)
                 guard !call.isClusterEnabled || located.slot == slot,
                     let box = call.peek(located, reportsMiss: false)?.box(of: Series.self), box.value.name == name,
+                    box.value.family == own.box.value.family,
                     isWanted(box.value)
                 else { return nil }
                 return Placed(key: key, box: box)
             }
         }
         if let found = series(at: name) { return found }
+        if let found = series(at: own.key) { return found }
         let keyspaces = call.isClusterEnabled ? [call.keyspace(ofSlot: slot)] : call.keyspaces
         let others = keyspaces.flatMap { Directory.of($0, call).keys(named: name, in: call.database) }
         for key in others.sorted(by: { $0.lexicographicallyPrecedes($1) }) {

@@ -24,20 +24,72 @@ struct Rule {
             change = (time...time, [Sample(time: time, value: tally.value(of: function, next: next))])
             (open, last) = (nil, tally.last)
         }
-        if counts, open == nil { open = Tally(start: buckets.start(of: sample.time), from: 0, after: last) }
+        if counts, open == nil { open = Tally(start: buckets.start(of: sample.time), from: 0, after: last, origin: 0) }
         if counts { open?.add(sample) }
         return change
     }
 
+    /// Takes a sample that is not the latest, or that has replaced a value. The series has it already.
+    mutating func amend(by sample: Sample, replacing old: Double?, in series: Series) -> Change? {
+        let (start, samples) = (buckets.start(of: sample.time), series.samples)
+        // Without its older samples, a bucket cannot be computed again.
+        let isWhole = max(0, start) >= min(series.oldestTime, samples.chunks.first?.first.time ?? 0)
+        if let tally = open, tally.start == start, let amended = amended(tally, sample, old, samples, isWhole: isWhole)
+        {
+            open = amended
+            return nil
+        }
+        return isWhole ? correct(sample.time...sample.time, in: samples) : nil
+    }
+
+    /// Changes the open tally by the difference. Returns nil if only its samples can tell the result.
+    private func amended(_ open: Tally, _ sample: Sample, _ old: Double?, _ samples: Samples, isWhole: Bool) -> Tally? {
+        guard sample.value.isFinite, old?.isFinite != false else { return nil }
+        var tally = open
+        let (value, former) = (sample.value, old ?? 0)
+        (tally.count, tally.sum) = (tally.count + (old == nil ? 1 : 0), tally.sum + (value - former))
+        (tally.offsetSum, tally.squareSum) = (
+            tally.offsetSum + (value - former), tally.squareSum + (value * value - former * former)
+        )
+        (tally.least, tally.greatest) = (min(tally.least, value), max(tally.greatest, value))
+        switch function {
+        case .min where old == open.least && value > former, .max where old == open.greatest && value < former,
+            .range where old == open.least && value > former || old == open.greatest && value < former:
+            return isWhole ? nil : tally
+        case .first:
+            return isWhole && samples.find(in: max(0, tally.start)...sample.time, where: { !$0.value.isNaN }) == sample
+                ? nil : tally
+        case .last: tally.last = samples.find(in: 0...Int.max, isLast: true) { !$0.value.isNaN }
+        case .weightedAverage:
+            guard let before = samples.number(before: sample.time), before.time >= tally.start else { return nil }
+            let after = samples.number(after: sample.time)
+            func area(through point: Sample) -> Double {
+                Tally.area(before, point) + (after.map { Tally.area(point, $0) } ?? 0)
+            }
+            tally.area +=
+                area(through: sample)
+                - (old.map { area(through: Sample(time: sample.time, value: $0)) } ?? after.map {
+                    Tally.area(before, $0)
+                } ?? 0)
+            if after == nil { tally.last = sample }
+        default: break
+        }
+        return tally
+    }
+
     /// Computes the buckets again whose samples have changed.
     mutating func correct(_ changed: ClosedRange<Int>, in samples: Samples) -> Change {
-        var (from, to) = (min(changed.lowerBound, samples.last?.time ?? .max), changed.upperBound)
+        // NaN does not close a bucket of weighted averages.
+        let last = samples.find(in: 0...Int.max, isLast: true) { [function] in
+            function != .weightedAverage || !$0.value.isNaN
+        }
+        var (from, to) = (min(changed.lowerBound, last?.time ?? .max), changed.upperBound)
         let needsNeighbours = function == .weightedAverage
         if needsNeighbours {
             (from, to) = (samples.number(before: from)?.time ?? from, samples.number(after: to)?.time ?? to)
         }
         let times = max(0, buckets.start(of: from))...buckets.lastTime(of: buckets.start(of: to))
-        guard let latest = samples.last.map({ buckets.start(of: $0.time) }) else {
+        guard let latest = last.map({ buckets.start(of: $0.time) }) else {
             open = nil
             return (times, [])
         }

@@ -35,10 +35,13 @@ struct Chunk {
     private(set) var bitCount = 0
     private(set) var step = 0
     private(set) var window = Window()
+    /// The state before the last sample. A counter replaces that sample very often.
+    private var former: (last: Sample, bitCount: Int, step: Int, window: Window)
     let isCompressed: Bool
 
     init(_ sample: Sample, isCompressed: Bool) {
         (first, last, self.isCompressed) = (sample, sample, isCompressed)
+        former = (sample, 0, 0, Window())
         if !isCompressed { appendPlain(sample) }
     }
 
@@ -55,6 +58,7 @@ struct Chunk {
 
     /// The sample must be later than the last one.
     mutating func append(_ sample: Sample) {
+        former = (last, bitCount, step, window)
         if isCompressed {
             append(step: sample.time - last.time)
             append(difference: sample.value.bitPattern ^ last.value.bitPattern)
@@ -62,6 +66,16 @@ struct Chunk {
             appendPlain(sample)
         }
         (last, count) = (sample, count + 1)
+    }
+
+    /// The sample must have the time of the last one.
+    mutating func replaceLast(by sample: Sample) {
+        guard count > 1 else { return self = Chunk(sample, isCompressed: isCompressed) }
+        (last, bitCount, step, window) = former
+        words.removeLast(words.count - (bitCount + 63) / 64)
+        if bitCount & 63 != 0 { words[words.count - 1] &= 1 << UInt64(bitCount & 63) - 1 }
+        count -= 1
+        append(sample)
     }
 
     private mutating func appendPlain(_ sample: Sample) {

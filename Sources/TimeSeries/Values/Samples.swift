@@ -53,6 +53,7 @@ struct Samples {
     func find(in times: ClosedRange<Int>, isLast: Bool = false, where isWanted: (Sample) -> Bool = { _ in true })
         -> Sample?
     {
+        if let last, isLast ? times.contains(last.time) : times.lowerBound == last.time, isWanted(last) { return last }
         var found: Sample?
         func test(_ sample: Sample) -> Bool {
             if isWanted(sample) { found = sample }
@@ -96,6 +97,9 @@ struct Samples {
     /// Replaces the samples of some times by others of these times, which must ascend.
     mutating func replace(_ times: ClosedRange<Int>, by new: [Sample]) {
         if times.lowerBound > last?.time ?? -1 { return new.forEach { append($0) } }
+        if times.lowerBound == last?.time, new.count == 1, new[0].time == times.lowerBound {
+            return chunks[chunks.count - 1].replaceLast(by: new[0])
+        }
         var range = indices(of: times)
         if range.isEmpty, new.isEmpty { return }
         // Samples between two chunks join the later one.

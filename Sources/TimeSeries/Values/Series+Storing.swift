@@ -5,6 +5,8 @@
 //
 //     uncompressed chunk   first time, count, size, bytes
 //     compressed chunk     size, count, bits, first value, first time, last time, step, last value, window (2), bytes
+//
+// The upper half of the options, which Redis does not use, is the `family`.
 
 internal import ApusKeyspace
 internal import ApusPersistence
@@ -15,7 +17,9 @@ extension Series: StoredValue {
 
     func write(to encoder: inout RDBEncoder) {
         encoder.write(text: name)
-        encoder.write(numbers: retention, chunkByteCount, samples.isCompressed ? 2 : 1, samples.last?.time ?? 0)
+        encoder.write(numbers: retention, chunkByteCount)
+        encoder.write(moduleNumber: UInt64(family) << 32 | (samples.isCompressed ? 2 : 1))
+        encoder.write(numbers: samples.last?.time ?? 0)
         encoder.write(moduleDouble: samples.last?.value ?? 0)
         encoder.write(numbers: samples.count, policy.rawValue, source == nil ? 0 : 1)
         if let source { encoder.write(text: source) }
@@ -68,7 +72,7 @@ extension Series: StoredValue {
         for _ in 0..<(try decoder.readModuleNumber()) { try Self.readChunk(from: &decoder, into: &samples) }
         self.init(name: name, samples)
         (self.retention, self.policy, self.source, self.tolerance) = (retention, policy, source, tolerance)
-        self.rules = rules
+        (self.rules, family) = (rules, UInt32(options >> 32))
         setLabels(labels)
         if hasLinks { Links.noteUse() }
     }
@@ -119,7 +123,7 @@ extension Rule {
             write(open == nil ? 0 : tally.first.value)
             encoder.write(numbers: open == nil ? 1 : 0)
         case .deviation, .sampleDeviation, .variance, .sampleVariance:
-            write(tally.sum, tally.squareSum)
+            write(tally.offsetSum, tally.squareSum)
             encoder.write(numbers: tally.count)
         case .weightedAverage:
             let (last, start) = (tally.last ?? Sample(time: 0, value: 0), max(0, tally.start))
@@ -142,7 +146,7 @@ extension Rule {
         }
         let start = Int(exactly: try decoder.readModuleNumber())
         let hasSamples = decoder.moduleEncoding < 9 ? true : try decoder.readModuleNumber() != 0
-        var tally = Tally(start: buckets.start(of: start ?? 0), from: 0, after: nil)
+        var tally = Tally(start: buckets.start(of: start ?? 0), from: 0, after: nil, origin: 0)
         func count(_ number: Double) -> Int { Int(exactly: number).map { min(max(0, $0), 1 << 60) } ?? 0 }
         tally.count = 1
         switch function {
@@ -161,7 +165,7 @@ extension Rule {
             tally.count = try decoder.readModuleNumber() == 0 ? 1 : 0
         case .deviation, .sampleDeviation, .variance, .sampleVariance:
             (tally.sum, tally.squareSum) = (try decoder.readModuleDouble(), try decoder.readModuleDouble())
-            tally.count = try decoder.readModuleNumber(in: 0...1 << 60)
+            (tally.count, tally.offsetSum) = (try decoder.readModuleNumber(in: 0...1 << 60), tally.sum)
         case .weightedAverage:
             tally.area = try decoder.readModuleDouble()
             tally.last = Sample(

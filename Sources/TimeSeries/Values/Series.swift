@@ -36,7 +36,7 @@ struct Series {
     enum Admission {
         case latest(Sample)
         /// It is not the latest, or replaces a value.
-        case late(Sample)
+        case late(Sample, replacing: Double?)
         /// Nothing changes. The reply is this time.
         case ignored(Int)
     }
@@ -56,6 +56,8 @@ struct Series {
     /// The `name` of the series whose rule writes this one.
     var source: [UInt8]?
     var rules: [Rule] = []
+    /// A random number that a source shares with its destinations, because other series may have had the same names.
+    var family: UInt32 = 0
 
     init(name: [UInt8], _ samples: Samples) { (self.name, self.samples) = (name, samples) }
 
@@ -90,10 +92,10 @@ struct Series {
     @inline(never)
     private func examineLate(_ sample: Sample, _ policy: DuplicatePolicy) throws(CommandError) -> Admission {
         guard sample.time >= oldestTime else { throw .text("ERR TSDB: Timestamp is older than retention") }
-        guard let old = samples.find(in: sample.time...sample.time) else { return .late(sample) }
+        guard let old = samples.find(in: sample.time...sample.time) else { return .late(sample, replacing: nil) }
         let value = try policy.value(replacing: old.value, by: sample.value)
         return value.bitPattern == old.value.bitPattern
-            ? .ignored(sample.time) : .late(Sample(time: sample.time, value: value))
+            ? .ignored(sample.time) : .late(Sample(time: sample.time, value: value), replacing: old.value)
     }
 
     @inline(__always)
