@@ -57,11 +57,15 @@ def prefetch_rows(apus: Any, rounds: int) -> list[list[str]]:
     run(apus, [("BF.RESERVE", "large", 0.01, 200_000_000), *(("BF.MADD", "large", *batch) for batch in items)])
     run(apus, [("BF.RESERVE", "small", 0.01, 4 * COUNT), *(("BF.MADD", "small", *batch) for batch in items)])
 
-    def cost(command: str, key: str) -> float:
-        return statistics.median(run(apus, [(command, key, *batch) for batch in items]) for _ in range(rounds)) * 2
+    def cost(commands: list[Command]) -> float:
+        return statistics.median(run(apus, commands) for _ in range(rounds)) * 1000
 
-    # BF.MADD of present items reads the same bits, but one item after the other.
-    return [[key, f"{cost('BF.MEXISTS', key):.0f}", f"{cost('BF.MADD', key):.0f}"] for key in ("small", "large")]
+    def row(key: str) -> list[str]:
+        together = cost([("BF.MEXISTS", key, *batch) for batch in items]) / 500
+        alone = cost([("BF.EXISTS", key, item) for batch in items[:200] for item in batch])
+        return [key, f"{together:.0f}", f"{alone:.0f}"]
+
+    return [row("small"), row("large")]
 
 
 def sketches(folder: Path, servers: list[Any], quick: bool) -> None:
@@ -71,6 +75,6 @@ def sketches(folder: Path, servers: list[Any], quick: bool) -> None:
         rows = cpu_rows(apus, nodes["Redis"], rounds) + memory_rows(apus)
         Report().table("Filters and time series", ["", "Apus", "module", "Apus : module"], rows)
         title = "Nanoseconds for each present item of a Bloom filter of 0.5 MB and of 275 MB"
-        Report().table(title, ["", "prefetched", "not prefetched"], prefetch_rows(apus, rounds))
+        Report().table(title, ["", "BF.MEXISTS, prefetched", "BF.EXISTS"], prefetch_rows(apus, rounds))
     finally:
         end(nodes.values())

@@ -39,7 +39,7 @@ NEWER_IN_REDIS |= {f"ft.{name}" for name in """del get mget
     sugdel sugget suglen syndump synupdate tagvals""".split()}
 NEWER_IN_REDIS |= {f"_ft.{name}" for name in "_aliasaddifnx _aliasdelifx _alterifnx _createifnx _dropindexifx aliasupdate synupdate".split()}
 NEWER_IN_REDIS |= {f"{family}.{name}" for family, names in {
-    "bf": "add card exists info insert loadchunk madd mexists reserve scandump",
+    "bf": "add card debug exists info insert loadchunk madd mexists reserve scandump",
     "cf": "add addnx compact count del exists info insert insertnx loadchunk mexists reserve scandump",
     "cms": "incrby info initbydim initbyprob merge query", "topk": "add count incrby info list query reserve",
     "tdigest": "add byrank byrevrank cdf create info max merge min quantile rank reset revrank trimmed_mean",

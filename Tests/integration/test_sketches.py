@@ -31,7 +31,8 @@ def count_true(node, command, prefix, count, *options):
 
 
 @pytest.mark.parametrize("shape", [(MILLION, "NONSCALING"), (100_000,)], ids=["fixed", "growing"])
-def test_a_bloom_filter_keeps_its_error_rate(server, shape):
+def test_a_bloom_filter_keeps_its_error_rate(start, shape):
+    server = start("apus")
     server.call("BF.RESERVE", "f", 0.01, *shape)
 
     assert count_true(server, "BF.MADD", "in", MILLION) == server.call("BF.CARD", "f") > 0.985 * MILLION
@@ -39,7 +40,8 @@ def test_a_bloom_filter_keeps_its_error_rate(server, shape):
     assert 500 < count_true(server, "BF.MEXISTS", "out", 100_000) < 1100
 
 
-def test_a_cuckoo_filter_keeps_its_error_rate(server):
+def test_a_cuckoo_filter_keeps_its_error_rate(start):
+    server = start("apus")
     server.call("CF.RESERVE", "f", 2 * MILLION)
 
     assert count_true(server, "CF.INSERT", "in", MILLION, "ITEMS") == MILLION
@@ -66,7 +68,8 @@ def test_the_bits_are_those_of_redis(server):
     assert server.call("CF.SCANDUMP", "c", 1)[1] == bytes(2 * 337) + bytes([131]) + bytes(1023 - 2 * 337)
 
 
-def test_counts_are_near_the_true_ones(server):
+def test_counts_are_near_the_true_ones(start):
+    server = start("apus")
     counts = Counter({f"item{rank}": 100_000 // rank for rank in range(1, 20_001)})
     total, pieces = counts.total(), [(item, part) for item, n in counts.items() for part in (n // 2, n - n // 2)]
     random.Random(1).shuffle(pieces)
@@ -80,7 +83,8 @@ def test_counts_are_near_the_true_ones(server):
         assert wire.call("TOPK.LIST", "k") == [item.encode() for item, _ in counts.most_common(20)]
 
 
-def test_a_t_digest_is_most_exact_near_the_ends(server):
+def test_a_t_digest_is_most_exact_near_the_ends(start):
+    server = start("apus")
     numbers = [n**2 for n in (k * 7919 % 1_000_003 for k in range(MILLION))]
     server.call("TDIGEST.CREATE", "t")
     script = """for first = 0, 999999, 50 do

@@ -25,6 +25,8 @@ public final class CommandTable: @unchecked Sendable {
     public let stateTypes: [any FeatureState.Type]
     private let slots: UnsafeMutablePointer<Slot>
     private let mask: Int
+    /// The lowercase names in the slots that are not exact.
+    private let spellings: [Int: [UInt8]]
     /// The hash multiplier. It is chosen so that the command names rarely collide.
     private let multiplier: UInt64
 
@@ -70,6 +72,7 @@ public final class CommandTable: @unchecked Sendable {
         let names = named.keys.sorted().map { name in (name, Array(name.lowercased().utf8).withBytes { FoldedName($0) })
         }
         multiplier = Self.multiplier(spreading: names.map(\.1), over: capacity)
+        var spellings: [Int: [UInt8]] = [:]
         for (name, folded) in names {
             guard let command = named[name] else { continue }
             let isExact = name.utf8.count <= 16 && name.lowercased().utf8.allSatisfy { $0 &- 0x61 < 26 }
@@ -81,7 +84,9 @@ public final class CommandTable: @unchecked Sendable {
                 isExact: isExact,
                 plainName: isExact && command.subcommands.isEmpty ? folded : .none
             )
+            if !isExact { spellings[index] = Array(name.lowercased().utf8) }
         }
+        self.spellings = spellings
     }
 
     deinit { unsafe slots.deallocate() }
@@ -137,7 +142,7 @@ public final class CommandTable: @unchecked Sendable {
         let folded = FoldedName(name)
         var index = folded.place(multiplier) & mask
         while let command = unsafe slots[index].command {
-            if unsafe slots[index].name == folded, unsafe slots[index].isExact || isSpelled(command, name) {
+            if unsafe slots[index].name == folded, unsafe slots[index].isExact || isSpelled(name, asIn: index) {
                 guard unsafe !slots[index].isPlain, arguments.count > 1 else { return unsafe command }
                 return unsafe subcommand(of: command, arguments[1])
             }
@@ -155,10 +160,9 @@ public final class CommandTable: @unchecked Sendable {
 
     /// Compares names that `FoldedName` does not identify: names longer than 16 bytes, or with characters other than
     /// letters.
-    @unsafe
-    private func isSpelled(_ command: Unmanaged<Command>, _ name: Bytes) -> Bool {
-        let command = unsafe command.takeUnretainedValue()
-        return named.contains { $0.value === command && name.isWord($0.key) }
+    private func isSpelled(_ name: Bytes, asIn slot: Int) -> Bool {
+        guard let spelling = spellings[slot], spelling.count == name.count else { return false }
+        return spelling.indices.allSatisfy { spelling[$0] == folded(name[$0]) }
     }
 
     /// Returns the command or subcommand whose original lowercase name is `name`, ignoring `rename-command`.

@@ -103,6 +103,12 @@ enum BloomCommands {
             isFast: true,
             information
         ),
+        .reading("bf.debug", "Returns a line for each layer of a Bloom filter.", arity: .exactly(2), in: group) {
+            call throws(CommandError) in
+            let lines = try call.sketch(BloomFilter.self).value.outline
+            call.reply.array(lines.count)
+            for line in lines { call.reply.bulk(line) }
+        },
         .reading(
             "bf.scandump",
             "Returns the next piece of a Bloom filter.",

@@ -72,9 +72,22 @@ struct BloomFilter {
     var expansion: Int? { options & Option.isFixed == 0 ? growth : nil }
     var capacity: Int { layers.reduce(0) { min($0 + $1.shape.capacity, Limit.itemCounts.upperBound) } }
 
+    /// A line for the filter, and one for each layer, in the words of Redis.
+    var outline: [String] {
+        layers.reduce(into: ["size:\(itemCount)"]) { lines, layer in
+            let shape = layer.shape
+            lines.append(
+                "bytes:\(layer.pages.count) bits:\(shape.usedBitCount) hashes:\(shape.hashCount) "
+                    + "hashwidth:\(options & Option.hasLongHashes == 0 ? 32 : 64) capacity:\(shape.capacity) "
+                    + "size:\(layer.itemCount) ratio:\(shape.errorRate)"
+            )
+        }
+    }
+
     /// Returns whether the item is new. If it throws, nothing has changed.
     @inline(__always)
     mutating func add(_ hash: Hash, _ check: SizeCheck) throws(CommandError) -> Bool {
+        prefetch(hash)
         guard !contains(hash) else { return false }
         if layers[layers.count - 1].itemCount >= layers[layers.count - 1].shape.capacity { try grow(check) }
         var (position, step) = positions(hash)
@@ -163,10 +176,10 @@ extension BloomFilter: Filter {
         return false
     }
 
-    /// Only the newest layer is worth it, and only if the cache cannot have it.
+    /// Only the newest layer is worth it, and only if the nearest caches cannot have it.
     func prefetch(_ hash: Hash) {
         let last = layers.count - 1
-        guard layers[last].pages.count > 1 << 20 else { return }
+        guard layers[last].pages.count > 256 << 10 else { return }
         var (position, step) = positions(hash)
         for _ in 0..<min(layers[last].shape.hashCount, 12) {
             layers[last].pages.prefetch(layers[last].modulus.remainder(of: position) >> 3)
