@@ -138,7 +138,7 @@ extension Metric {
     }
 
     static let modules = MetricSection("Modules") {
-        texts("module", "The built-in JSON, search, filters and time series, and with `compatible-version 8.8` the vector sets.") { reading in
+        texts("module", "The built-in modules; the vector sets only with `compatible-version 8.8`.") { reading in
             reading.core.table.modules.filter { reading.followsRedis88 || $0.isAlwaysListed }.map {
                 "name=\($0.name),ver=\($0.version),api=1,filters=0,usedby=[],using=[],options=[]"
             }

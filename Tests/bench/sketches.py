@@ -1,6 +1,7 @@
 """Filters and time series beside the recorded costs of Redis's modules, in multiples of a plain GET of Redis."""
 
 import statistics
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -22,11 +23,11 @@ def additions(divisor: int) -> list[Command]:
 
 def cpu_rows(apus: Any, redis: Any, rounds: int) -> list[list[str]]:
     ranges = [("TS.RANGE", "t", START + 1_000_000 * n, START + 1_000_000 * n + 999_000) for n in range(96)]
-    workloads: dict[str, list[Command]] = {
+    workloads: dict[str, Sequence[Command]] = {
         "BF.ADD": [("BF.ADD", "f", f"item:{n}") for n in range(COUNT)],
         "BF.EXISTS": [("BF.EXISTS", "f", f"item:{n + COUNT // 2}") for n in range(COUNT)],
         "TS.ADD": additions(10),
-        "TS.RANGE of 1,000 samples": [*ranges] * 3,
+        "TS.RANGE of 1,000 samples": ranges * 3,
         "the same as ten averages": [(*words, "AGGREGATION", "avg", 100_000) for words in ranges] * 10,
     }
     gets = [("GET", n * 7919 % 10_000) for n in range(COUNT)]

@@ -80,7 +80,9 @@ SUITES = {
         options=REDIS_PY_OPTIONS,
     ),
     "redis-py-types": Suite("redis", full=TYPE_TESTS, quick=TYPE_TESTS[:1], options=REDIS_PY_OPTIONS),
-    "redis-py-resp2": Suite("redis", full=TYPE_TESTS, quick=TYPE_TESTS[:1], options=(*REDIS_PY_OPTIONS, "--protocol=2")),
+    "redis-py-resp2": Suite(
+        "redis", full=TYPE_TESTS, quick=TYPE_TESTS[:1], options=(*REDIS_PY_OPTIONS, "--protocol=2")
+    ),
     "redisvl": Suite(
         "redisvl",
         full=["tests/integration", *(f"--ignore={path}" for path in REDISVL_LEFT_OUT)],

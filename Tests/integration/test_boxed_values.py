@@ -67,7 +67,9 @@ def test_each_feature_has_a_sample(server, kind):
     }
 
     assert {group.decode() for group in groups} - set(BUILT_IN_GROUPS) == {kind.group for kind in KINDS}
-    assert kind.count_command.lower().encode() in server.call("ACL", "CAT", kind.category or kind.group.replace("-", ""))
+    assert kind.count_command.lower().encode() in server.call(
+        "ACL", "CAT", kind.category or kind.group.replace("-", "")
+    )
 
 
 def test_commands_on_keys(server, kind):

@@ -19,7 +19,8 @@ def replay(node, name, *options):
 
 
 @pytest.mark.parametrize(
-    "name, share", [("json", "0.99"), ("search", "0.97"), ("filters", "0.99"), ("sketches", "0.99"), ("timeseries", "0.99")]
+    "name, share",
+    [("json", "0.99"), ("search", "0.97"), ("filters", "0.99"), ("sketches", "0.99"), ("timeseries", "0.99")],
 )
 def test_the_recorded_answers_hold(start, name, share):
     replay(start("apus", workers=2), name, "--at-least", share)

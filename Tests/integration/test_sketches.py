@@ -107,11 +107,17 @@ def test_copies_are_equal_although_directives_and_chance_differ(start, workers):
     primary, replica = connected_nodes(start, workers, *OPTIONS)
     primary.call("CONFIG", "SET", "bf-error-rate", 0.2, "bf-initial-size", 7, "cf-initial-size", 8)
     primary.call("CONFIG", "SET", "cf-max-expansions", 3)
-    lines = """BF.RESERVE fixed 0.01 5 NONSCALING; CMS.INITBYDIM c 10 2; CMS.INITBYPROB d 0.2 0.25; TOPK.RESERVE k 3 2 2 0.9
-        ;TDIGEST.CREATE t COMPRESSION 5; BF.INSERT inserted ITEMS a; CF.RESERVE full 4 EXPANSION 0""".split(";")
-    forms = """BF.ADD b {0}; BF.MADD fixed {0} {1}; CF.ADD u {0}; CF.ADDNX u {0}; CF.INSERT full ITEMS {0} {1}; CF.DEL u {0}
-        ;CF.INSERTNX v ITEMS {0} {1}; CF.COMPACT u; CMS.INCRBY c {0} {1}; CMS.MERGE d 1 c; TOPK.ADD k {0} {1}
-        ;TOPK.INCRBY k {0} {1}; TDIGEST.ADD t {0} {1}; TDIGEST.QUANTILE t 0.5; TDIGEST.MERGE m 1 t; TDIGEST.RESET m""".split(";")
+    lines = (
+        "BF.RESERVE fixed 0.01 5 NONSCALING; CMS.INITBYDIM c 10 2; CMS.INITBYPROB d 0.2 0.25; "
+        "TOPK.RESERVE k 3 2 2 0.9; TDIGEST.CREATE t COMPRESSION 5; BF.INSERT inserted ITEMS a; "
+        "CF.RESERVE full 4 EXPANSION 0"
+    ).split(";")
+    forms = (
+        "BF.ADD b {0}; BF.MADD fixed {0} {1}; CF.ADD u {0}; CF.ADDNX u {0}; CF.INSERT full ITEMS {0} {1}; "
+        "CF.DEL u {0}; CF.INSERTNX v ITEMS {0} {1}; CF.COMPACT u; CMS.INCRBY c {0} {1}; CMS.MERGE d 1 c; "
+        "TOPK.ADD k {0} {1}; TOPK.INCRBY k {0} {1}; TDIGEST.ADD t {0} {1}; TDIGEST.QUANTILE t 0.5; "
+        "TDIGEST.MERGE m 1 t; TDIGEST.RESET m"
+    ).split(";")
     chance = random.Random(1)
     with primary.wire() as wire:
         assert not any(map(is_error, wire.pipeline([line.split() for line in lines])))

@@ -157,9 +157,12 @@ def test_a_snapshot_has_the_destination_of_its_moment(start, workers):
 def test_copies_are_equal_although_clocks_and_directives_differ(start, workers):
     primary, replica = connected_nodes(start, workers, *OPTIONS)
     primary.call("CONFIG", "SET", "ts-duplicate-policy", "sum", "ts-retention-policy", 10**9, "ts-chunk-size-bytes", 64)
-    forms = """TS.ADD {a} {n} {m}; TS.MADD {a} {n} 1 {b} {m} nan; TS.ADD now * {n}; TS.INCRBY sum {n}; TS.DEL {a} {n} {m}
-        ;TS.DECRBY {a} 1 TIMESTAMP {n}; TS.CREATERULE {a} {b} AGGREGATION {f} 20; TS.ADD {a} {n} 5; TS.ADD {a} {m} 6
-        ;TS.CREATE {a} LABELS l {n}; TS.ALTER {a} LABELS l {m}; TS.DELETERULE {a} {b}; RENAME {a} {b}; COPY {a} {b}""".split(";")
+    forms = (
+        "TS.ADD {a} {n} {m}; TS.MADD {a} {n} 1 {b} {m} nan; TS.ADD now * {n}; TS.INCRBY sum {n}; "
+        "TS.DEL {a} {n} {m}; TS.DECRBY {a} 1 TIMESTAMP {n}; TS.CREATERULE {a} {b} AGGREGATION {f} 20; "
+        "TS.ADD {a} {n} 5; TS.ADD {a} {m} 6; TS.CREATE {a} LABELS l {n}; TS.ALTER {a} LABELS l {m}; "
+        "TS.DELETERULE {a} {b}; RENAME {a} {b}; COPY {a} {b}"
+    ).split(";")
     chance = random.Random(1)
     with primary.wire() as wire:
         for step in range(3000):
@@ -174,7 +177,10 @@ def test_copies_are_equal_although_clocks_and_directives_differ(start, workers):
 
 def test_a_user_finds_only_the_series_that_the_user_may_read(server):
     with server.wire() as wire:
-        run(wire, "TS.ADD own 1 1 LABELS l v; TS.ADD other 1 2 LABELS l v; ACL SETUSER reader on nopass ~own +@timeseries")
+        run(
+            wire,
+            "TS.ADD own 1 1 LABELS l v; TS.ADD other 1 2 LABELS l v; ACL SETUSER reader on nopass ~own +@timeseries",
+        )
         found = run(wire, "AUTH reader any; TS.QUERYINDEX l=v; TS.MRANGE - + FILTER l=v GROUPBY l REDUCE sum")
     server.call("ACL", "DELUSER", "reader")
 
