@@ -1,4 +1,4 @@
-"""Runs the tests of libraries that use the modules of Redis, against one server and against the gateway of three shards.
+"""Runs the tests of libraries for the modules of Redis, against one server and against the gateway of three shards.
 
 Every test must pass or skip itself, unless library_differences.txt gives a reason. The suites are not a part
 of this project. The first run installs the libraries, and downloads their source packages. The packages of LangChain

@@ -7,6 +7,7 @@ from collections import Counter
 
 import pytest
 
+from differential import SEED
 from gateways import is_error
 from nodes import join, wait_for_cluster
 from replicas import connected_nodes
@@ -177,3 +178,35 @@ def test_damaged_headers_are_refused_or_usable(start, family, add):
                 assert wire.call(f"{family}.EXISTS", "f", "a") in (0, 1)
 
     assert 0 < accepted < 1500
+
+
+#: Valid commands, whose numbers the test replaces.
+FORMS = """
+    BF.RESERVE b 0.1 9 EXPANSION 2; BF.INSERT b CAPACITY 9 ERROR 0.1 EXPANSION 2 ITEMS 1 2; BF.MADD b 1 2; BF.DEBUG b;
+    BF.SCANDUMP b 1; BF.LOADCHUNK b 2 x; CF.RESERVE u 8 BUCKETSIZE 2 MAXITERATIONS 5 EXPANSION 2; CF.DEL u 1;
+    CF.INSERT u CAPACITY 9 ITEMS 1 2; CF.COMPACT u; CF.SCANDUMP u 1; CF.LOADCHUNK u 2 x; CMS.INITBYDIM c 5 2;
+    CMS.INITBYPROB c 0.1 0.1; CMS.INCRBY c 1 1; CMS.MERGE c 2 c c WEIGHTS 1 1; TOPK.RESERVE k 2 3 2 0.9; TOPK.LIST k;
+    TOPK.INCRBY k 1 1 2 2; TDIGEST.CREATE t COMPRESSION 1; TDIGEST.ADD t 1 2 3 4; TDIGEST.MERGE t 1 t COMPRESSION 2;
+    TDIGEST.QUANTILE t 0.5; TDIGEST.CDF t 1; TDIGEST.RANK t 1; TDIGEST.REVRANK t 1; TDIGEST.BYREVRANK t 1;
+    TDIGEST.TRIMMED_MEAN t 0 1; TS.ADD s 5 1 ON_DUPLICATE SUM LABELS l v; TS.ADD s 50 1 ON_DUPLICATE LAST; TS.DEL s 1 9;
+    TS.ALTER s RETENTION 99 CHUNK_SIZE 48 IGNORE 1 1; TS.INCRBY s 1 TIMESTAMP 70; TS.CREATE d RETENTION 0; TS.INFO s;
+    TS.CREATERULE s d AGGREGATION twa 10 3; TS.CREATERULE s d AGGREGATION var.s 10 3; TS.RANGE d 0 99 LATEST;
+    TS.REVRANGE s 0 99 FILTER_BY_VALUE 0 9 ALIGN 3 AGGREGATION twa,last 10 BUCKETTIMESTAMP +;
+    TS.RANGE s 0 99 COUNT 9 ALIGN 3 AGGREGATION twa 10 EMPTY; TS.MRANGE 0 99 FILTER l=v GROUPBY l REDUCE std.s
+""".split(";")
+EXTREMES = [0, 1, -1, 2, 7, 255, 2**31, 2**32, 2**62, 2**63 - 2, 2**63 - 1, -(2**63), "nan", "inf", 5e-324, 1.7e308]
+EXTREMES += [-1.7e308, 0.9999999999999999, ""]
+
+
+def test_extreme_numbers_get_a_reply_and_leave_values_that_can_be_loaded(start):
+    node, chance = start("apus", *OPTIONS, "--appendonly", "no"), random.Random(SEED)
+
+    def mutated():
+        words = chance.choice(FORMS).split()
+        return [chance.choice(EXTREMES) if word[0].isdigit() and chance.random() < 0.4 else word for word in words]
+
+    with node.wire() as wire:
+        for _ in range(60):
+            wire.pipeline([("FLUSHALL",), *(mutated() for _ in range(200))])
+            before, reloaded, after = wire.pipeline([("DEBUG", "DIGEST"), ("DEBUG", "RELOAD"), ("DEBUG", "DIGEST")])
+            assert (reloaded, after) == ("OK", before), SEED
