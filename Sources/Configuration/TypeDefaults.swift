@@ -48,7 +48,7 @@ extension Directive {
             \.typeDefaults.seriesDuplicatePolicy,
             .word("block", "first", "last", "min", "max", "sum")
         )
-        .meaning("What happens to a sample whose time exists: block, first, last, min, max or sum."),
+        .meaning("The treatment of a sample whose time exists: block, first, last, min, max or sum."),
         Directive("ts-encoding", \.typeDefaults.seriesEncoding, .word("compressed", "uncompressed"))
             .meaning("Whether the samples of a series are compressed or uncompressed."),
         Directive("ts-ignore-max-time-diff", \.typeDefaults.seriesIgnoredTime, .integer(0...Int.max))

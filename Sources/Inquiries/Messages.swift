@@ -53,22 +53,12 @@ struct Answer {
 
     /// Reads an array of strings, or throws the error that the reply is.
     static func all(in reply: Bytes) throws -> [Answer] {
-        var offset = 0
-        func count(after type: Unicode.Scalar) throws -> Int {
-            guard offset < reply.count, let end = (offset + 1..<reply.count).first(where: { reply[$0] == 13 }) else {
-                throw TextError.malformed
-            }
-            let (mark, line) = (reply[offset], reply[offset + 1..<end])
-            guard mark != UInt8(ascii: "-") else { throw TextError(line.text) }
-            offset = end + 2
-            guard mark == UInt8(ascii: type), let count = parseInteger(line), count >= 0, count <= reply.count - offset
-            else { throw TextError.malformed }
-            return Int(count)
-        }
-        return try (0..<count(after: "*")).map { _ in
-            let length = try count(after: "$")
-            let parts = try [[UInt8]](packed: reply[offset..<offset + length].array, leastCount: 3)
-            offset += length + 2
+        guard !reply.begins(with: "-") else { throw TextError(reply.headLine.text) }
+        let elements = reply.elements
+        guard reply.begins(with: "*"), elements.count == reply.headNumber, elements.allSatisfy({ $0.begins(with: "$") })
+        else { throw TextError.malformed }
+        return try elements.map { element in
+            let parts = try [[UInt8]](packed: element.string.array, leastCount: 3)
             return Answer(
                 content: parts[0],
                 slots: SlotSet(packed: parts[1]),

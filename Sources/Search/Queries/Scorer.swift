@@ -146,7 +146,7 @@ struct Scoring {
     ) throws {
         try budget.spend(60 + 2 * min(word.count, 12 * count + active.work))
         let (having, all, meanLength) = counts(of: word)
-        let bm25 = bm25(of: word, weight: weight)
+        let bm25 = BM25(weight: weight, having: having, among: all, meanLength: meanLength)
         let rarity = weight * log2(1 + (all + 1) / having).rounded(.down)
         word.forEach(among: active, estimate: count) { posting in
             let (document, frequency) = (posting.document, Double(posting.frequency))

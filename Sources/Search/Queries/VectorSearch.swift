@@ -47,16 +47,11 @@ struct VectorSearch {
     private func nearest(_ count: Int, _ query: Bytes) throws -> [Found] {
         guard count > 0 else { return [] }
         var (estimates, bounds) = ([Estimate](), Best<Double>(limit: count, by: <))
-        func offer(_ estimate: Estimate) {
+        // Some nodes may belong to one document.
+        try forEachEstimate(query, from: count, until: { limits, _ in limits.count >= count }) { estimate in
             guard estimate.limits.least <= bounds.bound ?? .infinity else { return }
             estimates.append(estimate)
             bounds.offer(estimate.limits.greatest)
-        }
-        // Some nodes may belong to one document.
-        if let found = try searchGraph(from: count, query, until: { limits, _ in limits.count >= count }) {
-            for (address, limits) in found { offer((address, limits)) }
-        } else {
-            try compareAll(query, offer)
         }
         let bound = bounds.finish().last ?? .infinity
         var found = try distances(of: estimates.filter { $0.limits.least <= bound })
@@ -71,12 +66,9 @@ struct VectorSearch {
 
     private func within(_ radius: Double, _ query: Bytes) throws -> [Found] {
         var estimates: [Estimate] = []
-        func offer(_ estimate: Estimate) { if estimate.limits.least <= radius { estimates.append(estimate) } }
         // The far half shows that the search has left the radius.
-        if let found = try searchGraph(from: 64, query, until: { _, median in median > radius }) {
-            for (address, limits) in found { offer((address, limits)) }
-        } else {
-            try compareAll(query, offer)
+        try forEachEstimate(query, from: 64, until: { _, median in median > radius }) { estimate in
+            if estimate.limits.least <= radius { estimates.append(estimate) }
         }
         return try distances(of: estimates).filter { $0.distance <= radius }
     }
@@ -116,18 +108,20 @@ struct VectorSearch {
         one.map { (min($0.least, other.least), min($0.greatest, other.greatest)) } ?? other
     }
 
-    /// Searches for more and more nodes, until their documents are enough. Returns nil if the graph does not help.
-    private func searchGraph(
-        from nodeCount: Int,
+    /// Searches the graph for more and more nodes, until their documents are enough. If the graph does not help, it
+    /// visits all candidates.
+    private func forEachEstimate(
         _ query: Bytes,
-        until isEnough: ([Address: Limits], _ median: Double) -> Bool
-    ) throws -> [Address: Limits]? {
+        from nodeCount: Int,
+        until isEnough: ([Address: Limits], _ median: Double) -> Bool,
+        _ visit: (Estimate) -> Void
+    ) throws {
         var nodeCount = nodeCount
         while let (limits, median) = try searchGraph(for: nodeCount, query) {
-            if isEnough(limits, median) { return limits }
+            if isEnough(limits, median) { return limits.forEach { visit(($0.key, $0.value)) } }
             nodeCount *= 4
         }
-        return nil
+        try compareAll(query, visit)
     }
 
     /// Returns the documents of about the `count` nearest nodes, and those whose vectors are not linked yet.

@@ -96,12 +96,11 @@ struct TopK {
         return count
     }
 
-    /// Returns a number above 0 and below 1. Source: SplitMix64.
+    /// Returns a number above 0 and below 1.
     private mutating func nextShare() -> Double {
-        generator &+= 0x9E37_79B9_7F4A_7C15
-        var bits = (generator ^ generator >> 30) &* 0xBF58_476D_1CE4_E5B9
-        bits = (bits ^ bits >> 27) &* 0x94D0_49BB_1331_11EB
-        return (Double((bits ^ bits >> 31) >> 12) + 0.5) * 0x1p-52
+        var random = SplitMix(state: generator)
+        generator &+= 0x9E37_79B9_7F4A_7C15  // The step of `SplitMix`, whose state a file must have.
+        return (Double(random.next() >> 12) + 0.5) * 0x1p-52
     }
 
     private mutating func siftDown(from start: Int) {

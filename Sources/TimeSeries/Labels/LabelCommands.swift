@@ -134,15 +134,13 @@ extension Finding {
     fileprivate static func all(in packed: [UInt8]) throws -> [Finding] {
         try [[UInt8]](packed: packed).map { packed in
             let parts = try [[UInt8]](packed: packed, leastCount: 3)
-            func words(_ part: Int) -> [UInt64] {
-                parts[part].withBytes { bytes in (0..<bytes.count / 8).map { bytes.word64(at: 8 * $0) } }
-            }
+            let (times, values) = (parts[1].withBytes(\.words), parts[2].withBytes(\.words))
             return Finding(
                 key: parts[0],
                 labels: stride(from: 3, to: parts.count - 1, by: 2).map {
                     Label(name: parts[$0], value: parts[$0 + 1])
                 },
-                rows: Rows(times: words(1).map { Int(clamping: $0) }, values: words(2).map(Double.init(bitPattern:)))
+                rows: Rows(times: times.map { Int(clamping: $0) }, values: values.map(Double.init(bitPattern:)))
             )
         }
     }

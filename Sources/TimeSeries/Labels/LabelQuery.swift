@@ -3,7 +3,7 @@
 internal import ApusCommands
 internal import ApusProtocol
 
-/// What a query needs of one series.
+/// The parts of one series that a query needs.
 struct Finding {
     let key: [UInt8]
     let labels: [Label]

@@ -99,7 +99,7 @@ struct Links {
 
 extension Placed {
     /// Changes a series that the command does not name.
-    func change(_ event: KeyEvent?, _ call: Call, _ body: (inout Series) -> Void) {
+    func change(_ event: KeyEvent, _ call: Call, _ body: (inout Series) -> Void) {
         key.withBytes { bytes in
             let key = call.key(of: bytes)
             call.executor.preserve(key, in: call.database)

@@ -81,9 +81,7 @@ extension Series: StoredValue {
     private static func readChunk(from decoder: inout RDBDecoder, into samples: inout Samples) throws(RDBError) {
         var numbers: [UInt64] = []
         for _ in 0..<(samples.isCompressed ? 10 : 3) { numbers.append(try decoder.readModuleNumber()) }
-        let words = try decoder.readModuleString().withBytes { bytes in
-            (0..<bytes.count / 8).map { bytes.word64(at: 8 * $0) }
-        }
+        let words = try decoder.readModuleString().withBytes(\.words)
         let first =
             samples.isCompressed
             ? Sample(time: Int(truncatingIfNeeded: numbers[4]), value: Double(bitPattern: numbers[3])) : nil
@@ -188,6 +186,10 @@ extension RDBEncoder {
 
 extension RDBDecoder {
     fileprivate mutating func readNumber() throws(RDBError) -> Int { try readModuleNumber(in: 0...Int.max) }
+}
+
+extension Bytes {
+    var words: [UInt64] { (0..<count / 8).map { word64(at: 8 * $0) } }
 }
 
 extension [UInt64] {

@@ -9,7 +9,7 @@ struct Label: Hashable {
     let value: [UInt8]
 }
 
-/// What happens to a sample whose time exists. The raw values are those in RDB files.
+/// The treatment of a sample whose time exists. The raw values are those in RDB files.
 enum DuplicatePolicy: Int, CaseIterable {
     case block = 1
     case last, first, min, max, sum
@@ -37,7 +37,7 @@ struct Series {
         case latest(Sample)
         /// It is not the latest, or replaces a value.
         case late(Sample, replacing: Double?)
-        /// Nothing changes. The reply is this time.
+        /// The series stays as it is. The reply is this time.
         case ignored(Int)
     }
 

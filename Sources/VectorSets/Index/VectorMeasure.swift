@@ -59,7 +59,7 @@ package struct VectorMeasure: Sendable {
                 factor.isNormal ? Int16(truncatingIfNeeded: (component * factor + 0x1.8p52).bitPattern) : 0
             }
             let squareSum = Double(steps.withBytes { kernels.dotProduct(ofInt16: $0, $0) })
-            // Nothing is known about a vector whose length cannot be computed.
+            // A vector whose length cannot be computed gets NaN, so its distances have no limits.
             let step = factor.isNormal ? 1 / (factor * divisor) : vector.allSatisfy(\.isZero) ? 0 : .nan
             return Self.bytes(of: [step, squareSum]) { $0 } + steps
         }
