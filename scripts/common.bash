@@ -4,6 +4,9 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cache=$root/.cache
 server=$root/.build/release/apus
 
+# Prints the version of Apus, which stands only in this Swift file.
+product_version() { sed -n 's/.* let version = "\(.*\)"$/\1/p' "$root/Sources/System/Product.swift"; }
+
 say() { printf '\n== %s\n' "$*"; }
 
 fail() {

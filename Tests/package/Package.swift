@@ -3,10 +3,12 @@
 
 import PackageDescription
 
+let version = Version(stringLiteral: Context.environment["APUS_VERSION"] ?? "0.0.0")
+
 let package = Package(
     name: "consumer",
     dependencies: [
-        .package(url: Context.environment["APUS_URL"] ?? "APUS_URL-is-not-set", from: "1.0.0"),
+        .package(url: Context.environment["APUS_URL"] ?? "APUS_URL-is-not-set", exact: version),
         .package(url: "https://github.com/apple/swift-nio", from: "2.0.0"),
         .package(url: "https://github.com/apple/swift-configuration", from: "1.0.0"),
     ],
