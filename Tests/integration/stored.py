@@ -4,6 +4,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+from wire import Error
+
 FIXTURES = Path(__file__).resolve().parents[1] / "fixtures"
 #: The year 2100, in Unix milliseconds.
 FAR = 4_102_444_800_000
@@ -45,6 +47,57 @@ AFTER_REWRITE: list[Command] = [
 ]
 #: Only RDB version 80 and append-only files can hold this.
 EXPIRING_FIELDS: list[Command] = [("HSET", "fields", "a", 1, "b", 2), ("HPEXPIREAT", "fields", FAR, "FIELDS", 1, "a")]
+
+#: The vector sets, with their options. Each has 40 points of a curve.
+VECTOR_SETS = {"vectors:exact": "NOQUANT", "vectors:bytes": "Q8"}
+POINTS = {f"point{number}": [8.0, float(number), float(number * number // 16)] for number in range(40)}
+#: The first release cannot load these.
+ARRAYS_AND_VECTORS: list[Command] = [
+    ("ARSET", "array:dense", 0, *(f"value {number}" for number in range(200))),
+    ("ARSET", "array:sparse", 5, "near", -7, 1.5),
+    ("ARSET", "array:sparse", 2**40, "far"),
+    ("ARRING", "array:ring", 3, "a", "b", "c", "d"),
+    *(
+        ("VADD", key, "VALUES", 3, *point, name, option, "SETATTR", f'{{"name":"{name}"}}')
+        for key, option in VECTOR_SETS.items()
+        for name, point in POINTS.items()
+    ),
+]
+#: These commands follow CLUSTER EVERYWHERE.
+SHARED: list[Command] = [
+    ("CONFIG", "SET", "maxmemory-samples", 7),
+    ("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+@read"),
+    ("FUNCTION", "LOAD", LIBRARY),
+]
+
+
+def call_owner(nodes: list[Any], *words: object) -> Any:
+    """Sends a command to the one among `nodes` that does not redirect it, and requires that it succeeds."""
+    replies = (node.call(*words) for node in nodes)
+    reply = next(reply for reply in replies if not (isinstance(reply, Error) and reply.startswith("MOVED")))
+    assert not isinstance(reply, Error), (words, reply)
+    return reply
+
+
+def check_arrays_and_vectors(nodes: list[Any]) -> None:
+    """Requires that a server or a cluster has what ARRAYS_AND_VECTORS stores."""
+
+    def call(*words: object) -> Any:
+        return call_owner(nodes, *words)
+
+    assert call("ARGETRANGE", "array:dense", 0, 199) == [b"value %d" % number for number in range(200)]
+    assert call("ARMGET", "array:sparse", 5, 6, 7, 2**40) == [b"near", b"-7", b"1.5", b"far"]
+    assert [call("ARCOUNT", f"array:{name}") for name in ("dense", "sparse", "ring")] == [200, 4, 3]
+    assert call("ARLASTITEMS", "array:ring", 3) == [b"b", b"c", b"d"]
+    for key, option in VECTOR_SETS.items():
+        assert call("VCARD", key) == len(POINTS)
+        for name, point in POINTS.items():
+            error = max(point) / (127 if option == "Q8" else 10_000)
+            found = call("VEMB", key, name)
+            assert all(abs(float(ours) - given) <= error for ours, given in zip(found, point, strict=True)), found
+            assert call("VGETATTR", key, name) == b'{"name":"%s"}' % name.encode()
+            assert any(call("VLINKS", key, name))
+        assert call("VSIM", key, "VALUES", 3, *POINTS["point3"], "COUNT", 1) == [b"point3"]
 
 
 def value_of(wire: Any, key: bytes) -> object:

@@ -8,6 +8,8 @@ import subprocess
 import pytest
 
 import stored
+import tool
+from fleets import SECRET
 from nodes import APUS, ROOT
 from wire import Error, wait_for
 
@@ -15,10 +17,26 @@ pytestmark = pytest.mark.apus_only
 
 VERSION = re.search(r'let version = "(.+)"', (ROOT / "Sources/System/Product.swift").read_text())[1]
 each_release = pytest.mark.parametrize("release", sorted(stored.FIXTURES.glob("*/")), ids=lambda path: path.name)
+each_release_with_autopilot = pytest.mark.parametrize(
+    "release", sorted(path.parent for path in stored.FIXTURES.glob("*/member")), ids=lambda path: path.name
+)
+
+
+def test_the_changelog_begins_with_the_version():
+    assert re.search(r"^## (\d.*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)[1] == VERSION
+
+
+def test_no_package_or_manifest_has_a_version_of_its_own():
+    """./package takes the version from the program, and the manifests take their image from the user."""
+    pattern = r"(apus[-_: (]+v?|version: \"?|tag )[0-9]+\.[0-9]+\.[0-9]+"
+    paths = ["package", "test", "run", "packaging", "deploy", "README*", "docs/install.md", "docs/library.md"]
+    found = subprocess.run(["git", "grep", "-niE", pattern, "--", *paths], cwd=ROOT, capture_output=True, text=True)
+    assert (found.returncode, found.stdout, found.stderr) == (1, "", "")
 
 
 def test_the_files_of_the_first_formats_are_kept():
     assert (stored.FIXTURES / "ca323a81" / "contents.json").exists()
+    assert (stored.FIXTURES / "6e390002" / "member").exists()
 
 
 @each_release
@@ -65,11 +83,10 @@ def test_earlier_settings_and_users_apply(start, release):
         assert [isinstance(reply, Error) for reply in wire.pipeline(calls)] == [False, False, True, True]
 
 
-@each_release
-def test_an_earlier_nodes_file_opens_whole(start, release):
-    node = start(start=False, cluster=True)
+def start_with_nodes_file(node, path):
+    """Starts the node with this nodes.conf, and requires that it has the roles, epochs and slots of the file."""
     # The other members get a port on which no other test listens.
-    text = re.sub(r":\d+@\d+", ":1@1", (release / "nodes.conf").read_text())
+    text = re.sub(r":\d+@\d+", ":1@1", path.read_text())
     (node.folder / "nodes.conf").write_text(text)
     saved = {line.split()[0]: line.split() for line in text.splitlines() if not line.startswith("vars")}
 
@@ -79,8 +96,56 @@ def test_an_earlier_nodes_file_opens_whole(start, release):
             for id, line in lines.items()
         }
 
-    assert len(saved) == 3 and facts(node.start().nodes()) == facts(saved)
+    assert facts(node.start().nodes()) == facts(saved)
     assert node.info()["cluster_current_epoch"] == re.search(r"currentEpoch (\d+)", text)[1]
+
+
+@each_release
+def test_an_earlier_nodes_file_opens_whole(start, release):
+    node = start(start=False, cluster=True)
+    start_with_nodes_file(node, release / "nodes.conf")
+    assert len(node.nodes()) == 3
+
+
+@each_release_with_autopilot
+def test_an_earlier_member_keeps_its_ids_voters_and_shared_entries(start, release):
+    node = start("apus", *SECRET, "--cluster-autopilot", "yes", "--cluster-voters", "all", start=False, cluster=True)
+    shutil.copy(release / "member/nodes.conf.shared", node.folder)
+
+    start_with_nodes_file(node, release / "member/nodes.conf")
+
+    assert len(node.nodes()) == 4 and node.info()["cluster_voters_count"] == "4"
+    assert node.call("CONFIG", "GET", "maxmemory-samples")[1] == b"7"
+    assert node.call("AUTH", "reader", "secret") == "OK"
+    assert node.call("CLUSTER", "SAVECONFIG") == "OK"
+    pattern = r"shard-id=\w+|\b(?:clusterId|voters|autopilot\w+|lastVoteEpoch) \S+"
+    earlier, now = (re.findall(pattern, (one / "nodes.conf").read_text()) for one in (release / "member", node.folder))
+    assert len(earlier) >= 8 and sorted(now) == sorted(earlier)
+    # A restarted primary loads shared libraries only when it no longer waits for its replica.
+    node.call("CLUSTER", "BUMPEPOCH")
+    wait_for(lambda: "kept" in repr(node.call("FUNCTION", "LIST")), what="the shared library is loaded")
+
+
+@each_release_with_autopilot
+@pytest.mark.parametrize("append_only", ["no", "yes"])
+def test_earlier_arrays_and_vector_sets_open_whole(start, workers, release, append_only):
+    node = start("apus", "--appendonly", append_only, "--aof-load-truncated", "no", start=False, workers=workers)
+    shutil.copytree(release / "arrays-and-vectors", node.folder, dirs_exist_ok=True)
+    if append_only == "yes":
+        (node.folder / "dump.rdb").unlink()
+
+    stored.check_arrays_and_vectors([node.start()])
+
+
+@each_release_with_autopilot
+def test_an_earlier_backup_is_restored(start, release):
+    nodes = tool.form(start, 3)
+
+    tool.run("restore", release / "backup", "--node", nodes[0], "--yes")
+
+    stored.check_arrays_and_vectors(nodes)
+    assert tool.strings(nodes) == {f"stored:{number}": f"value {number}" for number in range(100)}
+    assert [node.call("FCALL", "answer", 0) for node in nodes] == [42] * 3
 
 
 def test_the_program_and_its_files_name_the_version(start):

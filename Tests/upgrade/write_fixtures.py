@@ -12,7 +12,9 @@ from typing import Any
 
 import nodes
 import stored
+import tool
 import wire
+from fleets import Fleet
 
 CONFIGURATION = """# A comment that stays.
 maxmemory 100mb
@@ -98,9 +100,60 @@ def write_nodes_file(target: Path, scratch: Path) -> None:
             member.kill()
 
 
+def write_arrays_and_vectors(target: Path, scratch: Path) -> None:
+    """Writes an RDB file, and an append-only file that has half of the commands in its base."""
+    node = nodes.Node("apus", scratch / "arrays", "--appendonly", "yes", "--aof-use-rdb-preamble", "no").start()
+    half = len(stored.ARRAYS_AND_VECTORS) // 2
+    try:
+        send(node, [*stored.ARRAYS_AND_VECTORS[:half], ("BGREWRITEAOF",)])
+        wire.wait_for(lambda: b"aof_rewrite_in_progress:0" in node.call("INFO"), what="the rewrite ends")
+        send(node, [*stored.ARRAYS_AND_VECTORS[half:], ("SAVE",)])
+        node.stop()
+        shutil.copytree(node.folder / "appendonlydir", target / "arrays-and-vectors/appendonlydir")
+        shutil.copy(node.folder / "dump.rdb", target / "arrays-and-vectors")
+    finally:
+        node.kill()
+
+
+def write_autopilot_files(target: Path, scratch: Path) -> None:
+    """Writes the files of a member of two shards with voting replicas and a paused autopilot, and their backup."""
+
+    def start(kind: str, *options: object, cluster: bool, **keywords: Any) -> Any:
+        return nodes.ClusterNode(kind, scratch / f"pilot{len(fleet.nodes)}", *options, **keywords).start()
+
+    fleet = Fleet(start, 4, "--cluster-voters", "all")
+    try:
+        fleet.add(4)
+        fleet.wait_for_shape(2, 2)
+        primary = next(filter(tool.is_primary, fleet.nodes))
+        wire.wait_for(lambda: primary.info()["cluster_voters_count"] == "4", 30, what="all nodes vote")
+        send(primary, [("CLUSTER", "EVERYWHERE", *words) for words in stored.SHARED])
+        for words in stored.ARRAYS_AND_VECTORS:
+            stored.call_owner(fleet.nodes, *words)
+        tool.fill(primary, 100)
+        tool.run("backup", target / "backup", "--node", primary)
+        send(primary, [("CLUSTER", "AUTOPILOT", "PAUSE"), ("CLUSTER", "SAVECONFIG")])
+        (target / "member").mkdir()
+        for name in "nodes.conf", "nodes.conf.shared":
+            shutil.copyfile(primary.folder / name, target / "member" / name)
+    finally:
+        for member in fleet.nodes:
+            member.kill()
+
+
+WRITERS = [
+    write_contents,
+    write_dumps,
+    write_append_only_files,
+    write_settings,
+    write_nodes_file,
+    write_arrays_and_vectors,
+    write_autopilot_files,
+]
+
 if __name__ == "__main__":
     folder = stored.FIXTURES / sys.argv[1]
     folder.mkdir()
     with tempfile.TemporaryDirectory() as temporary:
-        for write in write_contents, write_dumps, write_append_only_files, write_settings, write_nodes_file:
+        for write in WRITERS:
             write(folder, Path(temporary))
