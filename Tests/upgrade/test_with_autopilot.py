@@ -7,7 +7,7 @@ import stored
 import tool
 from fleets import Fleet
 from test_upgrade import EARLIER, LISTS, Appender, Member, versions
-from wire import wait_for
+from wire import Wire, wait_for, wait_for_value
 
 OPTIONS = ("--replica-write-quorum", 1, "--cluster-voters", "all", "--cluster-node-timeout", 5000)
 
@@ -142,6 +142,23 @@ def test_an_upgraded_cluster_heals_and_can_go_back(cluster):
     cluster.replace_all(EARLIER)
 
     assert versions(cluster.members) == earlier
+    cluster.check()
+
+
+def test_a_rolling_update_needs_only_readiness_and_opens_the_gateway(cluster):
+    """Takes the steps of deploy/kubernetes.yaml: each node hands over, and the next one stops when it is ready."""
+    for member in cluster.members:
+        gateway_port = nodes.free_port()
+        member.options += ["--gateway-port", str(gateway_port)]
+        assert member.call("CONFIG", "SET", "shutdown-on-sigterm", "failover") == "OK"
+        assert member.stop() == 0
+        member.start_as(nodes.APUS)
+        wait_for_value("none", lambda member=member: member.info()["cluster_ready_obstacle"], 60)
+
+    cluster.settle(3)
+    with Wire(("127.0.0.1", gateway_port), timeout=40) as gateway:
+        assert gateway.call("MSET", "a", 1, "b", 2, "c", 3) == "OK"
+        assert gateway.call("MGET", "a", "b", "c") == [b"1", b"2", b"3"]
     cluster.check()
 
 
