@@ -93,10 +93,10 @@ static int call_swift(lua_State *state) {
     }
 }
 
-void apus_lua_push_function(lua_State *state, int number) {
+void apus_lua_push_function(lua_State *state, int number, int value_count) {
     lua_pushinteger(state, number);
-    lua_insert(state, -2);
-    lua_pushcclosure(state, call_swift, 2);
+    lua_insert(state, -1 - value_count);
+    lua_pushcclosure(state, call_swift, 1 + value_count);
 }
 
 /// The error handler of scripts. Finds the innermost line that belongs to the script, and leaves the error unchanged.

@@ -32,6 +32,8 @@ LEADERBOARD = """
     local near, rows = redis.call('ZREVRANGE', KEYS[1], math.max(0, rank - 2), rank + 2, 'WITHSCORES'), {}
     for index = 1, #near, 2 do rows[#rows + 1] = {near[index], tonumber(near[index + 1])} end
     return {rank, rows}"""
+WORDS = "local count = 0 for word in string.gmatch(ARGV[1], '%a+') do count = count + 1 end return count"
+FIELDS = "local all = {} for name, text in string.gmatch(ARGV[1], '(%w+)=(%w+)') do all[name] = text end return all.f7"
 
 #: The command, the script, its key and its arguments.
 LOADS = {
@@ -39,6 +41,8 @@ LOADS = {
     "rate limiter": ("EVALSHA", RATE_LIMITER, "limit:__rand_int__", "100", "10"),
     "JSON merge": ("EVALSHA", JSON_MERGE, "document:__rand_int__", PATCH),
     "leaderboard": ("EVALSHA", LEADERBOARD, "board", "player:__rand_int__", "3"),
+    "gmatch of 20 words": ("EVALSHA", WORDS, "unused", "the quick brown fox jumps over the very lazy dog " * 2),
+    "gmatch of 10 fields": ("EVALSHA", FIELDS, "unused", "&".join(f"f{index}=value{index}" for index in range(10))),
 }
 
 

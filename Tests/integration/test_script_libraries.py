@@ -93,6 +93,22 @@ def test_random_calls(both, make):
         both("EVAL", script + " return ok and show(result) or (result:gsub('^[%w_]+:%d+: ', ''))", 0, *arguments)
 
 
+@pytest.mark.parametrize("pattern", ["%a+", "%A+", "[^,]+", "(%d+)", "[a-c]*", "(%a+),?"])
+def test_patterns_match_long_runs(both, pattern):
+    text = "".join("a" * count + "," + "1" * count for count in (255, 256, 257, 600))
+    script = "local all = {} for part in ARGV[1]:gmatch(ARGV[2]) do all[#all + 1] = #part end return all"
+    both("EVAL", script, 0, text, pattern)
+
+
+def test_iterators_of_gmatch_are_independent(both):
+    script = """
+        local one, other = ('a=1 b=2'):gmatch('(%a)=(%d)'), string.gmatch(12345, '%d%d')
+        collectgarbage()
+        local nested = ('x=1 y=2'):gsub('(%a)=(%d)', function(name, digit) return name .. one() .. other() .. digit end)
+        return {nested, select('#', one()), select('#', one()), tostring(pcall(string.gmatch, {}, 'a'))}"""
+    both("EVAL", script, 0)
+
+
 def test_equal_tables_have_equal_encodings(server):
     table = "{b = 1, a = {y = 1, x = 2}, c = 3}"
     assert server.call("EVAL", f"return cjson.encode({table})", 0) == b'{"a":{"x":2,"y":1},"b":1,"c":3}'

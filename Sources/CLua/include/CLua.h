@@ -49,8 +49,8 @@ lua_State *_Nullable apus_lua_open(apus_lua_context *_Nonnull context, bool has_
 
 void apus_lua_close(lua_State *_Nonnull state);
 
-/// Pushes the Swift function with this number. Its second upvalue is taken from the top of the stack.
-void apus_lua_push_function(lua_State *_Nonnull state, int number);
+/// Pushes the Swift function with this number. It pops `value_count` values, which follow the number as upvalues.
+void apus_lua_push_function(lua_State *_Nonnull state, int number, int value_count);
 
 /// Pushes the error value of aborted scripts.
 void apus_lua_push_abort(lua_State *_Nonnull state);

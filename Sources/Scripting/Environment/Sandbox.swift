@@ -191,15 +191,7 @@ enum Sandbox {
             return patterns.gsub(text, pattern, function(key) return replacement[key] end, limit, true)
         end
 
-        function strings.gmatch(text, pattern)
-            local offset = 0
-            local function advance(next_offset, ...)
-                offset = next_offset
-                return ...
-            end
-            return function() return advance(patterns.next_match(text, pattern, offset)) end
-        end
-        strings.gfind = strings.gmatch
+        strings.gmatch, strings.gfind = patterns.gmatch, patterns.gmatch
 
         local tohex, min, max = bit.tohex, math.min, math.max
         function bit.tohex(...)

@@ -4,9 +4,10 @@ internal import ApusProtocol
 internal import CApusLua
 
 enum PatternLibrary {
-    /// Pushes the library. The sandbox builds `gmatch` from `next_match`.
     static func push(on machine: LuaMachine) {
-        machine.pushLibrary(["find": find, "match": match, "gsub": replace, "next_match": nextMatch])
+        let iterator = machine.register(nextMatch)
+        let iterate: LuaMachine.Function = { _, stack throws(LuaError) in try pushIterator(iterator, on: stack) }
+        machine.pushLibrary(["find": find, "match": match, "gsub": replace, "gmatch": iterate])
     }
 
     private static func find(_ machine: LuaMachine, _ stack: LuaStack) throws(LuaError) -> Int {
@@ -27,18 +28,6 @@ enum PatternLibrary {
         return try matcher.pushCaptures(of: match, on: stack)
     }
 
-    /// Takes a text, a pattern and an offset. Returns the offset for the next call, and the captures of a match.
-    private static func nextMatch(_ machine: LuaMachine, _ stack: LuaStack) throws(LuaError) -> Int {
-        let (text, pattern) = (try stack.stringArgument(1), try stack.stringArgument(2))
-        var matcher = PatternMatcher(pattern, in: text, allowsAnchor: false, machine)
-        guard let match = try matcher.firstMatch(from: stack.integerArgument(3)) else {
-            stack.push(text.count + 1)
-            return 1
-        }
-        stack.push(match.nextStart)
-        return 1 + (try matcher.pushCaptures(of: match, on: stack))
-    }
-
     private static func searchArguments(_ stack: LuaStack) throws(LuaError) -> (Bytes, pattern: Bytes, start: Int) {
         let (text, pattern) = (try stack.stringArgument(1), try stack.stringArgument(2))
         let position = try stack.integerArgument(3, or: 1)
@@ -57,6 +46,30 @@ enum PatternLibrary {
     private static func firstRange(of part: Bytes, in text: Bytes, from start: Int) -> Range<Int>? {
         let offset = unsafe apus_lua_search(text.base + start, text.count - start, part.base, part.count)
         return offset < 0 ? nil : start + offset..<start + offset + part.count
+    }
+
+    // MARK: gmatch
+
+    /// Attaches the text, the pattern and the offset of the next search to `iterator`.
+    private static func pushIterator(_ iterator: LuaMachine.FunctionNumber, on stack: LuaStack) throws(LuaError) -> Int
+    {
+        _ = (try stack.stringArgument(1), try stack.stringArgument(2))
+        stack.truncate(to: 2)
+        stack.push(0)
+        stack.attach(3, to: iterator)
+        return 1
+    }
+
+    private static func nextMatch(_ machine: LuaMachine, _ stack: LuaStack) throws(LuaError) -> Int {
+        let text = try stack.stringArgument(LuaStack.attachment)
+        let pattern = try stack.stringArgument(LuaStack.attachment - 1)
+        let offsetPosition = LuaStack.attachment - 2
+        var matcher = PatternMatcher(pattern, in: text, allowsAnchor: false, machine)
+        let match = try matcher.firstMatch(from: Int(stack.number(at: offsetPosition) ?? 0))
+        stack.push(match?.nextStart ?? text.count + 1)
+        stack.replace(offsetPosition)
+        guard let match else { return 0 }
+        return try matcher.pushCaptures(of: match, on: stack)
     }
 
     // MARK: gsub

@@ -4,8 +4,10 @@
 
 internal import ApusProtocol
 
+/// Memory: all matchers of a machine share its `captures`, because the compiler would copy an inline array in most
+/// calls. Captures are valid until the next search, so read them before any Lua code runs.
 struct PatternMatcher {
-    private enum Capture {
+    enum Capture {
         case open(start: Int)
         case text(Range<Int>)
         /// The capture `()`.
@@ -17,9 +19,9 @@ struct PatternMatcher {
     let isAnchored: Bool
     private let pattern: Bytes
     private let machine: LuaMachine
-    private var captures = InlineArray<32, Capture>(repeating: .offset(0))
     private var captureCount = 0
 
+    static let captureLimit = 32
     private static let depthLimit = 200
 
     /// - Parameter allowsAnchor: whether a `^` at the beginning is special.
@@ -32,11 +34,33 @@ struct PatternMatcher {
     /// Returns the first match that begins at `start` or later.
     mutating func firstMatch(from start: Int) throws(LuaError) -> Range<Int>? {
         guard start <= text.count else { return nil }
-        for offset in start...(isAnchored ? start : text.count) {
+        let leading = isAnchored ? nil : try leadingSet()
+        var offset = start
+        repeat {
+            if let leading { offset = try endOfRun(of: leading, from: offset, to: text.count, isInside: false) }
             captureCount = 0
+            // Most patterns that split a text are one set and a `+`.
+            if let leading, leading == 0..<pattern.count - 1, self[leading.upperBound] == "+" {
+                let end = try endOfRun(of: leading, from: offset, to: text.count, isInside: true)
+                return end > offset ? offset..<end : nil
+            }
             if let end = try match(from: 0, at: offset, depth: 0) { return offset..<end }
-        }
+            offset += 1
+        } while !isAnchored && offset <= text.count
         return nil
+    }
+
+    /// Returns the set that contains the first byte of every match; nil if the pattern does not begin with one.
+    @inline(always)
+    private func leadingSet() throws(LuaError) -> Range<Int>? {
+        let item = self[0] == "(" ? 1 : 0
+        switch (self[item], self[item + 1]) {
+        case (0, _), ("(", _), (")", _), ("$", 0): return nil
+        case ("%", let letter) where letter == "b" || letter == "f" || letter.isDigit: return nil
+        default:
+            let end = try endOfSet(at: item)
+            return self[end] == "?" || self[end] == "*" || self[end] == "-" ? nil : item..<end
+        }
     }
 
     // MARK: Captures
@@ -53,7 +77,7 @@ struct PatternMatcher {
 
     func pushCapture(_ index: Int, of match: Range<Int>, on stack: LuaStack) throws(LuaError) {
         guard index < max(1, captureCount) else { throw .text("invalid capture index") }
-        switch hasCaptures ? captures[index] : .text(match) {
+        switch hasCaptures ? machine.captures[index] : .text(match) {
         case .open: throw .text("unfinished capture")
         case .offset(let offset): stack.push(offset + 1)
         case .text(let range):
@@ -65,7 +89,9 @@ struct PatternMatcher {
     // MARK: Matching
 
     /// The byte of the pattern at `item`; zero after its end.
-    private subscript(item: Int) -> UInt8 { item < pattern.count ? pattern[item] : 0 }
+    private subscript(item: Int) -> UInt8 {
+        UInt(bitPattern: item) < UInt(bitPattern: pattern.count) ? pattern[item] : 0
+    }
 
     /// Matches the pattern from `item` on with the text from `offset` on. Returns the end of the match.
     private mutating func match(from item: Int, at offset: Int, depth: Int) throws(LuaError) -> Int? {
@@ -104,9 +130,11 @@ struct PatternMatcher {
             }
         }
         let (least, most) = (quantifier == "+" ? offset + 1 : offset, quantifier == "?" ? offset + 1 : text.count)
-        while end < most, try matches(set, at: end) { end += 1 }
-        for end in stride(from: end, through: least, by: -1) {
+        end = try endOfRun(of: set, from: offset, to: min(most, text.count), isInside: true)
+        if rest == pattern.count, depth < Self.depthLimit { return end >= least ? end : nil }
+        while end >= least {
             if let result = try match(from: rest, at: end, depth: depth) { return result }
+            end -= 1
         }
         return nil
     }
@@ -114,8 +142,8 @@ struct PatternMatcher {
     private mutating func match(adding capture: Capture, from item: Int, at offset: Int, depth: Int) throws(LuaError)
         -> Int?
     {
-        guard captureCount < captures.count else { throw .text("too many captures") }
-        captures[captureCount] = capture
+        guard captureCount < Self.captureLimit else { throw .text("too many captures") }
+        machine.captures[captureCount] = capture
         captureCount += 1
         let end = try match(from: item, at: offset, depth: depth + 1)
         if end == nil { captureCount -= 1 }
@@ -124,10 +152,10 @@ struct PatternMatcher {
 
     private mutating func matchClosingCapture(from item: Int, at offset: Int, depth: Int) throws(LuaError) -> Int? {
         for index in (0..<captureCount).reversed() {
-            guard case .open(let start) = captures[index] else { continue }
-            captures[index] = .text(start..<offset)
+            guard case .open(let start) = machine.captures[index] else { continue }
+            machine.captures[index] = .text(start..<offset)
             let end = try match(from: item, at: offset, depth: depth + 1)
-            if end == nil { captures[index] = .open(start: start) }
+            if end == nil { machine.captures[index] = .open(start: start) }
             return end
         }
         throw .text("invalid pattern capture")
@@ -146,7 +174,7 @@ struct PatternMatcher {
             return !contains(set, before) && contains(set, after) ? (set.upperBound, offset) : nil
         case let digit:
             let index = Int(digit) - Int(UInt8(ascii: "1"))
-            switch (0..<captureCount).contains(index) ? captures[index] : nil {
+            switch (0..<captureCount).contains(index) ? machine.captures[index] : nil {
             case nil, .open: throw .text("invalid capture index")
             case .offset: return nil
             case .text(let range):
@@ -170,6 +198,7 @@ struct PatternMatcher {
 
     // MARK: Sets of characters: `x`, `.`, `%a` and `[a-z]`
 
+    @inline(always)
     private func endOfSet(at item: Int) throws(LuaError) -> Int {
         switch self[item] {
         case "%":
@@ -187,15 +216,39 @@ struct PatternMatcher {
         }
     }
 
+    @inline(always)
     private func matches(_ set: Range<Int>, at offset: Int) throws(LuaError) -> Bool {
         try machine.step(set.count)
         return offset < text.count && contains(set, text[offset])
     }
 
+    /// Skips the bytes that are inside the set, or those that are outside it. Returns the offset of the next byte.
+    @inline(always)
+    private func endOfRun(of set: Range<Int>, from start: Int, to limit: Int, isInside: Bool) throws(LuaError) -> Int {
+        var end = start
+        repeat {
+            // Steps are counted in batches, which are small enough that a script can be aborted in time.
+            let (first, last) = (end, min(limit, end + (set.count < 64 ? 256 : 1)))
+            if self[set.lowerBound] == "%" {
+                let members = ByteClass(self[set.lowerBound + 1])
+                while end < last, members.contains(text[end]) == isInside { end += 1 }
+            } else if set.count == 4, self[set.lowerBound + 1] == "^" {
+                let excluded = self[set.lowerBound + 2]
+                while end < last, (text[end] != excluded) == isInside { end += 1 }
+            } else {
+                while end < last, contains(set, text[end]) == isInside { end += 1 }
+            }
+            try machine.step((end - first + 1) * set.count)
+            if end < last { break }
+        } while end < limit
+        return end
+    }
+
+    @inline(always)
     private func contains(_ set: Range<Int>, _ byte: UInt8) -> Bool {
         switch self[set.lowerBound] {
         case ".": true
-        case "%": Self.isMember(byte, ofClass: self[set.lowerBound + 1])
+        case "%": ByteClass(self[set.lowerBound + 1]).contains(byte)
         case "[" where self[set.lowerBound + 1] == "^": !lists(byte, from: set.lowerBound + 2, to: set.upperBound - 1)
         case "[": lists(byte, from: set.lowerBound + 1, to: set.upperBound - 1)
         case let literal: literal == byte
@@ -203,11 +256,12 @@ struct PatternMatcher {
     }
 
     /// Whether the characters, classes and ranges between two brackets include `byte`.
+    @inline(always)
     private func lists(_ byte: UInt8, from start: Int, to end: Int) -> Bool {
         var item = start
         while item < end {
             if self[item] == "%" {
-                if Self.isMember(byte, ofClass: self[item + 1]) { return true }
+                if ByteClass(self[item + 1]).contains(byte) { return true }
                 item += 2
             } else {
                 let last = self[item + 1] == "-" && item + 2 < end ? item + 2 : item
@@ -216,23 +270,5 @@ struct PatternMatcher {
             }
         }
         return false
-    }
-
-    private static func isMember(_ byte: UInt8, ofClass letter: UInt8) -> Bool {
-        let isMember: Bool
-        switch letter | 0x20 {
-        case "a": isMember = byte.isLetter
-        case "c": isMember = byte < 0x20 || byte == 0x7f
-        case "d": isMember = byte.isDigit
-        case "l": isMember = byte.isLowercase
-        case "p": isMember = (0x21...0x7e).contains(byte) && !byte.isLetter && !byte.isDigit
-        case "s": isMember = byte == " " || (0x09...0x0d).contains(byte)
-        case "u": isMember = byte.isUppercase
-        case "w": isMember = byte.isLetter || byte.isDigit
-        case "x": isMember = hexDigit(byte) != nil
-        case "z": isMember = byte == 0
-        default: return letter == byte
-        }
-        return isMember == letter.isLowercase
     }
 }

@@ -170,11 +170,13 @@ struct LuaStack {
 
     // MARK: Functions
 
-    /// The position of the value that was attached to the running Swift function.
+    /// The position of the value that was attached to the running Swift function. Further ones count down.
     static let attachment = Int(LUA_GLOBALSINDEX) - 2
 
-    /// Replaces the top value by a Swift function to which this value is attached.
-    func attach(to function: LuaMachine.FunctionNumber) { unsafe apus_lua_push_function(state, function.rawValue) }
+    /// Replaces the top values by a Swift function to which these values are attached.
+    func attach(_ count: Int = 1, to function: LuaMachine.FunctionNumber) {
+        unsafe apus_lua_push_function(state, function.rawValue, Int32(count))
+    }
 
     /// Pops a table, which becomes the globals of the function below it.
     func setGlobalsOfFunction() { unsafe lua_setfenv(state, -2) }
