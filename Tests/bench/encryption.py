@@ -1,26 +1,33 @@
 """CPU time of commands and of new connections with TLS."""
 
+import os
 import signal
 import statistics
 import subprocess
 import time
+from unittest import mock
 
 import load
 from certificates import Authority
-from comparison import KEYS, Benchmark, Workload, cpu_nanoseconds, end
+from comparison import KEYS, Benchmark, Server, Workload, cpu_nanoseconds, end
 from nodes import free_port
 
 LOADS = [Workload(command, size, pipeline, 50) for size, pipeline in ((3, 1), (3, 32), (512, 32)) for command in ("GET", "SET")]
 CONNECTIONS = 100
+#: It uses the same OpenSSL as Apus. The peers bring their own.
+DEBIAN_REDIS = Server("Debian's Redis", "redis")
 
 
 class Encryption(Benchmark):
+    # The peers' OpenSSL ignores the system's openssl.cnf, which may prefer a slower key exchange. So all processes
+    # get the defaults of their library.
+    @mock.patch.dict(os.environ, OPENSSL_CONF=os.devnull)
     def tls(self):
         """Measures CPU per command over TLS. The keys are stored beforehand over an unencrypted connection."""
         authority = Authority(self.new_folder())
         options, nodes, cpu = authority.tool_options(), {}, {}
         try:
-            for server in self.single_worker():
+            for server in [*self.single_worker(), DEBIAN_REDIS]:
                 node = nodes[server.name] = self.start(server, options=authority.directives())
                 node.tls_port = free_port()
                 node.call("CONFIG", "SET", "tls-port", node.tls_port)
