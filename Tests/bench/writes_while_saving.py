@@ -39,7 +39,7 @@ def one_save(node: Any, key_count: int) -> dict[str, float]:
         seconds = time.perf_counter() - began
     times.sort()
     found = {f"SET, {title}, µs": times[int(rank * len(times))] / 1000 for title, rank in RANKS.items()}
-    return found | {"the save, ms": seconds * 1000}
+    return found | {"SET, the worst, µs": times[-1] / 1000, "the save, ms": seconds * 1000}
 
 
 def writes_while_saving(folder: Path, servers: list[Any], quick: bool) -> None:
