@@ -28,7 +28,9 @@ package struct InfoText {
             text.append(text.isEmpty ? "# " as StaticString : "\r\n# ")
             text.append(section.title)
             text.append("\r\n")
-            for field in section.fields { write(field, of: reading) }
+            let array = section.fields
+            let fields = array.span
+            for index in fields.indices { write(fields[index], of: reading) }
         }
     }
 
@@ -40,7 +42,7 @@ package struct InfoText {
     }
 
     @inline(always)
-    private func write(_ field: Field, of reading: NodeReading) {
+    private func write(_ field: borrowing Field, of reading: NodeReading) {
         if let value = field.readValue?(reading) {
             text.append(field.name)
             endLine(with: value)

@@ -162,11 +162,16 @@ struct CommandFigures {
 
     /// The commands that were called or refused.
     static func all(in reading: NodeReading) -> [CommandFigures] {
-        let all = reading.statistics.counts
-        return reading.core.table.all.compactMap { command in
+        let (all, commands) = (reading.statistics.counts, reading.core.table.all)
+        let used = all.indices.filter { all[$0].calls > 0 || all[$0].refused > 0 || all[$0].failed > 0 }
+        // A visit of all commands would take a tenth of INFO's time. The index is usually the position in the table.
+        let positions = used.compactMap { index in
+            index < commands.count && commands[index].index == index ? index : commands.firstIndex { $0.index == index }
+        }
+        return positions.sorted().map { position in
+            let command = commands[position]
             let counts = all[command.index]
-            guard counts.calls > 0 || counts.refused > 0 || counts.failed > 0 else { return nil }
-            let histograms = reading.workers.map { $0.histograms.isEmpty ? nil : $0.histograms[command.index] }
+            let histograms = reading.workers.map { $0.histograms[command.index] }
             return CommandFigures(
                 name: command.name,
                 counts: counts,

@@ -22,7 +22,7 @@ package final class WorkerReport: Sendable {
     let luaBytes: (scripts: Int, functions: Int)
     let statistics: CommandStatistics.Snapshot
     /// The latency histograms by `Command.index`; empty if the client has not asked for them.
-    let histograms: [LatencyHistogram?]
+    let histograms: [Int: LatencyHistogram]
     let maintenanceSlices: LatencyHistogram
     let counters: ConnectionCounters
     let rates: Rates
@@ -44,9 +44,11 @@ package final class WorkerReport: Sendable {
         slowLogCount = executor.commandLog(.slow).count
         luaBytes = executor.luaBytes
         statistics = executor.statistics.snapshot(ofEachCommand: needs.contains(.commands))
-        histograms =
-            needs.contains(.histograms)
-            ? (0..<executor.core.table.indexCount).map { executor.statistics.histogram($0)?.copy } : []
+        var histograms: [Int: LatencyHistogram] = [:]
+        for index in 0..<(needs.contains(.histograms) ? executor.core.table.indexCount : 0) {
+            if let histogram = executor.statistics.histogram(index) { histograms[index] = histogram.copy }
+        }
+        self.histograms = histograms
         maintenanceSlices = executor.maintenanceSlices
         (counters, rates, gateway) = (worker.counters, worker.rates, worker.gatewayFigures)
         defragmentationEffort = worker.housekeeping.defragmenter.effortShown(at: clock)
