@@ -29,8 +29,11 @@ struct Balancer {
     func spreadPrimaries() -> Decision? {
         let bySite = Dictionary(grouping: shards, by: \.primary.site)
         func count(_ site: String) -> Int { bySite[site]?.count ?? 0 }
-        for start in bySite.keys.sorted(by: { (count($1), $0) < (count($0), $1) }) where count(start) > 1 {
-            var (seen, queue) = (Set([start]), [start][...])
+        // A site that is of no use to one start is of no use to later ones, which have no more primaries.
+        var seen: Set<String> = []
+        let starts = bySite.map { (count: $1.count, site: $0) }.sorted { ($1.count, $0.site) < ($0.count, $1.site) }
+        for (_, start) in starts where count(start) > 1 && seen.insert(start).inserted {
+            var queue = [start][...]
             while let site = queue.popFirst() {
                 for shard in bySite[site] ?? [] {
                     for replica in shard.copies where seen.insert(replica.site).inserted {

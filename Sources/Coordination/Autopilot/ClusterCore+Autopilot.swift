@@ -27,6 +27,7 @@ extension ClusterCore {
                 "The coordinator reaches no majority of the \(nodes.roll.namesVoters ? "voters" : "primaries").", false
             )
         }
+        lazy var replicaRoles = Set(nodes.indices.map { Self.role(following: nodes[$0].id) })
         for index in members {
             guard let report = reports[nodes[index].id] else {
                 return ("\(address(of: index)) does not report.", false)
@@ -41,7 +42,9 @@ extension ClusterCore {
             if report.flags.contains(.isBusy) {
                 return ("\(address(of: index)) is changing its slots or its role.", true)
             }
-            if !sees(index, in: report.role) { return ("The news of \(address(of: index)) are on their way.", true) }
+            if !sees(index, in: report.role, replicaRoles: replicaRoles) {
+                return ("The news of \(address(of: index)) are on their way.", true)
+            }
         }
         guard !isUnformed, slots.assignedCount < slotCount else { return nil }
         return ("Some slots have no owner. If that stays so, run `apus cluster check --fix`.", false)
@@ -74,9 +77,11 @@ extension ClusterCore {
 
     /// Whether a member has this role in the view of this node. A replica that was away may still follow a primary that
     /// all others have forgotten.
-    private func sees(_ index: NodeIndex, in reported: String) -> Bool {
+    ///
+    /// - Parameter replicaRoles: the roles that replicas of the known nodes would have.
+    private func sees(_ index: NodeIndex, in reported: String, replicaRoles: @autoclosure () -> Set<String>) -> Bool {
         guard nodes[index].isReplica, nodes[index].replicaOf == nil else { return reported == role(of: index) }
-        return reported.hasPrefix("@") && !nodes.indices.contains { reported == Self.role(following: nodes[$0].id) }
+        return reported.hasPrefix("@") && !replicaRoles().contains(reported)
     }
 
     private static func role(following primary: NodeID) -> String { "@" + primary.description.prefix(8) }

@@ -45,6 +45,8 @@ struct Fleet {
     private(set) var shards: [Shard]
     /// The nodes outside the shards: primaries without slots, and their replicas.
     private(set) var loose: [Member] = []
+    /// The nodes outside the shards, by the primary that they copy.
+    private var followers: [NodeID: [Member]] = [:]
 
     /// The order of `members` decides between equal choices.
     init(_ members: [Member]) {
@@ -58,10 +60,11 @@ struct Fleet {
                 shards[index].others.append(member)
             } else {
                 loose.append(member)
+                if let primary = member.place.primary { followers[primary, default: []].append(member) }
             }
         }
     }
 
     /// The nodes outside the shards that copy `primary`.
-    func followers(of primary: Member) -> [Member] { loose.filter { $0.place.primary == primary.id } }
+    func followers(of primary: Member) -> [Member] { followers[primary.id] ?? [] }
 }

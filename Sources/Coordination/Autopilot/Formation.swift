@@ -16,7 +16,7 @@ struct Formation: Sendable {
         let founders = state.core.workingMembers.filter {
             reports[state.nodes[$0].id]?.flags.isDisjoint(with: [.holdsKeys, .hasLeft]) == true
         }
-        .sorted { state.core.address(of: $0) < state.core.address(of: $1) }
+        .map { (index: $0, address: state.core.address(of: $0)) }.sorted { $0.address < $1.address }.map(\.index)
         let needed = max(settings.nodeCount, settings.replicaCount + 1)
         guard founders.count >= needed, founders.contains(.myself) else {
             return "\(founders.count) of \(needed) nodes have met."

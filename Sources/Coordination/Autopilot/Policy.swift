@@ -19,6 +19,8 @@ struct Policy {
     /// The shard whose slots go to the others.
     private let dissolving: Shard?
     private let lasting: [Shard]
+    /// The lasting shard with the most slots.
+    private let largest: Shard?
 
     /// A move is the work that a fault repeats, and the time that a pause has to wait for.
     static let moveLimits = (slots: 1024, bytes: 256 << 20)
@@ -38,6 +40,7 @@ struct Policy {
         let isSettled = !fleet.shards.contains(where: \.awaitsCopy)
         let dissolving = isSettled && count > max(nodeCount / (replicaCount + 1), fewest) ? least : nil
         (self.dissolving, lasting) = (dissolving, fleet.shards.filter { $0.primary.id != dissolving?.primary.id })
+        largest = lasting.max { $0.slots.count < $1.slots.count }
     }
 
     /// Returns the first step that is possible, else the first reason to wait; nil if the roles are as they should be.
@@ -61,9 +64,10 @@ struct Policy {
         let lacking = lasting.filter { $0.stayingCount <= replicaCount && !$0.awaitsCopy }
         guard let fewest = lacking.map(\.stayingCount).min() else { return nil }
         let spares = spares
+        let sparesByID = Dictionary(spares.map { ($0.id, $0) }) { first, _ in first }
         for shard in lacking {
-            for old in shard.others where old.successor != nil {
-                guard let new = spares.first(where: { $0.id == old.successor }) else { continue }
+            for old in shard.others {
+                guard let new = old.successor.flatMap({ sparesByID[$0] }) else { continue }
                 return replicate(new, shard.primary, because: "It has the address of the dead node \(old.id).")
             }
         }
@@ -225,7 +229,7 @@ struct Policy {
     }
 
     private func feed(_ target: Member, upTo fair: Int) -> Decision? {
-        guard let source = lasting.max(by: { $0.slots.count < $1.slots.count }) else { return nil }
+        guard let source = largest else { return nil }
         let count = min(fair - target.place.slots.count, source.slots.count - fair)
         return .move(count, from: source.primary, to: target, because: "The shard has fewer than its \(fair) slots.")
     }

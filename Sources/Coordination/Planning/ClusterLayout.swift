@@ -37,7 +37,9 @@ package struct ClusterLayout: Equatable, Sendable {
     /// Changes the layout as the cluster changes when the step is carried out.
     package mutating func apply(_ step: PlanStep) {
         switch step {
-        case .meet(let ids): ids.forEach { change($0) { $0.hasJoined = true } }
+        case .meet(let ids):
+            let ids = Set(ids)
+            for index in members.indices where ids.contains(members[index].id) { members[index].hasJoined = true }
         case .assign(let slots, let owner), .move(let slots, _, let owner):
             for index in members.indices { members[index].slots.subtract(slots) }
             change(owner) { $0.slots.formUnion(slots) }

@@ -54,7 +54,7 @@ enum Placement {
     }
 }
 
-/// Shards whose hosts and zones are numbers, because a large cluster compares a million pairs of nodes.
+/// Shards whose hosts and zones are numbers, which are quick to compare.
 private struct Seats {
     struct Seat {
         /// The position among all members.
@@ -63,6 +63,8 @@ private struct Seats {
         /// Nil for a node without a zone.
         let zone: Int?
     }
+
+    private typealias Position = (shard: Int, rank: Int)
 
     private(set) var shards: [[Seat]]
 
@@ -88,23 +90,55 @@ private struct Seats {
         var hasSwapped = false
         // Replicas come first, because an exchange of replicas keeps the primaries spread.
         let replicas = places.filter { $0.rank > 0 }
+        let (hosts, zones) = (unevenlySpread(by: \.host), unevenlySpread(by: \.zone))
         for candidates in [replicas, places] where !hasSwapped {
-            for one in replicas where closeness(of: shards[one.shard][one.rank], at: one) > 0 {
-                for other in candidates where other.shard != one.shard {
-                    let (a, b) = (shards[one.shard][one.rank], shards[other.shard][other.rank])
-                    guard a.host != b.host || a.zone != b.zone,
-                        closeness(of: b, at: one) + closeness(of: a, at: other) < closeness(of: a, at: one)
-                            + closeness(of: b, at: other)
-                    else { continue }
-                    (shards[one.shard][one.rank], shards[other.shard][other.rank], hasSwapped) = (b, a, true)
+            // Each search continues where the last one has ended, because the places before it are often used up.
+            var next = 0
+            for one in replicas {
+                for _ in candidates.indices {
+                    guard sharesShard(one, withAnyOf: hosts, zones) else { break }
+                    if swapIfBetter(one, candidates[next]) { hasSwapped = true }
+                    next = (next + 1) % candidates.count
                 }
             }
         }
         return hasSwapped
     }
 
+    /// Returns the hosts or zones that have two nodes more in one shard than in another. No exchange improves the others.
+    private func unevenlySpread(by group: (Seat) -> Int?) -> Set<Int> {
+        var counts: [Int: (shards: Int, least: Int, most: Int)] = [:]
+        for shard in shards {
+            for (number, count) in Dictionary(shard.compactMap(group).map { ($0, 1) }, uniquingKeysWith: +) {
+                let former = counts[number] ?? (0, count, count)
+                counts[number] = (former.shards + 1, min(former.least, count), max(former.most, count))
+            }
+        }
+        return Set(counts.filter { $1.most - ($1.shards < shards.count ? 0 : $1.least) > 1 }.keys)
+    }
+
+    /// Whether another node of the shard is on the same one of these hosts, or in the same one of these zones.
+    private func sharesShard(_ place: Position, withAnyOf hosts: Set<Int>, _ zones: Set<Int>) -> Bool {
+        let seat = shards[place.shard][place.rank]
+        return shards[place.shard].contains { other in
+            other.index != seat.index
+                && (other.host == seat.host && hosts.contains(seat.host)
+                    || other.zone == seat.zone && seat.zone.map(zones.contains) == true)
+        }
+    }
+
+    private mutating func swapIfBetter(_ one: Position, _ other: Position) -> Bool {
+        let (a, b) = (shards[one.shard][one.rank], shards[other.shard][other.rank])
+        let before = closeness(of: a, at: one) + closeness(of: b, at: other)
+        guard other.shard != one.shard, closeness(of: b, at: one) + closeness(of: a, at: other) < before else {
+            return false
+        }
+        (shards[one.shard][one.rank], shards[other.shard][other.rank]) = (b, a)
+        return true
+    }
+
     /// As `Placement.closeness`, if `seat` took this place.
-    private func closeness(of seat: Seat, at place: (shard: Int, rank: Int)) -> Int {
+    private func closeness(of seat: Seat, at place: Position) -> Int {
         var sum = 0
         for (rank, other) in shards[place.shard].enumerated() where rank != place.rank {
             sum += Placement.closeness(

@@ -62,12 +62,13 @@ package struct Planner {
             if let misfit = fits ? misfit : primary {
                 throw PlanRefusal("\(misfit.name) has other slots or another role already. CLUSTER RESET empties it.")
             }
-            if primary.slots != share { add(.assign(share.subtracting(primary.slots), to: primary.id)) }
+            // No later step reads the layout's slots or roles, and `add` would visit all members.
+            if primary.slots != share { steps.append(.assign(share.subtracting(primary.slots), to: primary.id)) }
         }
         meetNewcomers()
         for shard in shards {
             for replica in shard.dropFirst() where replica.primary == nil {
-                add(.replicate(replica.id, primary: shard[0].id))
+                steps.append(.replicate(replica.id, primary: shard[0].id))
             }
         }
     }

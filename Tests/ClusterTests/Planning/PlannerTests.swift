@@ -40,6 +40,16 @@ import Testing
         }
     }
 
+    @Test(arguments: [(hosts: 2, zones: 1), (hosts: 100, zones: 2), (hosts: 1000, zones: 1)])
+    func `separates the nodes of 500 shards`(hosts: Int, zones: Int) {
+        var random = SeededGenerator(seed: 1)
+        let members = layout(count: 1000, hosts: hosts, zones: zones, using: &random).members
+
+        let shards = Placement.shards(of: members, count: 500)
+
+        #expect(shards.allSatisfy { Set($0.map(\.host)).count == 2 && Set($0.map(\.zone)).count == zones })
+    }
+
     @Test(arguments: 0..<10)
     func `balances random weights, and then moves nothing`(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
