@@ -68,6 +68,22 @@ public struct Measurement {
         return traffic
     }
 
+    /// Runs the simulation with only the links of one node, which is far quicker than with all. The run must end
+    /// before the node timeout, after which the other nodes would suspect each other.
+    ///
+    /// - Parameter observe: gets the work of each event of that node, and must call it.
+    public mutating func run(around hub: Int, for duration: Duration, observe: (() -> Void) -> Void) {
+        let end = cluster.now + duration
+        while let (due, event) = cluster.queue.removeFirst(notAfter: end) {
+            cluster.now = due
+            let path = cluster.path(of: event)
+            if let path, path.from != hub, path.to != hub { continue }
+            let receiver = if case .tick(let number, _) = event { number } else { path?.to }
+            if receiver == hub { observe { cluster.carryOut(event) } } else { cluster.carryOut(event) }
+        }
+        cluster.now = end
+    }
+
     /// Adds the extra node with MEET. Returns the times until every node knows the new node, and until the new node
     /// knows every node. A time is nil if `limit` passes first.
     public mutating func timeToJoin(limit: Duration = .seconds(120)) -> (known: Duration?, knowing: Duration?) {
