@@ -1,10 +1,13 @@
-// The buckets of a `Table`, and arrays of buckets. A bucket is one cache line with up to seven entries and their tags.
-// A tag is one byte of an entry's hash.
+// The buckets of a `Table`. A bucket is one cache line with up to nine entries and their tags. A tag is one byte of an
+// entry's hash.
 //
-//     word 0        bits 0–7: control (bit 0 chained, bit 1 may hold an entry with expiry, bits 2–7 the same for
-//                   groups of buckets, see `BucketArray+Volatile`)
-//                   byte k = 1 … 7: tag of the entry in word k, 0 if there is none
-//     words 1 … 7   entries; in a chained bucket word 7 is the next bucket of the chain, and its tag is 0
+//     offset   bytes
+//     0        9       the tags of the positions 0 … 8; 0 if a position has no entry
+//     9        1       control: bit 0 chained, bit 1 may hold an entry with expiry, bits 2–7 the same for groups of
+//                      buckets, see `BucketArray+Volatile`
+//     10       9 × 6   the addresses of the entries. In a chained bucket, the last one is that of the next bucket
+//
+// Six bytes suffice for an address, because Linux maps memory above 2⁴⁸ only on request.
 //
 // Source of the idea: the tags of cuckoo hash tables and the chunks of F14. Here, full buckets are chained, and there
 // is no probing. So a deletion leaves no tombstone, and an entry stays in the chain of its bucket. The cursor of SCAN
@@ -17,12 +20,13 @@ internal import CApusSystem
 @safe
 struct Bucket {
     /// The maximum number of entries in a bucket. A bucket that is followed by a chained one has one fewer.
-    static let width = 7
+    static let width = 9
     static let byteCount = 64
+    /// The position that is filled last, and that has the address of the next bucket in a chain.
+    static let last = 8
 
-    private static let chained: UInt64 = 1
-    private static let mayContainVolatile: UInt64 = 2
-    private static let tagBytes: UInt64 = 0x0101_0101_0101_0100
+    private static let chained: UInt8 = 1
+    private static let mayContainVolatile: UInt8 = 2
 
     let words: UnsafeMutablePointer<UInt64>
 
@@ -34,82 +38,96 @@ struct Bucket {
     @inline(__always)
     static func tag(of hash: UInt64) -> UInt64 { max(hash >> 56, 1) }
 
-    private var metadata: UInt64 {
-        @inline(__always) get { unsafe words[0] }
-        nonmutating set { unsafe words[0] = newValue }
+    private var base: UnsafeMutableRawPointer { @inline(__always) get { unsafe UnsafeMutableRawPointer(words) } }
+
+    private subscript(byte offset: Int) -> UInt8 {
+        @inline(__always) get { unsafe base.load(fromByteOffset: offset, as: UInt8.self) }
+        nonmutating set { unsafe base.storeBytes(of: newValue, toByteOffset: offset, as: UInt8.self) }
     }
 
-    /// The entry at `position` 1 … 7, which must not be empty.
+    private var control: UInt8 {
+        @inline(__always) get { self[byte: 9] }
+        nonmutating set { self[byte: 9] = newValue }
+    }
+
+    /// An address is the upper part of the eight bytes that end with it.
+    private subscript(address position: Int) -> UInt {
+        @inline(__always) get {
+            UInt(littleEndian: unsafe base.loadUnaligned(fromByteOffset: 8 &+ 6 &* position, as: UInt.self)) >> 16
+        }
+        nonmutating set {
+            precondition(newValue >> 48 == 0, "an address has more than 48 bits")
+            let place = unsafe base + 10 + 6 * position
+            unsafe place.storeBytes(of: UInt16(truncatingIfNeeded: newValue).littleEndian, as: UInt16.self)
+            unsafe (place + 2).storeBytes(of: UInt32(truncatingIfNeeded: newValue >> 16).littleEndian, as: UInt32.self)
+        }
+    }
+
+    /// The entry at `position`, which must not be empty.
     subscript(position: Int) -> Entry {
         @inline(__always) get {
             assert(occupied.contains(position))
-            return unsafe Entry(base: UnsafeMutableRawPointer(bitPattern: UInt(words[position])).unsafelyUnwrapped)
+            return unsafe Entry(base: UnsafeMutableRawPointer(bitPattern: self[address: position]).unsafelyUnwrapped)
         }
-        nonmutating set { unsafe words[position] = UInt64(UInt(bitPattern: newValue.base)) }
+        nonmutating set { self[address: position] = unsafe UInt(bitPattern: newValue.base) }
     }
 
-    /// The positions of the entries with `tag`. There are no false matches.
+    /// The positions with `tag`. There are no false matches.
     @inline(__always)
-    func matches(_ tag: UInt64) -> Positions { zeroBytes(metadata ^ tag &* Bucket.tagBytes) }
-
-    /// The positions that can take an entry.
-    var vacant: Positions {
-        var positions = zeroBytes(metadata)
-        if isChained { positions.remove(7) }
-        return positions
+    func matches(_ tag: UInt64) -> Positions {
+        Positions(bits: matchesBeforeLast(tag).bits | (self.tag(at: Self.last) == tag ? Positions.last : 0))
     }
 
-    var occupied: Positions { Positions(bits: ~zeroBytes(metadata).bits & 0x8080_8080_8080_8000) }
-
-    /// The positions of the zero bytes among bytes 1 … 7 of `word`. The result is exact, because no carry crosses from
+    /// Like `matches`, for the positions whose tags share one word. The result is exact, because no carry crosses from
     /// one byte to the next.
     @inline(__always)
-    private func zeroBytes(_ word: UInt64) -> Positions {
+    func matchesBeforeLast(_ tag: UInt64) -> Positions {
+        let word = UInt64(littleEndian: unsafe base.load(as: UInt64.self)) ^ tag &* Positions.beforeLast
         let low: UInt64 = 0x7F7F_7F7F_7F7F_7F7F
-        return Positions(bits: ~((word & low) &+ low | word | low) & ~0xFF)
+        return Positions(bits: ~((word & low) &+ low | word | low) >> 7)
     }
+
+    /// The positions that can take an entry.
+    var vacant: Positions { isChained ? matchesBeforeLast(0) : matches(0) }
+
+    var occupied: Positions { Positions(bits: matches(0).bits ^ (Positions.beforeLast | Positions.last)) }
 
     func put(_ entry: Entry, tag: UInt64, at position: Int) {
         assert(vacant.contains(position))
-        metadata |= tag << UInt64(8 * position)
+        self[byte: position] = UInt8(truncatingIfNeeded: tag)
         self[position] = entry
     }
 
-    func clear(_ position: Int) {
-        metadata &= ~(0xFF << UInt64(8 * position))
-        unsafe words[position] = 0
-    }
+    func clear(_ position: Int) { self[byte: position] = 0 }
 
-    func tag(at position: Int) -> UInt64 { metadata >> UInt64(8 * position) & 0xFF }
+    @inline(__always)
+    func tag(at position: Int) -> UInt64 { UInt64(self[byte: position]) }
 
-    var isChained: Bool { @inline(__always) get { metadata & Bucket.chained != 0 } }
+    var isChained: Bool { @inline(__always) get { control & Bucket.chained != 0 } }
 
     /// The next bucket of the chain.
     var child: Bucket? {
         @inline(__always) get {
             guard isChained else { return nil }
-            return unsafe Bucket(words: UnsafeMutablePointer(bitPattern: UInt(words[7])).unsafelyUnwrapped)
+            return unsafe Bucket(words: UnsafeMutablePointer(bitPattern: self[address: Self.last]).unsafelyUnwrapped)
         }
     }
 
-    /// Chains `child` to this bucket. The pointer to `child` replaces the seventh entry, which must have been removed.
+    /// Chains `child` to this bucket, whose last position must be vacant.
     func chain(to child: Bucket) {
-        assert(vacant.contains(7))
-        metadata |= Bucket.chained
-        unsafe words[7] = UInt64(UInt(bitPattern: child.words))
+        assert(vacant.contains(Self.last))
+        control |= Bucket.chained
+        self[address: Self.last] = unsafe UInt(bitPattern: child.words)
     }
 
-    func unchain() {
-        metadata &= ~Bucket.chained
-        unsafe words[7] = 0
-    }
+    func unchain() { control &= ~Bucket.chained }
 
     /// Moves the chained buckets after this one if their chunks are being defragmented.
     func evacuateChain(in memory: Memory) {
         var bucket = self
         while let child = bucket.child {
             unsafe memory.evacuate(child.words, byteCount: Bucket.byteCount) {
-                unsafe bucket.words[7] = UInt64(UInt(bitPattern: $0))
+                bucket[address: Self.last] = UInt(bitPattern: $0)
             }
             guard let child = bucket.child else { return }
             bucket = child
@@ -119,23 +137,29 @@ struct Bucket {
     /// Whether the chain may contain an entry with an expiry. If false, it contains none. Only the first bucket of a
     /// chain has this flag.
     var mayContainVolatile: Bool {
-        get { metadata & Bucket.mayContainVolatile != 0 }
-        nonmutating set {
-            if newValue { metadata |= Bucket.mayContainVolatile } else { metadata &= ~Bucket.mayContainVolatile }
-        }
+        get { self[volatileMark: 0] }
+        nonmutating set { self[volatileMark: 0] = newValue }
     }
 
     /// The like of `mayContainVolatile` for the group of `level` 1 … 6 that begins with this bucket. Level 0 is its chain.
     subscript(volatileMark level: Int) -> Bool {
-        get { metadata & Bucket.mayContainVolatile << level != 0 }
+        get { control & Bucket.mayContainVolatile << level != 0 }
         nonmutating set {
             let mark = Bucket.mayContainVolatile << level
-            if newValue { metadata |= mark } else { metadata &= ~mark }
+            if newValue { control |= mark } else { control &= ~mark }
         }
     }
 
     @inline(__always)
     func prefetch() { unsafe apus_prefetch(words) }
+
+    /// Prefetches the first entry with `tag`, or else the entry or the chained bucket at the last position. This needs no
+    /// branch, because an empty set has 64 trailing zeros, and because an outdated address does no harm.
+    @inline(__always)
+    func prefetchFirstMatch(_ tag: UInt64) {
+        let position = matchesBeforeLast(tag).bits.trailingZeroBitCount >> 3
+        unsafe apus_prefetch(UnsafeRawPointer(bitPattern: self[address: position]))
+    }
 
     /// Prefetches the first cache line of each entry at `positions`.
     @inline(__always)
@@ -154,118 +178,23 @@ struct Bucket {
     }
 }
 
-/// A set of positions 1 … 7 in a bucket: bit 7 of byte *k* stands for *k*.
+/// A set of positions in a bucket. Bit 0 of byte *k* stands for *k*, and the highest bit for the last position.
 struct Positions {
-    private(set) var bits: UInt64
+    fileprivate static let beforeLast: UInt64 = 0x0101_0101_0101_0101
+    fileprivate static let last: UInt64 = 1 << 63
 
-    @inline(__always)
-    init(bits: UInt64) { self.bits = bits }
+    fileprivate private(set) var bits: UInt64
 
     var count: Int { bits.nonzeroBitCount }
-    var first: Int? { bits == 0 ? nil : bits.trailingZeroBitCount >> 3 }
+    var first: Int? { @inline(__always) get { bits == 0 ? nil : (bits.trailingZeroBitCount &+ 1) >> 3 } }
 
     /// Removes and returns the lowest position.
     @inline(__always)
     mutating func next() -> Int? {
-        guard bits != 0 else { return nil }
-        let position = bits.trailingZeroBitCount >> 3
+        guard let first else { return nil }
         bits &= bits &- 1
-        return position
+        return first
     }
 
-    func contains(_ position: Int) -> Bool { bits >> UInt64(8 * position + 7) & 1 != 0 }
-    mutating func remove(_ position: Int) { bits &= ~(0x80 << UInt64(8 * position)) }
-}
-
-/// The first buckets of a table's chains. Their number is a power of two, or 0. An array whose bytes are all zero is
-/// valid and empty.
-///
-/// Memory: owned by its table. From 64 KiB on, the array has its own pages, which can be released piece by piece.
-@safe
-struct BucketArray {
-    private static let pagedFrom = 64 << 10
-    /// The number of bytes that are unmapped at a time during a resize. Unmapping this many takes about 10 µs.
-    private static let releaseBytes = 32 << 10
-
-    private var words: UnsafeMutablePointer<UInt64>?
-    /// The number of buckets minus one.
-    let mask: Int
-
-    init() {
-        unsafe words = nil
-        mask = 0
-    }
-
-    init(count: Int, memory: Memory) {
-        precondition(count > 0 && count & (count - 1) == 0, "the number of buckets must be a power of two")
-        mask = count - 1
-        let byteCount = count * Bucket.byteCount
-        if byteCount >= BucketArray.pagedFrom {
-            unsafe words = memory.mapPages(byteCount: byteCount).assumingMemoryBound(to: UInt64.self)
-        } else {
-            let block = unsafe memory.allocate(byteCount)
-            unsafe block.initializeMemory(as: UInt8.self, repeating: 0, count: byteCount)
-            unsafe words = block.assumingMemoryBound(to: UInt64.self)
-        }
-    }
-
-    var isEmpty: Bool { @inline(__always) get { unsafe words == nil } }
-    var count: Int { isEmpty ? 0 : mask + 1 }
-    /// The number of entries that fit without chains if they are evenly spread.
-    var capacity: Int { count * Bucket.width }
-    var isPaged: Bool { count * Bucket.byteCount >= BucketArray.pagedFrom }
-
-    /// The bucket with the number `index`, modulo `count`. The array must not be empty.
-    @inline(__always)
-    subscript(index: Int) -> Bucket {
-        assert(!isEmpty)
-        return unsafe Bucket(words: words.unsafelyUnwrapped + (index & mask) &* (Bucket.byteCount / 8))
-    }
-
-    @inline(__always)
-    subscript(hash: UInt64) -> Bucket { self[Int(truncatingIfNeeded: hash)] }
-
-    /// The bytes of the partition's memory that the array uses when the buckets before `index` have been moved.
-    func usedBytes(passed index: Int) -> Int {
-        guard !isEmpty else { return 0 }
-        let byteCount = count * Bucket.byteCount
-        return isPaged ? byteCount - releasedBytes(passed: index) : SizeClass.byteCount(byteCount)
-    }
-
-    private func releasedBytes(passed index: Int) -> Int {
-        index * Bucket.byteCount / BucketArray.releaseBytes * BucketArray.releaseBytes
-    }
-
-    /// Unmaps the `releaseBytes` bytes before the bucket `index`, if the array has its own pages and `index` is at such
-    /// a boundary. The unmapped buckets must not be accessed any more.
-    func release(upTo index: Int, memory: Memory) {
-        let pieceCount = BucketArray.releaseBytes / Bucket.byteCount
-        guard isPaged, index % pieceCount == 0 else { return }
-        unsafe memory.unmapPages(self[index - pieceCount].words, byteCount: BucketArray.releaseBytes)
-    }
-
-    /// Makes the pages resident that will receive the entries of the bucket `index` of `old`, if that bucket is the
-    /// first of its page. Otherwise each page would fault twice: when a bucket is read, and again when it is written.
-    func prepare(for index: Int, of old: BucketArray) {
-        guard isPaged, index % (Pages.byteCount / Bucket.byteCount) == 0 else { return }
-        for target in stride(from: index, to: count, by: old.count) { unsafe Pages.populate(self[target].words) }
-    }
-
-    /// Moves the array if it is in a chunk that is being defragmented.
-    mutating func evacuate(in memory: Memory) {
-        guard let words = unsafe words, !isPaged else { return }
-        unsafe memory.evacuate(words, byteCount: count * Bucket.byteCount) {
-            unsafe self.words = $0.assumingMemoryBound(to: UInt64.self)
-        }
-    }
-
-    /// Frees the array, except for the pages before the bucket `index` that `release` has already unmapped.
-    func free(passed index: Int, memory: Memory) {
-        guard let words = unsafe words else { return }
-        let byteCount = count * Bucket.byteCount
-        guard isPaged else { return unsafe memory.free(words, byteCount: byteCount) }
-        let released = releasedBytes(passed: index)
-        guard released < byteCount else { return }
-        unsafe memory.unmapPages(UnsafeMutableRawPointer(words) + released, byteCount: byteCount - released)
-    }
+    func contains(_ position: Int) -> Bool { bits >> min(8 * position, 63) & 1 != 0 }
 }

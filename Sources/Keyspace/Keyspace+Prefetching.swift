@@ -8,15 +8,20 @@ extension Keyspace {
     /// tags, and finally the elements that will be looked up in large collections. For a single key, only the bucket is
     /// prefetched.
     public func prepare(_ keys: KeyBatch, in database: Int) {
-        if usesHashSlots { prepareInCluster(keys, in: database) } else { prepare(keys, inOnly: self[database][0]) }
+        if !usesHashSlots, case let table = self[database][0], !table.buckets.isEmpty, !table.isResizing {
+            prepare(keys, inOnly: table.buckets)
+        } else {
+            prepareInAnyTable(keys, in: database)
+        }
         if keys.elementCount > 1 { prefetchElements(of: keys, in: database) }
     }
 
-    private func prepareInCluster(_ keys: KeyBatch, in database: Int) {
+    private func prepareInAnyTable(_ keys: KeyBatch, in database: Int) {
         let (hasher, base, count) = unsafe (environment.hasher, keys.base, keys.count)
         for index in 0..<count {
             let bytes = unsafe base[index].bytes
-            let (hash, slot) = (hasher.hash(of: bytes), hashSlot(of: bytes))
+            let hash = hasher.hash(of: bytes)
+            let slot = usesHashSlots ? hashSlot(of: bytes) : locator.slotOutsideCluster(of: hash)
             unsafe (base[index].hash, base[index].slot) = (hash, slot)
             self[database][slot].prefetchBucket(hash)
         }
@@ -24,17 +29,20 @@ extension Keyspace {
         for index in 0..<count { unsafe self[database][base[index].slot].prefetchEntry(base[index].hash) }
     }
 
-    /// Outside a cluster, a database has one table. These loops keep it in registers, and call no function.
+    /// Outside a cluster, a database has one table. These loops keep its array in registers, and call no function.
     @inline(__always)
-    private func prepare(_ keys: KeyBatch, inOnly table: Table) {
+    private func prepare(_ keys: KeyBatch, inOnly buckets: BucketArray) {
         let (hasher, base, count) = unsafe (environment.hasher, keys.base, keys.count)
         for index in 0..<count {
             let hash = unsafe hasher.hash(of: base[index].bytes)
             unsafe (base[index].hash, base[index].slot) = (hash, locator.slotOutsideCluster(of: hash))
-            table.prefetchBucket(hash)
+            buckets[hash].prefetch()
         }
         guard count > 1 else { return }
-        for index in 0..<count { unsafe table.prefetchEntry(base[index].hash) }
+        for index in 0..<count {
+            let hash = unsafe base[index].hash
+            buckets[hash].prefetchFirstMatch(Bucket.tag(of: hash))
+        }
     }
 
     /// Prefetches consecutive elements of the batch that belong to the same collection. A single element is skipped,

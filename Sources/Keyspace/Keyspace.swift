@@ -229,7 +229,7 @@ public final class Keyspace {
         lookUpQuickly(key, in: database, touching: touching) ?? lookUpOnSlowPath(key, in: database, touching: touching)
     }
 
-    /// The fast path of `lookUp`. It finds only entries in the first bucket of a chain that have a short key and no
+    /// The fast path of `lookUp`. It finds only entries near the start of a chain that have a short key and no
     /// expiry. With `touching`, it also requires `recordsClock`. Nil does not mean that the key is absent.
     ///
     /// It takes about half the instructions of `find`.

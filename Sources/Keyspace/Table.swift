@@ -49,14 +49,28 @@ struct Table {
         var entry: Entry { @inline(__always) get { bucket[position] } }
     }
 
-    /// Returns the entry of `key` if it is in the first bucket of its chain in the newer array, without an expiry or a
-    /// long key. Nil does not mean that the key is absent.
+    /// Returns the entry of `key` if it is in the newer array, without an expiry or a long key. Nil does not mean that
+    /// the key is absent.
     @inline(__always)
     func lookUpQuickly(_ key: Bytes, hash: UInt64) -> Entry? {
         guard !buckets.isEmpty else { return nil }
         let bucket = buckets[hash]
-        var matches = bucket.matches(Bucket.tag(of: hash))
-        while let position = matches.next() {
+        if let entry = Table.plainEntry(of: key, at: bucket.matchesBeforeLast(Bucket.tag(of: hash)), in: bucket) {
+            return entry
+        }
+        guard let child = bucket.child else { return nil }
+        return Table.lookUpQuickly(key, hash: hash, inChained: child)
+    }
+
+    @inline(never)
+    private static func lookUpQuickly(_ key: Bytes, hash: UInt64, inChained bucket: Bucket) -> Entry? {
+        plainEntry(of: key, at: bucket.matchesBeforeLast(Bucket.tag(of: hash)), in: bucket)
+    }
+
+    @inline(__always)
+    private static func plainEntry(of key: Bytes, at positions: Positions, in bucket: Bucket) -> Entry? {
+        var positions = positions
+        while let position = positions.next() {
             let entry = bucket[position]
             if entry.isPlain(withKey: key) { return entry }
         }
@@ -150,7 +164,8 @@ struct Table {
             return
         }
         var bucketCount = 1
-        while bucketCount * Bucket.width < count * 2 { bucketCount *= 2 }  // Between a quarter and half full.
+        // Afterwards, the table is between a quarter and half full.
+        while bucketCount * BucketArray.greatestLoad < count * 2 { bucketCount *= 2 }
         if bucketCount < buckets.count { resize(to: bucketCount, in: environment) }
     }
 }
@@ -168,10 +183,10 @@ extension Table {
 
         let child = Table.makeChild(memory: environment.memory)
         chainedCount += 1
-        child.put(last[7], tag: last.tag(at: 7), at: 1)
-        last.clear(7)
+        child.put(last[Bucket.last], tag: last.tag(at: Bucket.last), at: 0)
+        last.clear(Bucket.last)
         last.chain(to: child)
-        child.put(entry, tag: Bucket.tag(of: hash), at: 2)
+        child.put(entry, tag: Bucket.tag(of: hash), at: 1)
     }
 
     /// Clears `place` and fills the gap from the end of the chain. So all buckets but the last stay full, and a chained
@@ -188,7 +203,7 @@ extension Table {
 
         guard let parent, last.occupied.count < 2 else { return }
         parent.unchain()
-        Table.moveEntry(from: last, to: parent, 7)
+        Table.moveEntry(from: last, to: parent, Bucket.last)
         Table.freeChild(last, memory: memory)
         chainedCount -= 1
     }
@@ -237,7 +252,7 @@ extension Table {
     /// Doubles the number of buckets until they have room for `entryCount` entries, or are `most`.
     private func bucketCount(for entryCount: Int, atMost most: Int) -> Int {
         var bucketCount = max(1, buckets.count)
-        while bucketCount < most, bucketCount * Bucket.width < entryCount { bucketCount *= 2 }
+        while bucketCount < most, bucketCount * BucketArray.greatestLoad < entryCount { bucketCount *= 2 }
         return bucketCount
     }
 
@@ -261,9 +276,9 @@ extension Table {
 
     /// Moves old buckets until `entries` entries were moved or `passedPerStep` buckets were passed, whichever is first.
     ///
-    /// Each `find` calls this during a resize. A table that grows from *n* buckets accepts 7 *n* more keys before it
+    /// Each `find` calls this during a resize. A table that grows from *n* buckets accepts 10 *n* more keys before it
     /// must grow again, and each call moves at least one bucket. So the resize ends in time if a `find` precedes each
-    /// insertion. A shrinking table has up to 0.7 *n* keys left, and passes several buckets per lookup.
+    /// insertion. A shrinking table has up to *n* keys left, and passes several buckets per lookup.
     mutating func moveBuckets(entries: Int, in environment: TableEnvironment) {
         var moved = 0
         var steps = 0
@@ -320,14 +335,12 @@ extension Table {
         buckets[hash].prefetch()
     }
 
-    /// Prefetches the entries that may have this hash. If the first bucket has none, prefetches the chained bucket.
+    /// Prefetches the entry that probably has this hash, or else the chained bucket.
     @inline(__always)
     func prefetchEntry(_ hash: UInt64) {
         guard !buckets.isEmpty else { return }
-        let (tag, head) = (Bucket.tag(of: hash), buckets[hash])
-        if let bucket = oldBucket(of: hash) { bucket.prefetchEntries(bucket.matches(tag)) }
-        let matches = head.matches(tag)
-        if matches.first == nil { head.child?.prefetch() } else { head.prefetchEntries(matches) }
+        oldBucket(of: hash)?.prefetchFirstMatch(Bucket.tag(of: hash))
+        buckets[hash].prefetchFirstMatch(Bucket.tag(of: hash))
     }
 }
 

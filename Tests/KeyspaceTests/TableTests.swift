@@ -17,6 +17,16 @@ import Testing
         #expect(keyspace.usedBytes == bytes)
     }
 
+    @Test func `needs less than 14 bytes of buckets for a key at any size`() {
+        let keyspace = Keyspace.standalone(databases: 1)
+        for number in 1...45_000 {
+            keyspace.set("key:\(number)", "x")
+            guard number >= 20_000, number % 250 == 0 else { continue }
+            keyspace.settle()
+            #expect(keyspace[0][0].bucketBytes < 14 * number)
+        }
+    }
+
     @Test func `moves few buckets per operation while it grows to 250,000 keys and shrinks again`() {
         let keyspace = Keyspace.standalone(databases: 1)
         let count = 250_000
@@ -37,7 +47,7 @@ import Testing
         for number in 0..<count { watch { keyspace.remove("key:\(number)") } }
         keyspace.settle()
 
-        #expect(bucketsWhenFull == 65_536)  // The smallest power of two with room for all keys.
+        #expect(bucketsWhenFull == 32_768)  // The smallest power of two with room for all keys.
         #expect(resizes >= 15)
         #expect(mostMoved <= 16)
         #expect(keyspace[0][0].buckets.isEmpty)
@@ -103,7 +113,7 @@ import Testing
             #expect(keyspace.count(in: 0) == count + 1)
             keyspace.checkInvariants()
         }
-        #expect(keyspace[0][0].chainedCount == 9)  // One bucket and nine chained ones with six keys each.
+        #expect(keyspace[0][0].chainedCount == 7)  // Seven buckets with eight keys each, and one with four.
         for name in names { #expect(keyspace.get(name) == name) }
 
         var random = SplitMix(state: 7)

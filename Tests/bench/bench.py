@@ -50,6 +50,7 @@ PARTS = {
     "saving": lambda *setting: Delays(*setting).saving(),
     "bgsave": writes_while_saving,
     "memory": lambda *setting: Space(*setting).memory(),
+    "sizes": lambda *setting: Space(*setting).memory_by_size(),
     "types": lambda *setting: CPU(*setting).types(),
     "commands": commands,
     "vectors": vectors,

@@ -33,6 +33,11 @@ def fill(port, count, value, expires=False, tag=b""):
                 received += data
 
 
+def pipe(port, requests):
+    """Sends encoded requests as fast as possible, and waits for their replies."""
+    subprocess.run(["redis-cli", "-p", str(port), "--pipe"], input=requests, check=True, stdout=subprocess.DEVNULL)
+
+
 @dataclasses.dataclass(frozen=True)
 class ClosedLoop:
     """Commands per second, and the duration of a command in microseconds."""

@@ -25,8 +25,8 @@ def test_a_table_ends_its_growth_without_commands_only_with_active_rehashing(sta
         return node.client().info("memory")["used_memory_dataset"]
 
     node = start("apus", "--activerehashing", "no", "--hz", 100)
-    # A table for 28,672 keys has just begun to grow. Its chained buckets, about 90 KB, are freed when their keys move.
-    node.call("EVAL", "for i = 1, 28700 do redis.call('set', i, 1) end", 0)
+    # A table for 40,960 keys has just begun to grow. Its chained buckets, about 140 KB, are freed when their keys move.
+    node.call("EVAL", "for i = 1, 40988 do redis.call('set', i, 1) end", 0)
     before = memory()
 
     wait_for_ticks(node, 5)

@@ -105,7 +105,7 @@ private struct Seats {
         return hasSwapped
     }
 
-    /// Returns the hosts or zones that have two nodes more in one shard than in another. No exchange improves the others.
+    /// Returns the hosts or zones with two nodes more in one shard than in another. Only those can be spread better.
     private func unevenlySpread(by group: (Seat) -> Int?) -> Set<Int> {
         var counts: [Int: (shards: Int, least: Int, most: Int)] = [:]
         for shard in shards {
