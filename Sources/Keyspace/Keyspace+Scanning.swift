@@ -122,7 +122,7 @@ extension Keyspace {
     }
 
     /// Visits the unexpired keys of a chain. First removes the expired keys if `lazyExpiry` is `.remove`.
-    private func visit(_ chain: Bucket, slot: Int, in database: Int, while body: (Entry) -> Bool) {
+    func visit(_ chain: Bucket, slot: Int, in database: Int, while body: (Entry) -> Bool) {
         if chain.mayContainVolatile, lazyExpiry == .remove { removeExpired(in: chain, slot: slot, of: database) }
         chain.forEachPosition { place in isExpired(place.entry) || body(place.entry) }
     }

@@ -58,6 +58,10 @@ extension Table {
         return 0
     }
 
+    /// Whether a scan that has reached `cursor` has passed the keys with `hash`, whatever size the table had meanwhile.
+    /// The cursor, reversed, is a number that only grows.
+    static func hasScanPassed(_ hash: UInt64, at cursor: UInt64) -> Bool { hash.bitReversed < cursor.bitReversed }
+
     /// The number of chains.
     var chainCount: Int { buckets.count + (old.count - movedCount) }
 
@@ -132,5 +136,14 @@ extension Bucket {
         }
         guard let found else { preconditionFailure("a chain has fewer entries than were counted") }
         return found
+    }
+}
+
+extension UInt64 {
+    fileprivate var bitReversed: UInt64 {
+        var value = byteSwapped
+        value = (value & 0x0F0F_0F0F_0F0F_0F0F) << 4 | (value >> 4) & 0x0F0F_0F0F_0F0F_0F0F
+        value = (value & 0x3333_3333_3333_3333) << 2 | (value >> 2) & 0x3333_3333_3333_3333
+        return (value & 0x5555_5555_5555_5555) << 1 | (value >> 1) & 0x5555_5555_5555_5555
     }
 }

@@ -90,3 +90,34 @@ def test_a_pipeline_of_long_commands_lets_others_use_its_key(sortable):
         assert writer.call("DEL", "list") == 1
 
         assert [sorter.read() for _ in range(99)].count(0) > 50
+
+
+SEARCHES = {
+    "LREM": (("LREM", "list", 0, 3), 20_000),
+    "LREM of one": (("LREM", "list", -1, "first"), 1),
+    "LINSERT": (("LINSERT", "list", "AFTER", "last", "new"), 200_003),
+    "LPOS": (("LPOS", "list", 3, "RANK", -20_000, "COUNT", 2), [3]),
+    "XRANGE": (("XRANGE", "stream", 2, "+"), [[b"%d-0" % number, [b"f", b"v"]] for number in range(2, 20_001)]),
+}
+
+
+@pytest.mark.parametrize("name", SEARCHES)
+def test_a_long_search_lets_others_go_first_and_reaches_the_file(start, name):
+    words, expected = SEARCHES[name]
+    node = start("apus", "--appendonly", "yes", "--enable-debug-command", "yes", workers=1)
+    node.call("EVAL", """
+        redis.call('RPUSH', 'list', 'first')
+        for i = 1, 200000 do redis.call('RPUSH', 'list', i % 10) end
+        redis.call('RPUSH', 'list', 'last')
+        for i = 1, 20000 do redis.call('XADD', 'stream', i, 'f', 'v') end""", 0)  # fmt: skip
+    with node.wire() as searcher, node.wire() as other:
+        assert (searcher.call("PING"), other.call("PING")) == ("PONG", "PONG")
+        # Both clients have their requests there at the server's next turn, the searcher first.
+        node.pause()
+        searcher.send(command(*words) + command("INCR", "order"))
+        other.send(command("INCR", "order"))
+        node.resume()
+        assert (searcher.read(), searcher.read(), other.read()) == (expected, 2, 1)
+    digest = node.call("DEBUG", "DIGEST")
+    node.restart()
+    assert node.call("DEBUG", "DIGEST") == digest

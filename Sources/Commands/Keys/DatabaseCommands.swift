@@ -1,7 +1,7 @@
 // Commands about whole databases: finding and counting keys, removing all of them, and swapping databases.
 
 internal import ApusKeyspace
-internal import ApusProtocol
+public import ApusProtocol
 
 extension KeyCommands {
     // MARK: Finding keys
@@ -11,6 +11,7 @@ extension KeyCommands {
         "Returns all keys that match a pattern.",
         arity: .exactly(2),
         flags: .readonly,
+        traits: .listsKeys,
         routing: .shards(.concatenation),
         group: .generic,
         since: "1.0.0",
@@ -20,6 +21,7 @@ extension KeyCommands {
         scope: .everything,
         syntax: "<pattern:pattern>"
     ) { call throws(CommandError) in
+        try call.prepareToVisit(Self.count(call))
         let pattern = KeyPattern(call.arguments[1])
         let opening = call.reply.openArray()
         var count = 0
@@ -255,16 +257,16 @@ extension KeyCommands {
 }
 
 /// A pattern for keys. The pattern `*` matches every key without a comparison.
-struct KeyPattern {
+public struct KeyPattern {
     private let pattern: Bytes
     private let fitsAll: Bool
 
-    init(_ pattern: Bytes) {
+    public init(_ pattern: Bytes) {
         self.pattern = pattern
         fitsAll = pattern.count == 1 && pattern[0] == UInt8(ascii: "*")
     }
 
-    func fits(_ key: Bytes) -> Bool { fitsAll || globMatches(pattern, key) }
+    public func fits(_ key: Bytes) -> Bool { fitsAll || globMatches(pattern, key) }
 }
 
 /// The options after the cursor of SCAN, SSCAN, HSCAN and ZSCAN.

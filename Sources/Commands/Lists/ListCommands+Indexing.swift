@@ -118,6 +118,7 @@ extension ListCommands {
         guard let list = try call.find(key, as: ListValue.self) else { return call.reply.integer(0) }
 
         let pivot = SearchText(call.arguments[3])
+        try prepareToSearch(call, list, for: pivot, matchCount: 1)
         var (index, isFound) = (0, false)
         list.visit(from: 0) { element in
             isFound = pivot.isEqual(to: element)
@@ -145,7 +146,9 @@ extension ListCommands {
         let key = call.key(1)
         guard let list = try call.find(key, as: ListValue.self) else { return call.reply.integer(0) }
         let most = count == 0 ? Int.max : Int(count.magnitude)
-        let removed = list.remove(SearchText(call.arguments[3]), atMost: most, backwards: count < 0)
+        let sought = SearchText(call.arguments[3])
+        try prepareToSearch(call, list, for: sought, matchCount: most, backwards: count < 0)
+        let removed = list.remove(sought, atMost: most, backwards: count < 0)
         if removed > 0 { call.didChange(key, .list("lrem"), isGone: call.removeIfEmpty(list, key)) }
         call.reply.integer(removed)
     }
@@ -166,13 +169,42 @@ extension ListCommands {
             if options.count == nil { call.reply.null() } else { call.reply.array(0) }
             return
         }
+        let sought = SearchText(call.arguments[2])
+        if options.longest > longSearch {
+            let matchCount = min(options.most, list.count) + Int(min(options.rank.magnitude, UInt64(list.count))) - 1
+            try prepareToSearch(call, list, for: sought, matchCount: matchCount, backwards: options.rank < 0)
+        }
         let opening = options.count == nil ? nil : call.reply.openArray()
-        let found = replyPositions(call, of: SearchText(call.arguments[2]), in: list, options)
+        let found = replyPositions(call, of: sought, in: list, options)
         if let opening {
             call.reply.closeArray(opening, count: found)
         } else if found == 0 {
             call.reply.null()
         }
+    }
+
+    /// The number of elements that can be compared in less than a millisecond.
+    private static let longSearch = 2 * Call.longVisit
+
+    /// Announces a search that ends at its `matchCount`-th match. In a long list, it stays on the worker only if these
+    /// matches are near its start, as they are in a queue.
+    private static func prepareToSearch(
+        _ call: Call,
+        _ list: ListValue,
+        for sought: SearchText,
+        matchCount: Int,
+        backwards: Bool = false
+    ) throws(CommandError) {
+        guard list.count > longSearch, call.host.mayLeaveWorker else { return }
+        var (missing, left) = (matchCount, longSearch / 8)
+        if missing <= left {
+            list.visit(from: backwards ? list.count - 1 : 0, backwards: backwards) { element in
+                if sought.isEqual(to: element) { missing -= 1 }
+                left -= 1
+                return missing > 0 && left > 0
+            }
+        }
+        if missing > 0 { try call.prepareToVisit(list.count) }
     }
 
     /// Replies with the indices that the options ask for, and returns their number.

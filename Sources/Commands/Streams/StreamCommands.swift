@@ -140,6 +140,11 @@ public enum StreamCommands {
         }
         guard let value = try call.read(call.key(1), as: StreamValue.self) else { return call.reply.array(0) }
         guard count ?? 1 > 0 else { return call.reply.nullArray() }
+        // An entry costs as much as about four elements of a list.
+        let most = min(Int(count ?? .max), value.count)
+        if 4 * most > Call.longVisit {
+            try call.prepareToVisit(4 * min(most, value.estimatedCount(from: first, through: last)))
+        }
         call.reply.entries(of: value, from: first, through: last, backwards: start > end, atMost: Int(count ?? 0))
     }
 

@@ -15,6 +15,8 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let endsLoading = CommandTraits(rawValue: 1 << 2)
     /// It waits for long commands, which must not store their results after it has replied.
     public static let awaitsLongCommands = CommandTraits(rawValue: 1 << 3)
+    /// It is KEYS. If it takes long, the engine lists the keys in steps instead of running the body on a thread.
+    public static let listsKeys = CommandTraits(rawValue: 1 << 24)
     /// Scripts of Redis 7.0 must not call it, because it could wait.
     public static let notInScriptsOfRedis70 = CommandTraits(rawValue: 1 << 4)
     /// DEBUG SET-DISABLE-DENY-SCRIPTS allows it in scripts. Other `noscript` commands could replace the data or the

@@ -17,14 +17,14 @@ internal import ApusProtocol
 
 extension Executor {
     public var mayLeaveWorker: Bool {
-        guard !isInTransaction, !isStalled, !isReplaying, session != nil, !call.command.flags.contains(.blocking) else {
-            return false
-        }
+        guard !isInTransaction, !isReplaying, let session, !call.command.flags.contains(.blocking) else { return false }
+        // A stalled worker postpones the command, but not until a slow script ends.
+        guard !isStalled || adopted.slowScripts.isEmpty else { return false }
         switch call.command.scope {
         case .keys: return true
         case .keysAndBeyond(let reachesBeyond), .keysAndCompanions(let reachesBeyond):
             return !reachesBeyond(call.arguments)
-        default: return false
+        default: return call.command.traits.contains(.listsKeys) && !session.obstacles.contains(.importSource)
         }
     }
 
@@ -40,6 +40,8 @@ extension Executor {
         let (command, arguments) = (call.command, call.arguments)
         serveReady()
         call.restore(command, arguments)
+        guard !isStalled else { return .postponed(.busy) }
+        guard !command.traits.contains(.listsKeys) else { return beginListing(for: session) }
         guard !core.workspaces.arePaused(at: now) else { return .postponed(.busy) }
         guard let workspace = core.workspaces.take(besides: core.partitions) else { return .postponed(.conditions) }
         let long = LongCommand(call, session, in: workspace, outputLimit: settings.replyByteLimit(of: session))
@@ -79,17 +81,36 @@ extension Executor {
             endTransit(of: long.keysInTransit)
             resumeDeferred()
         }
-        let session = long.session
-        meter.countCall(of: long.command.index, ticks: long.ticks)
-        if long.ticks >= settings.slowTicks { noteSlow(long.command, long.arguments, long.ticks, session) }
-        guard case .longCommand(let present) = session.suspension, present === long else { return }
+        deliver(long.call.reply, of: long)
+    }
+
+    /// Counts a command that has ended, and sends its reply if the client still waits.
+    func deliver(_ result: ReplyBuffer, of work: some LongWork) {
+        let (session, command, arguments) = (work.session, work.command, work.arguments)
+        meter.countCall(of: command.index, ticks: work.ticks)
+        if work.ticks >= settings.slowTicks { noteSlow(command, arguments, work.ticks, session) }
+        guard work.isAwaited else { return }
 
         session.commandCount &+= 1
-        reply.exchange(with: long.call.reply)
-        countFailure(of: long.command, since: 0)
-        noteReply(long.command, long.arguments, session, byteCount: reply.count)
-        countForSlot(long.command, long.arguments, ticks: long.ticks, sentByteCount: reply.count)
+        reply.exchange(with: result)
+        countFailure(of: command, since: 0)
+        noteReply(command, arguments, session, byteCount: reply.count)
+        countForSlot(command, arguments, ticks: work.ticks, sentByteCount: reply.count)
         resume(session)
-        reply.exchange(with: long.call.reply)
+        reply.exchange(with: result)
     }
+}
+
+/// A command whose session is suspended while its worker serves others.
+protocol LongWork: AnyObject {
+    var session: Session { get }
+    var command: Command { get }
+    var arguments: Arguments { get }
+    /// The duration of the work, in ticks of the processor's counter.
+    var ticks: UInt64 { get }
+}
+
+extension LongWork {
+    /// False if the client has disconnected. Thread: the client's worker.
+    var isAwaited: Bool { if case .longCommand(let work) = session.suspension { work === self } else { false } }
 }

@@ -10,7 +10,7 @@ internal import Synchronization
 /// The command, and the partition in which it works. No other thread uses that partition, so nothing is locked.
 ///
 /// Thread: the client's worker until `run` is called and after it has ended.
-public final class LongCommand: CallHost, @unchecked Sendable {
+public final class LongCommand: CallHost, LongWork, @unchecked Sendable {
     let session: Session
     let command: Command
     private let owned: OwnedArguments

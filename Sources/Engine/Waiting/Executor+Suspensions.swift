@@ -15,8 +15,8 @@ public enum Suspension {
     case keys(Wait)
     /// Other threads write parts of its reply, or report that replicas or the disk have reached an offset.
     case parts(LateReply)
-    /// Its command runs on a thread of its own.
-    case longCommand(LongCommand)
+    /// Its command runs beside those of other clients, as a `LongCommand` or a `KeyListing`.
+    case longCommand(AnyObject)
     /// Its command is still on the worker's stack, while the worker serves others (`Executor+Stalls`).
     case stalled
     /// The gateway has passed its commands on.

@@ -78,21 +78,12 @@ struct SnapshotWalk {
         return true
     }
 
-    /// Whether the walk has passed a key, or does not need it. The cursor, reversed, is a number that only grows.
+    /// Whether the walk has passed a key, or does not need it.
     func hasPassed(_ key: Key, in database: Int) -> Bool {
         guard includes(key.slot) else { return true }
         if database != self.database { return database < self.database }
         if key.slot != slot { return key.slot < slot }
-        return key.hash.bitReversed < cursor.bitReversed
-    }
-}
-
-extension UInt64 {
-    fileprivate var bitReversed: UInt64 {
-        var value = byteSwapped
-        value = (value & 0x0F0F_0F0F_0F0F_0F0F) << 4 | (value >> 4) & 0x0F0F_0F0F_0F0F_0F0F
-        value = (value & 0x3333_3333_3333_3333) << 2 | (value >> 2) & 0x3333_3333_3333_3333
-        return (value & 0x5555_5555_5555_5555) << 1 | (value >> 1) & 0x5555_5555_5555_5555
+        return Table.hasScanPassed(key.hash, at: cursor)
     }
 }
 

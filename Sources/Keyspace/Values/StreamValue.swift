@@ -32,6 +32,12 @@ public struct StreamValue: AggregateValue {
 
     // MARK: Reading
 
+    /// Estimates the number of entries from `first` to `last` by the blocks that may have them.
+    public func estimatedCount(from first: StreamID, through last: StreamID) -> Int {
+        guard first <= last, blockCount > 0 else { return 0 }
+        return (log.rankOfBlock(for: last) - log.rankOfBlock(for: first) + 1) * (count / blockCount)
+    }
+
     /// Visits the entries from `first` to `last`, both included, until `body` returns false. If `backwards`, the last
     /// one is visited first.
     public func forEach(
