@@ -241,6 +241,8 @@ public struct Configuration: Sendable {
     public var busyReplyThresholdMilliseconds = 5000
     /// The maximum memory of each Lua environment, in bytes.
     public var scriptMemoryLimit = 512 << 20
+    /// Whether a script locks only the partitions of its declared keys, and lets its worker serve the other keys.
+    public var runsScriptsConcurrently = false
     /// The pause after each key in a snapshot, in microseconds. It is meant for tests.
     public var saveDelayMicroseconds = 0
     /// The pause after each key that is loaded, in microseconds. −n means one microsecond after every n keys. It is

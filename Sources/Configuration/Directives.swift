@@ -155,6 +155,8 @@ extension Directive {
         // The maximum is 1 GiB, because LuaJIT's strings and tables must stay below 2 GB.
         Directive("script-memory-limit", \.scriptMemoryLimit, .memory(1 << 20...1 << 30))
             .meaning("The memory that each Lua environment may use."),
+        Directive("concurrent-scripts", \.runsScriptsConcurrently, .boolean, .immutable)
+            .meaning("Lets commands on other keys run beside a script that declares its keys."),
     ]
 
     static let keyspace: [Directive] = [

@@ -37,6 +37,8 @@ public final class Core: @unchecked Sendable {
     public let ticks: Ticks
     public let isClusterEnabled: Bool
     public let workerCount: Int
+    /// `concurrent-scripts`.
+    let runsScriptsConcurrently: Bool
     public let partitions: Partitions
     /// One for each partition, guarded by its lock.
     let observers: [KeyObservers]
@@ -77,6 +79,7 @@ public final class Core: @unchecked Sendable {
         seed: UInt64,
         runSeed: UInt64 = 0,
         hugePages: Bool = false,
+        runsScriptsConcurrently: Bool = false,
         readClock: @escaping @Sendable () -> Int64 = { .max },
         wakeups: [@Sendable () -> Void]
     ) {
@@ -84,14 +87,15 @@ public final class Core: @unchecked Sendable {
         featureStates = table.stateTypes.map { $0.init() }
         self.ticks = ticks
         self.isClusterEnabled = isClusterEnabled
+        self.runsScriptsConcurrently = runsScriptsConcurrently
         workerCount = wakeups.count
         channels = ChannelRegistry(workerCount: wakeups.count)
         workspaces = Workspaces(limit: wakeups.count)
         inboxes = wakeups.map { Mailbox(wake: $0) }
         conditions = ConditionBoard { [inboxes] in inboxes.forEach { $0.wakeIfAsleep() } }
         partitions = Partitions(
-            count: Self.partitionCount(workers: wakeups.count),
-            isShared: wakeups.count > 1,
+            count: Self.partitionCount(workers: wakeups.count, runsScriptsConcurrently: runsScriptsConcurrently),
+            isShared: wakeups.count > 1 || runsScriptsConcurrently,
             databaseCount: isClusterEnabled ? clusterDatabaseCount : databaseCount,
             usesHashSlots: isClusterEnabled,
             seed: seed,
@@ -112,9 +116,10 @@ public final class Core: @unchecked Sendable {
     }
 
     /// The number of partitions. It is high enough that two workers seldom need the same partition, and low enough that
-    /// the headers of all partitions stay in the cache.
-    public static func partitionCount(workers: Int) -> Int {
+    /// the headers of all partitions stay in the cache. Concurrent scripts lock theirs for long, so they get the most.
+    public static func partitionCount(workers: Int, runsScriptsConcurrently: Bool = false) -> Int {
         switch workers {
+        case _ where runsScriptsConcurrently: 64
         case 1: 1
         case 2: 16
         case 3...4: 32

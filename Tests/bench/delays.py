@@ -1,5 +1,6 @@
 """Measures latency: at a fixed request rate, while the keyspace grows, during slow commands, and during a save."""
 
+import itertools
 import statistics
 
 import load
@@ -53,15 +54,20 @@ class Delays(Benchmark):
         """Measures the latency of GET while another client repeats a slow command, or PING as a baseline."""
         size, seconds = (200_000, 3) if self.quick else (1_000_000, 10)
         commands = (["PING"], ["SORT", "list", "ALPHA", "DESC", "LIMIT", "0", "10"], ["ZUNIONSTORE", "union", "2", "zset", "set"], ["SMEMBERS", "set"])
+        commands += (["KEYS", "key:*99"], ["XRANGE", "stream", "-", "+"], ["LREM", "list", "0", "absent"])
+        commands += (["EVAL", f"for i = 1, {size // 10} do redis.call('LLEN', KEYS[1]) end", "1", "list"],)
         found, duration = {}, {}
-        for server in self.servers:
-            node = self.start(server)
+        for server, is_script in itertools.product(self.servers, (False, True)):
+            node = self.start(server, options=["--concurrent-scripts", "yes"] if is_script and server.workers else [])
             try:
-                values.send(node.port, values.pushes("list", size) + values.members("set", size) + values.scores("zset", size))
-                load.fill(node.port, KEYS, b"x" * 8)
-                for command in commands:
+                values.send(node.port, values.pushes("list", size))
+                if not is_script:
+                    values.send(node.port, values.members("set", size) + values.scores("zset", size) + values.entries("stream", size))
+                load.fill(node.port, size, b"x" * 8)
+                for command in (command for command in commands if (command[0] == "EVAL") == is_script):
                     with load.repeating(node.port, command), persistence.separate_cores(node, is_busy=True):
-                        latencies = load.fixed_rate(node.port, 2000, seconds, 10, KEYS)
+                        # A script keeps the keys of its own partition waiting. One key is seldom among these.
+                        latencies = load.fixed_rate(node.port, 2000, seconds, 10, 1 if is_script else KEYS)
                     for title, rank in (("p50", 0.5), ("p99", 0.99), ("worst", 1)):
                         latency = latencies[min(len(latencies) - 1, int(rank * len(latencies)))]
                         found.setdefault(f"{command[0]}: {title}", {})[server.name] = latency * 1000

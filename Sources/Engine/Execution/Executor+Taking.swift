@@ -124,23 +124,28 @@ extension Executor {
             guard index < arguments.count, let cursor = ScanCursor(arguments[index]) else { return .only(0) }
             return .only(cursor.partition(of: partitions.count))
         case .script:
-            guard partitions.isShared, !allowsCrossSlot, let script = session?.script,
-                !script.program.needsAllPartitions.load(ordering: .relaxed),
+            guard partitions.isShared, isClusterEnabled ? !allowsCrossSlot : core.runsScriptsConcurrently,
+                let script = session?.script, !script.program.needsAllPartitions.load(ordering: .relaxed),
                 script.flags?.contains(.allowCrossSlotKeys) != true,
-                let first = command.allKeyPositions(in: arguments).first
+                case let declared = partitionsOfKeys(of: command, arguments), !declared.isEmpty
             else { return partitions.all }
-            return .only(partitions.partition(ofSlot: hashSlot(of: arguments[first])))
+            return declared
         case .keysAndBeyond(let reachesBeyond) where allowsCrossSlot && reachesBeyond(arguments):
             return partitions.all
         case .keysAndCompanions(let reachesBeyond) where !isClusterEnabled && reachesBeyond(arguments):
             return partitions.all
-        case .keys, .keysAndBeyond, .keysAndCompanions:
-            var needed = PartitionSet.none
-            command.forEachKey(in: arguments) { index in
-                needed.insert(partitions.partition(ofSlot: partitions.key(arguments[index]).slot))
-            }
-            return needed
+        case .keys, .keysAndBeyond, .keysAndCompanions: return partitionsOfKeys(of: command, arguments)
         }
+    }
+
+    @inline(__always)
+    private func partitionsOfKeys(of command: Command, _ arguments: Arguments) -> PartitionSet {
+        let partitions = core.partitions
+        var needed = PartitionSet.none
+        command.forEachKey(in: arguments) { index in
+            needed.insert(partitions.partition(ofSlot: partitions.key(arguments[index]).slot))
+        }
+        return needed
     }
 
     // MARK: Locking

@@ -177,8 +177,8 @@ extension Executor {
                 } while hasFreed && core.partitions.count == 1 && core.memory.room < 0 && steps % 8 != 0
             }
             guard mustReclaim else { break }
-            // A slow script may keep the partition with the removed values for a long time.
-            wasBusy = !isFree && !adopted.slowScripts.isEmpty
+            // A slow script may keep the partition for a long time, and one of this worker cannot end meanwhile.
+            wasBusy = !isFree && (isStalled || !adopted.slowScripts.isEmpty)
             // A partition that is busy for a moment may have all the keys that can be evicted.
             if hasFreed {
                 fruitless = .none

@@ -13,7 +13,8 @@ extension Executor {
     /// Lets the worker handle messages from other threads, and also serve clients if a script is long.
     ///
     /// - Parameter sleeps: whether to sleep for a moment if there is nothing to do.
-    func serveOthers(sleeps: Bool) {
+    /// - Parameter includingClients: whether to serve clients even if no script is long.
+    func serveOthers(sleeps: Bool, includingClients: Bool = false) {
         precondition(!isStalled, "a stalled worker must not wait")
         publishFigures(of: call.hold.set)
         let stalled = exchange(&frame, with: RunFrame())
@@ -26,7 +27,8 @@ extension Executor {
         reply.limit = settings.outputByteLimit
         learnConditions()
 
-        host.serveWhileStalled(includingClients: core.scripts.longCount.load(ordering: .relaxed) > 0, sleeps: sleeps)
+        let hasLongScript = core.scripts.longCount.load(ordering: .relaxed) > 0
+        host.serveWhileStalled(includingClients: includingClients || hasLongScript, sleeps: sleeps)
 
         scriptSlot.endStall(restoring: reply)
         frame = stalled
@@ -78,8 +80,9 @@ extension Executor {
         // This worker is stalled, but no script is slow at present.
         guard let first = adopted.slowScripts.first else {
             let logsIn = command.flags.contains(.noAuth) && !command.flags.contains(.transactional)
-            return session.transaction == nil && (logsIn || command.traits.contains(.runsBesideScripts))
-                ? .runsUnlocked : .postponed
+            guard session.transaction == nil else { return .postponed }
+            if logsIn || command.traits.contains(.runsBesideScripts) { return .runsUnlocked }
+            return core.runsScriptsConcurrently && command.suitsConcurrentScripts ? nil : .postponed
         }
         if command.flags.contains(.allowBusy) || command.traits.contains(.runsBesideScripts), command.keys.isEmpty {
             let isQueued = session.transaction != nil && !command.flags.contains(.transactional)
@@ -91,11 +94,8 @@ extension Executor {
             $0.partitions == core.partitions.all || !$0.partitions.isDisjoint(with: needed)
         }
         if let blocker { return .refused(blocker.busyText) }
-        // Administration may need all workers, and MIGRATE needs all partitions at its end.
         let commands = command.runsTransaction ? session.transaction?.queued.map(\.command) ?? [] : [command]
-        let isHindered = commands.contains {
-            $0.flags.contains(.admin) || $0.traits.contains(.migratesKeys) || isStalled && $0.group == .scripting
-        }
+        let isHindered = commands.contains { $0.needsWholeWorker || isStalled && $0.group == .scripting }
         return isHindered ? .refused(first.busyText) : nil
     }
 
@@ -115,6 +115,20 @@ extension Executor {
             defer { mute(session, since: mark) }
             readCounter()
             return perform(command, arguments, .none, session)
+        }
+    }
+}
+
+extension Command {
+    /// Administration may need all workers, and MIGRATE needs all partitions at its end.
+    fileprivate var needsWholeWorker: Bool { flags.contains(.admin) || traits.contains(.migratesKeys) }
+
+    /// Whether it concerns only its connection, or keys whose locks keep it apart from a script.
+    fileprivate var suitsConcurrentScripts: Bool {
+        switch scope {
+        case .keys, .keysAndBeyond, .keysAndCompanions: !keys.isEmpty && !needsWholeWorker
+        case .nothing: group == .connection && !needsWholeWorker
+        default: false
         }
     }
 }

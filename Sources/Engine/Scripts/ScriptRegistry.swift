@@ -33,6 +33,8 @@ public final class ScriptRegistry: Sendable {
     let stalledCount = Atomic<Int>(0)
     /// The scripts that have run for so long that stalled workers answer INFO and METRICS.
     let longCount = Atomic<Int>(0)
+    /// Whether a script that has locked some partitions waits for all the others.
+    let isOneTakingAll = Atomic<Bool>(false)
     private let isDebugging = Atomic<Bool>(false)
 
     /// Increases whenever a program may have been removed.

@@ -102,9 +102,11 @@ extension ScriptRunner: ScriptHost {
     // MARK: Keys in a cluster
 
     /// Makes sure that this node serves the keys of the command, and that their partitions are locked. Returns an error
-    /// otherwise. Outside a cluster, the script has all partitions.
+    /// otherwise.
     private func take(_ command: Command, _ arguments: Arguments, _ present: Run) -> String? {
-        guard executor.isClusterEnabled else { return transitRefusal(of: command, arguments) }
+        guard executor.isClusterEnabled else {
+            return lockMore(for: command, arguments) ?? transitRefusal(of: command, arguments)
+        }
         if command.needsAllShards, executor.isForGateway, executor.slotMap?.ownsAllSlots == false {
             return "ERR \(command.name.uppercased()) needs all shards, and the gateway runs a script on one"
         }
@@ -178,9 +180,17 @@ extension ScriptRunner: ScriptHost {
     /// an error after a timeout.
     private func lockMore(for command: Command, _ arguments: Arguments) -> String? {
         let call = executor.call
-        let needed = executor.reachablePartitions(of: command, arguments)
+        let all = executor.core.partitions.all
+        guard call.hold.set != all else { return nil }
+        var needed = executor.reachablePartitions(of: command, arguments)
         guard !call.hold.set.isSuperset(of: needed) else { return nil }
+        // Outside a cluster, a client that waits for one of the keys may also wait for keys of any other partition.
+        if !executor.isClusterEnabled { needed = all }
         script?.program.needsAllPartitions.store(true, ordering: .relaxed)
+        // Two such scripts would wait for each other until both fail.
+        let scripts = executor.core.scripts
+        if needed == all, scripts.isOneTakingAll.exchange(true, ordering: .relaxed) { return Self.keysInUseText }
+        defer { if needed == all { scripts.isOneTakingAll.store(false, ordering: .relaxed) } }
         guard wait(until: { call.hold.tryExtend(to: needed, at: call.now) }) else { return Self.keysInUseText }
         slow?.partitions = call.hold.set
         executor.didTake()

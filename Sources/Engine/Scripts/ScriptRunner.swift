@@ -43,6 +43,8 @@ final class ScriptRunner {
     private var deadline = UInt64.max
     /// The value of that counter from which on the script is slow.
     private var slowFrom = UInt64.max
+    /// The value of that counter from which on the script is long.
+    private var longFrom = UInt64.max
     /// Whether the running script is counted in `ScriptRegistry.longCount`.
     private var isLong = false
 
@@ -55,11 +57,16 @@ final class ScriptRunner {
     /// From this time on a script is long: INFO and METRICS are answered, although other commands still wait.
     private static let longMilliseconds: Int64 = 250
 
+    /// With `concurrent-scripts`, the worker serves commands on other keys this often.
+    private static let concurrentTurnMicroseconds: Int64 = 200
+
     private let longTicks: UInt64
+    private let concurrentTurnTicks: UInt64
 
     init(_ executor: Executor) {
         self.executor = executor
         longTicks = executor.core.ticks.ticks(microseconds: Self.longMilliseconds * 1000)
+        concurrentTurnTicks = executor.core.ticks.ticks(microseconds: Self.concurrentTurnMicroseconds)
     }
 
     // MARK: Compiling
@@ -126,7 +133,8 @@ final class ScriptRunner {
             slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
         )
         slowFrom = executor.meter.lastReading &+ executor.settings.busyTicks
-        deadline = min(slowFrom, executor.meter.lastReading &+ longTicks)
+        longFrom = min(slowFrom, executor.meter.lastReading &+ longTicks)
+        deadline = isConcurrent ? executor.meter.lastReading &+ concurrentTurnTicks : longFrom
         let isCounted = executor.setAside(command, of: session, keepingRepliesIn: clientReply) {
             environment.run(code, name: script.name, arguments.from(3), keyCount: keyCount, to: clientReply)
         }
@@ -167,12 +175,20 @@ final class ScriptRunner {
         }
         guard executor.core.ticks.now() >= deadline else { return nil }
         guard let run, let script else { return "FUNCTION LOAD timeout" }
-        if !isLong { setLong(true) }
+        if !isLong, executor.core.ticks.now() >= longFrom { setLong(true) }
         if slow == nil, executor.core.ticks.now() >= slowFrom { slow = announce(script, run) }
-        executor.serveOthers(sleeps: false)
+        let isConcurrent = isConcurrent
+        executor.serveOthers(sleeps: false, includingClients: isConcurrent)
         guard slow?.isKilled != true else { return Self.killedText }
-        deadline = ticks(inMilliseconds: Self.turnMilliseconds)
+        deadline =
+            isConcurrent
+            ? executor.core.ticks.now() &+ concurrentTurnTicks : ticks(inMilliseconds: Self.turnMilliseconds)
         return nil
+    }
+
+    /// Whether commands on other keys can run beside the running script.
+    private var isConcurrent: Bool {
+        executor.core.runsScriptsConcurrently && executor.call.hold.set != executor.core.partitions.all
     }
 
     func ticks(inMilliseconds milliseconds: Int64) -> UInt64 {

@@ -75,6 +75,14 @@ struct Agenda {
         if !exchange(&client.agendaEntry.isReady, with: true) { ready.append(client) }
     }
 
+    var readyCount: Int { ready.count }
+
+    /// Moves the first `count` ready clients behind the others.
+    mutating func deferFirstReady(_ count: Int) {
+        guard count > 0, count < ready.count else { return }
+        ready = Array(ready[count...] + ready[..<count])
+    }
+
     /// Begins a round with the ready clients, unless the present round is unfinished.
     @inline(__always)
     mutating func beginRound() {

@@ -23,7 +23,8 @@ extension Configuration {
         } catch {
             throw Refusal("\(error.directive): \(error.reason)")
         }
-        let each = Keyspace.emptyDatabaseByteCount * Core.partitionCount(workers: workerCount)
+        let partitionCount = Core.partitionCount(workers: workerCount, runsScriptsConcurrently: runsScriptsConcurrently)
+        let each = Keyspace.emptyDatabaseByteCount * partitionCount
         let memory = SystemMemory.physicalByteCount
         guard isClusterEnabled || memory == 0 || databases * each <= memory else {
             throw Refusal("databases: \(databases) empty databases need more memory than this machine has")

@@ -103,6 +103,7 @@ package final class Node: @unchecked Sendable {
                 ? .random(in: 0 ... .max) : configuration.hashSeed.withBytes { CRC64.checksum(of: $0) },
             runSeed: .random(in: 0 ... .max),
             hugePages: !configuration.avoidsHugePages,
+            runsScriptsConcurrently: configuration.runsScriptsConcurrently,
             readClock: { Clock.unixMilliseconds() },
             wakeups: pollers.map { poller in { poller.wake() } }
         )

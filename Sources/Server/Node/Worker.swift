@@ -183,7 +183,12 @@ package final class Worker: @unchecked Sendable {
     }
 
     func continueReady() {
-        if executor.hasBusySessions { executor.resumeBusySessions() }
+        if executor.hasBusySessions {
+            // They go first, or a client with a pipeline of scripts would always have begun its next one.
+            let earlierCount = agenda.readyCount
+            executor.resumeBusySessions()
+            agenda.deferFirstReady(earlierCount)
+        }
         agenda.beginRound()
         while let client = agenda.nextClient() {
             if !client.isClosed { continueServing(client) }
