@@ -36,6 +36,7 @@ package final class TLSContext: @unchecked Sendable {
         try chooseCiphers(settings)
         if let identity { try load(identity) }
         try loadAuthorities(settings)
+        if identity != nil { completeChain() }
         try loadDiffieHellman(settings.diffieHellmanFile)
         configureSessions(settings)
         ERR_clear_error()
@@ -54,6 +55,13 @@ package final class TLSContext: @unchecked Sendable {
 
     private func add(_ options: UInt64) { unsafe SSL_CTX_set_options(handle, options) }
     private func set(_ control: Int32, to value: Int) { unsafe SSL_CTX_ctrl(handle, control, value, nil) }
+
+    /// Builds the chain of a certificate that has come without one. Otherwise OpenSSL does so for each connection.
+    private func completeChain() {
+        var chain: OpaquePointer?
+        unsafe SSL_CTX_ctrl(handle, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
+        if unsafe chain == nil { set(SSL_CTRL_BUILD_CERT_CHAIN, to: Int(SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR)) }
+    }
 
     private func allow(protocols: String) throws(TLSError) {
         let bans = [
