@@ -38,6 +38,14 @@ let fastInTests: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"
 /// Optimizes a target for size, because it runs seldom.
 let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 
+/// Refers to generic types directly. By default, the runtime looks each one up by its name, which delays the start.
+let directTypes: [SwiftSetting] = [
+    .unsafeFlags(
+        ["-Xfrontend", "-disable-concrete-type-metadata-mangled-name-accessors"],
+        .when(configuration: .release)
+    )
+]
+
 /// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
 /// so they have a prefix.
 func module(_ folder: String) -> String {
@@ -101,7 +109,7 @@ let package = Package(
         floor("Scripting", on: ["CLua", "Protocol"]),
         floor("Simulator", on: ["Protocol", "Cluster", "Coordination"], settings: fastInTests),
         floor("Persistence", on: ["CSystem", "Protocol", "Keyspace"]),
-        floor("Configuration", on: ["Protocol", "Cluster"], settings: small),
+        floor("Configuration", on: ["Protocol", "Cluster"], settings: small + directTypes),
         floor("Commands", on: ["CSystem", "Protocol", "Kernels", "Keyspace", "Persistence"]),
         floor("Expressions", on: ["Protocol", "CRE2"]),
         floor("Arrays", on: belowFeatures + ["Expressions"]),

@@ -102,12 +102,13 @@ public final class CommandTable: @unchecked Sendable {
         }
     }
 
-    /// Returns the first tried multiplier that causes no collision, or else the one that causes the fewest.
+    /// Returns the first tried multiplier that causes no collision, or else the one that causes the fewest. The
+    /// first candidate is the best of 2,000 for the present commands; trying that many would delay each start by 2 ms.
     private static func multiplier(spreading names: [FoldedName], over capacity: Int) -> UInt64 {
-        var best: (multiplier: UInt64, collisions: Int) = (0x9E37_79B9_7F4A_7C15, .max)
+        var best: (multiplier: UInt64, collisions: Int) = (0xF7A1_8D37_4E27_96AD, .max)
         var candidate = best.multiplier
         var lastTrial = [Int](repeating: -1, count: capacity)
-        for trial in 0..<2000 where best.collisions > 0 {
+        for trial in 0..<32 where best.collisions > 0 {
             var collisions = 0
             for name in names {
                 let place = name.place(candidate) & (capacity - 1)
