@@ -145,9 +145,9 @@ import Testing
     @Test(arguments: [false, true], [false, true])
     func `is chosen with equal probability`(usesHashSlots: Bool, isResizing: Bool) {
         let keyspace = Keyspace(databaseCount: 1, usesHashSlots: usesHashSlots, seed: 11)
-        // The 449th key starts a resize, because the table's capacity is 448. All keys have the same hash tag, so they
+        // The 641st key starts a resize, because the table's capacity is 640. All keys have the same hash tag, so they
         // share a table even if each slot has its own.
-        let count = isResizing ? 449 : 400
+        let count = isResizing ? 641 : 600
         for number in 0..<count { keyspace.set("{a}\(number)", "x") }
         let slot = keyspace.with("{a}") { $0.slot }
         #expect(keyspace[0][slot].isResizing == isResizing)
