@@ -33,9 +33,19 @@ def fill(port, count, value, expires=False, tag=b""):
                 received += data
 
 
-def pipe(port, requests):
-    """Sends encoded requests as fast as possible, and waits for their replies."""
-    subprocess.run(["redis-cli", "-p", str(port), "--pipe"], input=requests, check=True, stdout=subprocess.DEVNULL)
+def numbered(port, numbers, name, *tail):
+    """Runs a command with a reply of one short line on the key of each number, several times as fast as `fill`."""
+    request = encode(name, key(0), *tail).replace(b"0" * 12, b"%012d")
+    with socket.create_connection(("127.0.0.1", port)) as connection:
+        for start in range(0, len(numbers), 2000):
+            batch = numbers[start:start + 2000]
+            connection.sendall(request * len(batch) % tuple(batch))
+            missing = len(batch)
+            while missing:
+                data = connection.recv(1 << 16)
+                if not data or b"-" in data:
+                    raise RuntimeError(f"port {port} has refused a command: {data[:200]!r}")
+                missing -= data.count(b"\n")
 
 
 @dataclasses.dataclass(frozen=True)

@@ -29,22 +29,17 @@ class Space(Benchmark):
 
     def memory_by_size(self):
         """Measures the resident bytes per key at two sizes, also in cluster mode, and after every other key is deleted."""
-        sizes = (1_000_000, 10_000_000)
-        setting, deleting = load.encode(b"SET", load.key(0), b"x" * 8), load.encode(b"DEL", load.key(0))
-        setting, deleting = (request.replace(b"0" * 12, b"%012d") for request in (setting, deleting))
-        sets = {keys: b"".join(setting % number for number in range(keys)) for keys in sizes}
-        deletions = {keys: b"".join(deleting % number for number in range(0, keys, 2)) for keys in sizes}
         found = {}
-        for keys, cluster in itertools.product(sizes, (False, True)):
+        for keys, cluster in itertools.product((1_000_000, 10_000_000), (False, True)):
             title = f"{keys:,} keys{' in a cluster' if cluster else ''}"
             for server in self.single_worker():
                 node = self.start(server, cluster)
                 try:
                     start, _ = memory(node)
-                    load.pipe(node.port, sets[keys])
+                    load.numbered(node.port, range(keys), b"SET", b"x" * 8)
                     time.sleep(1)  # The tables end their growth.
                     found.setdefault(title, {})[server.name] = (memory(node)[0] - start) / keys
-                    load.pipe(node.port, deletions[keys])
+                    load.numbered(node.port, range(0, keys, 2), b"DEL")
                     time.sleep(1)
                     found.setdefault(f"{title}, half deleted", {})[server.name] = (memory(node)[0] - start) / (keys / 2)
                 finally:
