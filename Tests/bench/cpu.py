@@ -122,11 +122,11 @@ class CPU(Benchmark):
         nodes = self.start_all(self.single_worker())
         try:
             for row in values.LOADS:
-                figures = {name: [] for name in nodes}
+                figures, preparation = {name: [] for name in nodes}, row.preparation()
                 for _ in range(rounds):
                     for name, node in nodes.items():
                         node.call("FLUSHALL")
-                        values.send(node.port, row.preparation)
+                        values.send(node.port, preparation)
                         workload = (row.arguments, row.requests, row.keyspace)
                         figures[name].append(measure_once(node, *workload))
                 cpu[row.title] = {name: statistics.median(f.cpu for f in found) for name, found in figures.items()}
@@ -138,11 +138,12 @@ class CPU(Benchmark):
 
         counted, resident = {}, {}
         for row in values.SIZES:
+            commands = row.commands()
             for server in self.single_worker():
                 node = self.start(server)
                 try:
                     before = memory(node)
-                    values.send(node.port, row.commands)
+                    values.send(node.port, commands)
                     after = memory(node)
                 finally:
                     end([node])

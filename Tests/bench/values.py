@@ -3,6 +3,7 @@
 import dataclasses
 import random
 import socket
+from collections.abc import Callable
 
 from load import encode
 
@@ -14,8 +15,8 @@ class Load:
     """One command that runs many times with a pipeline of 32."""
 
     title: str
-    #: The commands that fill the empty server before each round.
-    preparation: list
+    #: Returns the commands that fill the empty server before each round.
+    preparation: Callable[[], list]
     #: The arguments for redis-benchmark. `__rand_int__` is a random number below `keyspace`.
     arguments: list
     requests: int = REQUESTS
@@ -24,11 +25,11 @@ class Load:
 
 @dataclasses.dataclass(frozen=True)
 class Size:
-    """A memory measurement: `commands` create collections with a total of `elements` elements."""
+    """A memory measurement: `commands` returns those that create collections with a total of `elements` elements."""
 
     title: str
     elements: int
-    commands: list
+    commands: Callable[[], list]
 
 
 def pushes(key, count, size=100):
@@ -76,65 +77,65 @@ MILLION = 1_000_000
 RANDOM_FORM = "mem:{:012}"
 
 LOADS = [
-    Load("LPUSH, 10,000 lists", [], ["LPUSH", "list:__rand_int__", "xxxxxxxx"]),
-    Load("LPUSH, one list", [], ["LPUSH", "list", "xxxxxxxx"]),
-    Load("RPUSH, one list", [], ["RPUSH", "list", "xxxxxxxx"]),
-    Load("LPOP, one list", pushes("list", REQUESTS), ["LPOP", "list"]),
-    Load("RPOP, one list", pushes("list", REQUESTS), ["RPOP", "list"]),
-    Load("LRANGE of 100, list of 1000", pushes("list", 1000), ["LRANGE", "list", "0", "99"], requests=30_000),
-    Load("LINDEX in the middle, list of 100,000", pushes("list", 100_000), ["LINDEX", "list", "50000"]),
-    Load("SADD, set of 10, a member that is there", members("s", 10), ["SADD", "s", "member:000000005"]),
-    Load("SADD, set of 1,000,000, new members", members("s", MILLION), ["SADD", "s", "new:__rand_int__"], keyspace=MILLION),
-    Load("SISMEMBER, set of 1,000,000", members("s", MILLION, form=RANDOM_FORM), ["SISMEMBER", "s", "mem:__rand_int__"], keyspace=MILLION),
-    Load("SPOP, set of 1,000,000", members("s", MILLION), ["SPOP", "s"]),
-    Load("SINTER of two sets of 100", [*members("s", 100), *members("t", 100)], ["SINTER", "s", "t"], requests=30_000),
-    Load("SORT, list of 100 numbers", [["RPUSH", "list", *(number * 37 % 100 for number in range(100))]], ["SORT", "list"], requests=30_000),
-    Load("SORT ALPHA LIMIT 0 10, set of 1000", members("s", 1000), ["SORT", "s", "ALPHA", "LIMIT", "0", "10"], requests=10_000),
-    Load("ZADD, set of 10, another score", scores("z", 10), ["ZADD", "z", "__rand_int__", "member:000000005"]),
-    Load("ZSCORE, set of 10", scores("z", 10), ["ZSCORE", "z", "member:000000005"]),
-    Load("ZSCORE, set of 1,000,000", scores("z", MILLION, form=RANDOM_FORM), ["ZSCORE", "z", "mem:__rand_int__"], keyspace=MILLION),
-    Load("ZRANK, set of 10", scores("z", 10), ["ZRANK", "z", "member:000000005"]),
-    Load("ZRANGE 0 -1, set of 10", scores("z", 10), ["ZRANGE", "z", "0", "-1"]),
-    Load("ZRANGEBYSCORE of 6, set of 10", scores("z", 10), ["ZRANGEBYSCORE", "z", "2", "7"]),
-    Load("ZADD, set of 1,000,000, new members", scores("z", MILLION), ["ZADD", "z", "__rand_int__", "new:__rand_int__"], keyspace=MILLION),
-    Load("ZRANGE of 10 in the middle, set of 1,000,000", scores("z", MILLION), ["ZRANGE", "z", "500000", "500009"]),
+    Load("LPUSH, 10,000 lists", list, ["LPUSH", "list:__rand_int__", "xxxxxxxx"]),
+    Load("LPUSH, one list", list, ["LPUSH", "list", "xxxxxxxx"]),
+    Load("RPUSH, one list", list, ["RPUSH", "list", "xxxxxxxx"]),
+    Load("LPOP, one list", lambda: pushes("list", REQUESTS), ["LPOP", "list"]),
+    Load("RPOP, one list", lambda: pushes("list", REQUESTS), ["RPOP", "list"]),
+    Load("LRANGE of 100, list of 1000", lambda: pushes("list", 1000), ["LRANGE", "list", "0", "99"], requests=30_000),
+    Load("LINDEX in the middle, list of 100,000", lambda: pushes("list", 100_000), ["LINDEX", "list", "50000"]),
+    Load("SADD, set of 10, a member that is there", lambda: members("s", 10), ["SADD", "s", "member:000000005"]),
+    Load("SADD, set of 1,000,000, new members", lambda: members("s", MILLION), ["SADD", "s", "new:__rand_int__"], keyspace=MILLION),
+    Load("SISMEMBER, set of 1,000,000", lambda: members("s", MILLION, form=RANDOM_FORM), ["SISMEMBER", "s", "mem:__rand_int__"], keyspace=MILLION),
+    Load("SPOP, set of 1,000,000", lambda: members("s", MILLION), ["SPOP", "s"]),
+    Load("SINTER of two sets of 100", lambda: [*members("s", 100), *members("t", 100)], ["SINTER", "s", "t"], requests=30_000),
+    Load("SORT, list of 100 numbers", lambda: [["RPUSH", "list", *(number * 37 % 100 for number in range(100))]], ["SORT", "list"], requests=30_000),
+    Load("SORT ALPHA LIMIT 0 10, set of 1000", lambda: members("s", 1000), ["SORT", "s", "ALPHA", "LIMIT", "0", "10"], requests=10_000),
+    Load("ZADD, set of 10, another score", lambda: scores("z", 10), ["ZADD", "z", "__rand_int__", "member:000000005"]),
+    Load("ZSCORE, set of 10", lambda: scores("z", 10), ["ZSCORE", "z", "member:000000005"]),
+    Load("ZSCORE, set of 1,000,000", lambda: scores("z", MILLION, form=RANDOM_FORM), ["ZSCORE", "z", "mem:__rand_int__"], keyspace=MILLION),
+    Load("ZRANK, set of 10", lambda: scores("z", 10), ["ZRANK", "z", "member:000000005"]),
+    Load("ZRANGE 0 -1, set of 10", lambda: scores("z", 10), ["ZRANGE", "z", "0", "-1"]),
+    Load("ZRANGEBYSCORE of 6, set of 10", lambda: scores("z", 10), ["ZRANGEBYSCORE", "z", "2", "7"]),
+    Load("ZADD, set of 1,000,000, new members", lambda: scores("z", MILLION), ["ZADD", "z", "__rand_int__", "new:__rand_int__"], keyspace=MILLION),
+    Load("ZRANGE of 10 in the middle, set of 1,000,000", lambda: scores("z", MILLION), ["ZRANGE", "z", "500000", "500009"]),
     Load(
-        "ZRANGEBYSCORE LIMIT 0 10, set of 1,000,000", scores("z", MILLION),
+        "ZRANGEBYSCORE LIMIT 0 10, set of 1,000,000", lambda: scores("z", MILLION),
         ["ZRANGEBYSCORE", "z", "__rand_int__", "+inf", "LIMIT", "0", "10"], keyspace=MILLION,
     ),
-    Load("HSET, hash of 10, another value", pairs("h", 10), ["HSET", "h", "fld:000000000005", "v__rand_int__"]),
-    Load("HSET, 10,000 hashes", [], ["HSET", "hash:__rand_int__", "field", "xxxxxxxx"]),
-    Load("HGET, hash of 10", pairs("h", 10), ["HGET", "h", "fld:000000000005"]),
-    Load("HGETALL, hash of 10", pairs("h", 10), ["HGETALL", "h"]),
-    Load("HINCRBY, hash of 10", [*pairs("h", 10), ["HSET", "h", "n", "1"]], ["HINCRBY", "h", "n", "1"]),
-    Load("HSET, hash of 1,000,000, another value", pairs("h", MILLION), ["HSET", "h", "fld:__rand_int__", "xxxxxxxx"], keyspace=MILLION),
-    Load("HGET, hash of 1,000,000", pairs("h", MILLION), ["HGET", "h", "fld:__rand_int__"], keyspace=MILLION),
-    Load("XADD, one stream", [], ["XADD", "s", "*", "sensor", "17", "reading", "xxxxxxxx"]),
-    Load("XADD MAXLEN ~ 1000, one stream", [], ["XADD", "s", "MAXLEN", "~", "1000", "*", "sensor", "17", "reading", "xxxxxxxx"]),
-    Load("XRANGE COUNT 10, stream of 100,000", entries("s", 100_000), ["XRANGE", "s", "__rand_int__", "+", "COUNT", "10"], requests=100_000, keyspace=90_000),
+    Load("HSET, hash of 10, another value", lambda: pairs("h", 10), ["HSET", "h", "fld:000000000005", "v__rand_int__"]),
+    Load("HSET, 10,000 hashes", list, ["HSET", "hash:__rand_int__", "field", "xxxxxxxx"]),
+    Load("HGET, hash of 10", lambda: pairs("h", 10), ["HGET", "h", "fld:000000000005"]),
+    Load("HGETALL, hash of 10", lambda: pairs("h", 10), ["HGETALL", "h"]),
+    Load("HINCRBY, hash of 10", lambda: [*pairs("h", 10), ["HSET", "h", "n", "1"]], ["HINCRBY", "h", "n", "1"]),
+    Load("HSET, hash of 1,000,000, another value", lambda: pairs("h", MILLION), ["HSET", "h", "fld:__rand_int__", "xxxxxxxx"], keyspace=MILLION),
+    Load("HGET, hash of 1,000,000", lambda: pairs("h", MILLION), ["HGET", "h", "fld:__rand_int__"], keyspace=MILLION),
+    Load("XADD, one stream", list, ["XADD", "s", "*", "sensor", "17", "reading", "xxxxxxxx"]),
+    Load("XADD MAXLEN ~ 1000, one stream", list, ["XADD", "s", "MAXLEN", "~", "1000", "*", "sensor", "17", "reading", "xxxxxxxx"]),
+    Load("XRANGE COUNT 10, stream of 100,000", lambda: entries("s", 100_000), ["XRANGE", "s", "__rand_int__", "+", "COUNT", "10"], requests=100_000, keyspace=90_000),
     Load(
-        "XREADGROUP COUNT 1, one consumer", [*entries("s", REQUESTS), ["XGROUP", "CREATE", "s", "g", "0"]],
+        "XREADGROUP COUNT 1, one consumer", lambda: [*entries("s", REQUESTS), ["XGROUP", "CREATE", "s", "g", "0"]],
         ["XREADGROUP", "GROUP", "g", "c", "COUNT", "1", "STREAMS", "s", ">"],
     ),
-    Load("PFADD, dense", [["PFADD", "h", *(f"e{number}" for number in range(20_000))]], ["PFADD", "h", "e__rand_int__"]),
-    Load("PFADD, sparse, seen before", [["PFADD", "h", "a", "b", "c"]], ["PFADD", "h", "a"]),
-    Load("PFCOUNT, unchanged", [["PFADD", "h", "a", "b", "c"]], ["PFCOUNT", "h"]),
+    Load("PFADD, dense", lambda: [["PFADD", "h", *(f"e{number}" for number in range(20_000))]], ["PFADD", "h", "e__rand_int__"]),
+    Load("PFADD, sparse, seen before", lambda: [["PFADD", "h", "a", "b", "c"]], ["PFADD", "h", "a"]),
+    Load("PFCOUNT, unchanged", lambda: [["PFADD", "h", "a", "b", "c"]], ["PFCOUNT", "h"]),
 ]
 
 SIZES = [
-    Size("lists of 10 elements of 8 bytes", 500_000, [c for number in range(50_000) for c in pushes(f"list:{number:06}", 10)]),
-    Size("lists of 100 elements of 8 bytes", 500_000, [c for number in range(5_000) for c in pushes(f"list:{number:06}", 100)]),
-    Size("a list of 1,000,000 elements of 8 bytes", 1_000_000, pushes("list", 1_000_000)),
-    Size("hashes of 10 fields of 16 bytes with values of 8", 500_000, [c for number in range(50_000) for c in pairs(f"h:{number:06}", 10)]),
-    Size("a hash of 1,000,000 fields of 16 bytes with values of 8", MILLION, pairs("h", MILLION)),
-    Size("sets of 10 members of 16 bytes", 500_000, [c for number in range(50_000) for c in members(f"s:{number:06}", 10)]),
-    Size("sets of 10 integers", 500_000, [c for number in range(50_000) for c in members(f"s:{number:06}", 10, form="{}")]),
-    Size("a set of 1,000,000 members of 16 bytes", MILLION, members("s", MILLION)),
-    Size("sorted sets of 10 members of 16 bytes", 500_000, [c for number in range(50_000) for c in scores(f"z:{number:06}", 10)]),
-    Size("a sorted set of 1,000,000 members of 16 bytes", MILLION, scores("z", MILLION)),
-    Size("streams of 10 entries of two fields", 500_000, [c for number in range(50_000) for c in entries(f"s:{number:06}", 10)]),
-    Size("a stream of 1,000,000 entries of two fields", MILLION, entries("s", MILLION)),
-    Size("a stream of 500,000 entries of two fields, all pending", 500_000, pending_entries("s", 500_000)),
+    Size("lists of 10 elements of 8 bytes", 500_000, lambda: [c for number in range(50_000) for c in pushes(f"list:{number:06}", 10)]),
+    Size("lists of 100 elements of 8 bytes", 500_000, lambda: [c for number in range(5_000) for c in pushes(f"list:{number:06}", 100)]),
+    Size("a list of 1,000,000 elements of 8 bytes", 1_000_000, lambda: pushes("list", 1_000_000)),
+    Size("hashes of 10 fields of 16 bytes with values of 8", 500_000, lambda: [c for number in range(50_000) for c in pairs(f"h:{number:06}", 10)]),
+    Size("a hash of 1,000,000 fields of 16 bytes with values of 8", MILLION, lambda: pairs("h", MILLION)),
+    Size("sets of 10 members of 16 bytes", 500_000, lambda: [c for number in range(50_000) for c in members(f"s:{number:06}", 10)]),
+    Size("sets of 10 integers", 500_000, lambda: [c for number in range(50_000) for c in members(f"s:{number:06}", 10, form="{}")]),
+    Size("a set of 1,000,000 members of 16 bytes", MILLION, lambda: members("s", MILLION)),
+    Size("sorted sets of 10 members of 16 bytes", 500_000, lambda: [c for number in range(50_000) for c in scores(f"z:{number:06}", 10)]),
+    Size("a sorted set of 1,000,000 members of 16 bytes", MILLION, lambda: scores("z", MILLION)),
+    Size("streams of 10 entries of two fields", 500_000, lambda: [c for number in range(50_000) for c in entries(f"s:{number:06}", 10)]),
+    Size("a stream of 1,000,000 entries of two fields", MILLION, lambda: entries("s", MILLION)),
+    Size("a stream of 500,000 entries of two fields, all pending", 500_000, lambda: pending_entries("s", 500_000)),
 ]
 
 
