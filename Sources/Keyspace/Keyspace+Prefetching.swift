@@ -17,13 +17,11 @@ extension Keyspace {
     }
 
     private func prepareInAnyTable(_ keys: KeyBatch, in database: Int) {
-        let (hasher, base, count) = unsafe (environment.hasher, keys.base, keys.count)
+        let (locator, base, count) = unsafe (locator, keys.base, keys.count)
         for index in 0..<count {
-            let bytes = unsafe base[index].bytes
-            let hash = hasher.hash(of: bytes)
-            let slot = usesHashSlots ? hashSlot(of: bytes) : locator.slotOutsideCluster(of: hash)
-            unsafe (base[index].hash, base[index].slot) = (hash, slot)
-            self[database][slot].prefetchBucket(hash)
+            let key = unsafe locator.key(base[index].bytes)
+            unsafe (base[index].hash, base[index].slot) = (key.hash, key.slot)
+            self[database][key.slot].prefetchBucket(key.hash)
         }
         guard count > 1 else { return }
         for index in 0..<count { unsafe self[database][base[index].slot].prefetchEntry(base[index].hash) }

@@ -48,9 +48,15 @@ extension Keyspace {
     }
 
     /// Visits the keys of a slot at one position of a scan. Returns the next position, or 0 at the end of the slot.
-    public func scan(slot: Int, of database: Int, at position: UInt64, _ body: (Entry) -> Void) -> UInt64 {
+    public func scan(
+        slot: Int,
+        of database: Int,
+        at position: UInt64,
+        includingHidden: Bool = false,
+        _ body: (Entry) -> Void
+    ) -> UInt64 {
         let table = self[database][slot]
-        guard table.count > 0, !table.isHidden else { return 0 }
+        guard table.count > 0, includingHidden || !table.isHidden else { return 0 }
         let next = table.scan(from: position) { chain in
             visit(chain, slot: slot, in: database) { entry in
                 body(entry)

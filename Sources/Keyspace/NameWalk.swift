@@ -64,31 +64,25 @@ public final class NameWalk: KeyChangeObserver {
             if next != slot { (slot, cursor) = (next, 0) }
             left -= 1
             if includes(slot, of: keyspace) { left -= passBucket(of: keyspace, into: &batch) } else { cursor = 0 }
-            if cursor == 0 {
-                keyspace.finishPass(slot: slot, in: database)
-                slot += 1
-            }
+            if cursor == 0 { slot += 1 }
         }
         return false
     }
 
     /// Returns the number of visited keys.
     private func passBucket(of keyspace: Keyspace, into batch: inout Batch) -> Int {
-        let (table, start) = (keyspace[database][slot], cursor)
+        let start = cursor
         var count = 0
-        table.prefetch(after: start)
-        cursor = table.scan(from: start) { chain in
-            keyspace.visit(chain, slot: slot, in: database) { entry in
-                count += 1
-                let name = entry.key
-                // A table that has shrunk has passed keys in this bucket.
-                guard fits(name), !Table.hasScanPassed(keyspace.environment.hasher.hash(of: name), at: start) else {
-                    return true
-                }
-                batch.bytes.append(name)
-                batch.names.append((batch.bytes.count, entry.expiry ?? .max))
-                return true
+        keyspace[database][slot].prefetch(after: start)
+        cursor = keyspace.scan(slot: slot, of: database, at: start, includingHidden: true) { entry in
+            count += 1
+            let name = entry.key
+            // A table that has shrunk has passed keys in this bucket.
+            guard fits(name), !Table.hasScanPassed(keyspace.environment.hasher.hash(of: name), at: start) else {
+                return
             }
+            batch.bytes.append(name)
+            batch.names.append((batch.bytes.count, entry.expiry ?? .max))
         }
         return count
     }

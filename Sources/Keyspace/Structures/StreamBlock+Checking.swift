@@ -10,7 +10,10 @@ extension StreamBlock {
     init?(loading bytes: Bytes, id: StreamID, memory: Memory) {
         var lastOffset: Int?
         let pack = Listpack(loading: bytes, memory: memory) { loader in
-            lastOffset = loader.readBlock(id)
+            // A local copy can stay in registers.
+            var local = loader
+            lastOffset = local.readBlock(id)
+            loader = local
             return lastOffset != nil
         }
         guard let pack, let lastOffset else { return nil }
