@@ -93,6 +93,16 @@ def test_random_calls(both, make):
         both("EVAL", script + " return ok and show(result) or (result:gsub('^[%w_]+:%d+: ', ''))", 0, *arguments)
 
 
+@pytest.mark.parametrize(
+    "pattern",
+    ["(a*(b*)())bc", "((a-)(b-))c%2", "(a?)(a?)(a?)aab", "(a+(b+)%1)", "(a*)b*(c", "a*)c", "(a)" * 33, "()" * 32, "()%1"],
+)
+def test_backtracking_restores_the_captures(both, pattern):
+    script = "local found = {pcall(string.match, ARGV[1], ARGV[2])} return found[1] and found"
+    for text in ["aabbbc", "aabbcaa", "aab", "abab", "a" * 40]:
+        both("EVAL", script, 0, text, pattern)
+
+
 @pytest.mark.parametrize("pattern", ["%a+", "%A+", "[^,]+", "(%d+)", "[a-c]*", "(%a+),?"])
 def test_patterns_match_long_runs(both, pattern):
     text = "".join("a" * count + "," + "1" * count for count in (255, 256, 257, 600))

@@ -7,11 +7,19 @@ internal import ApusProtocol
 /// Memory: all matchers of a machine share its `captures`, because the compiler would copy an inline array in most
 /// calls. Captures are valid until the next search, so read them before any Lua code runs.
 struct PatternMatcher {
-    enum Capture {
-        case open(start: Int)
-        case text(Range<Int>)
-        /// The capture `()`.
-        case offset(Int)
+    struct Capture {
+        var start = 0
+        /// Negative for the capture `()`, which yields its offset.
+        var end = 0
+    }
+
+    /// The captures that a match has begun. Backtracking restores this value.
+    private struct Progress {
+        var count = 0
+        /// A bit for each capture without an end.
+        var open: UInt32 = 0
+
+        func isOpen(_ index: Int) -> Bool { open &>> index & 1 != 0 }
     }
 
     let text: Bytes
@@ -19,7 +27,7 @@ struct PatternMatcher {
     let isAnchored: Bool
     private let pattern: Bytes
     private let machine: LuaMachine
-    private var captureCount = 0
+    private var progress = Progress()
 
     static let captureLimit = 32
     private static let depthLimit = 200
@@ -38,7 +46,7 @@ struct PatternMatcher {
         var offset = start
         repeat {
             if let leading { offset = try endOfRun(of: leading, from: offset, to: text.count, isInside: false) }
-            captureCount = 0
+            progress = Progress()
             // Most patterns that split a text are one set and a `+`.
             if let leading, leading == 0..<pattern.count - 1, self[leading.upperBound] == "+" {
                 let end = try endOfRun(of: leading, from: offset, to: text.count, isInside: true)
@@ -65,25 +73,23 @@ struct PatternMatcher {
 
     // MARK: Captures
 
-    var hasCaptures: Bool { captureCount > 0 }
+    var hasCaptures: Bool { progress.count > 0 }
 
     /// Pushes up to `limit` captures of the last match, or the whole match if the pattern has none. Returns their
     /// number.
     func pushCaptures(of match: Range<Int>, atMost limit: Int = .max, on stack: LuaStack) throws(LuaError) -> Int {
-        let count = min(max(1, captureCount), limit)
+        let count = min(max(1, progress.count), limit)
         for index in 0..<count { try pushCapture(index, of: match, on: stack) }
         return count
     }
 
     func pushCapture(_ index: Int, of match: Range<Int>, on stack: LuaStack) throws(LuaError) {
-        guard index < max(1, captureCount) else { throw .text("invalid capture index") }
-        switch hasCaptures ? machine.captures[index] : .text(match) {
-        case .open: throw .text("unfinished capture")
-        case .offset(let offset): stack.push(offset + 1)
-        case .text(let range):
-            try machine.step(range.count)
-            stack.push(text[range])
-        }
+        guard index < max(1, progress.count) else { throw .text("invalid capture index") }
+        guard !progress.isOpen(index) else { throw .text("unfinished capture") }
+        let capture = hasCaptures ? machine.captures[index] : Capture(start: match.lowerBound, end: match.upperBound)
+        guard capture.end >= 0 else { return stack.push(capture.start + 1) }
+        try machine.step(capture.end - capture.start)
+        stack.push(text[capture.start..<capture.end])
     }
 
     // MARK: Matching
@@ -95,13 +101,16 @@ struct PatternMatcher {
 
     /// Matches the pattern from `item` on with the text from `offset` on. Returns the end of the match.
     private mutating func match(from item: Int, at offset: Int, depth: Int) throws(LuaError) -> Int? {
-        guard depth < Self.depthLimit else { throw .text("pattern too complex") }
-        var (item, offset) = (item, offset)
-        while item < pattern.count {
-            switch (self[item], self[item + 1]) {
-            case ("(", ")"): return try match(adding: .offset(offset), from: item + 2, at: offset, depth: depth)
-            case ("(", _): return try match(adding: .open(start: offset), from: item + 1, at: offset, depth: depth)
-            case (")", _): return try matchClosingCapture(from: item + 1, at: offset, depth: depth)
+        var (item, offset, depth) = (item, offset, depth)
+        while depth < Self.depthLimit {
+            guard item < pattern.count else { return offset }
+            switch (self[item], self[item &+ 1]) {
+            case ("(", let next):
+                try beginCapture(at: offset, isOffset: next == ")")
+                (item, depth) = (item &+ (next == ")" ? 2 : 1), depth &+ 1)
+            case (")", _):
+                try endCapture(at: offset)
+                (item, depth) = (item &+ 1, depth &+ 1)
             case ("$", 0): return offset == text.count ? offset : nil
             case ("%", let letter) where letter == "b" || letter == "f" || letter.isDigit:
                 guard let next = try matchSpecial(item, at: offset) else { return nil }
@@ -116,17 +125,18 @@ struct PatternMatcher {
                 }
             }
         }
-        return offset
+        throw .text("pattern too complex")
     }
 
+    @inline(always)
     private mutating func matchRepetition(of set: Range<Int>, at offset: Int, depth: Int) throws(LuaError) -> Int? {
-        let (quantifier, rest) = (self[set.upperBound], set.upperBound + 1)
+        let (quantifier, rest, before) = (self[set.upperBound], set.upperBound + 1, progress)
         var end = offset
         if quantifier == "-" {
             while true {
                 if let result = try match(from: rest, at: end, depth: depth) { return result }
                 guard try matches(set, at: end) else { return nil }
-                end += 1
+                (end, progress) = (end + 1, before)
             }
         }
         let (least, most) = (quantifier == "+" ? offset + 1 : offset, quantifier == "?" ? offset + 1 : text.count)
@@ -134,31 +144,26 @@ struct PatternMatcher {
         if rest == pattern.count, depth < Self.depthLimit { return end >= least ? end : nil }
         while end >= least {
             if let result = try match(from: rest, at: end, depth: depth) { return result }
-            end -= 1
+            (end, progress) = (end - 1, before)
         }
         return nil
     }
 
-    private mutating func match(adding capture: Capture, from item: Int, at offset: Int, depth: Int) throws(LuaError)
-        -> Int?
-    {
-        guard captureCount < Self.captureLimit else { throw .text("too many captures") }
-        machine.captures[captureCount] = capture
-        captureCount += 1
-        let end = try match(from: item, at: offset, depth: depth + 1)
-        if end == nil { captureCount -= 1 }
-        return end
+    @inline(always)
+    private mutating func beginCapture(at offset: Int, isOffset: Bool) throws(LuaError) {
+        guard progress.count < Self.captureLimit else { throw .text("too many captures") }
+        machine.captures[progress.count] = Capture(start: offset, end: -1)
+        if !isOffset { progress.open |= 1 &<< progress.count }
+        progress.count &+= 1
     }
 
-    private mutating func matchClosingCapture(from item: Int, at offset: Int, depth: Int) throws(LuaError) -> Int? {
-        for index in (0..<captureCount).reversed() {
-            guard case .open(let start) = machine.captures[index] else { continue }
-            machine.captures[index] = .text(start..<offset)
-            let end = try match(from: item, at: offset, depth: depth + 1)
-            if end == nil { machine.captures[index] = .open(start: start) }
-            return end
-        }
-        throw .text("invalid pattern capture")
+    /// Ends the innermost open capture.
+    @inline(always)
+    private mutating func endCapture(at offset: Int) throws(LuaError) {
+        guard progress.open != 0 else { throw .text("invalid pattern capture") }
+        let index = 31 &- progress.open.leadingZeroBitCount
+        machine.captures[index].end = offset
+        progress.open ^= 1 &<< index
     }
 
     /// Matches `%b()`, `%f[set]` or `%1`. Returns where the pattern and the text continue.
@@ -174,14 +179,15 @@ struct PatternMatcher {
             return !contains(set, before) && contains(set, after) ? (set.upperBound, offset) : nil
         case let digit:
             let index = Int(digit) - Int(UInt8(ascii: "1"))
-            switch (0..<captureCount).contains(index) ? machine.captures[index] : nil {
-            case nil, .open: throw .text("invalid capture index")
-            case .offset: return nil
-            case .text(let range):
-                try machine.step(1 + range.count)
-                let end = offset + range.count
-                return end <= text.count && text[offset..<end].order(text[range]) == 0 ? (item + 2, end) : nil
+            guard (0..<progress.count).contains(index), !progress.isOpen(index) else {
+                throw .text("invalid capture index")
             }
+            let capture = machine.captures[index]
+            guard capture.end >= 0 else { return nil }
+            let earlier = text[capture.start..<capture.end]
+            try machine.step(1 + earlier.count)
+            let end = offset + earlier.count
+            return end <= text.count && text[offset..<end].order(earlier) == 0 ? (item + 2, end) : nil
         }
     }
 

@@ -16,7 +16,7 @@ final class LuaMachine {
     /// Called regularly while a script runs. It may call `abort`.
     var poll: () -> Void = {}
     /// The captures of the last pattern match.
-    var captures = [PatternMatcher.Capture](repeating: .offset(0), count: PatternMatcher.captureLimit)
+    var captures = [PatternMatcher.Capture](repeating: .init(), count: PatternMatcher.captureLimit)
 
     private let context = UnsafeMutablePointer<apus_lua_context>.allocate(capacity: 1)
     private var functions: [Function] = []
