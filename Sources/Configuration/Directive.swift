@@ -58,10 +58,12 @@ public struct Directive: Sendable {
 
     /// Declares a directive whose value is a field of the configuration. The initial value of the field is the default.
     ///
-    /// - Parameter standard: returns the default, if that depends on other directives.
+    /// - Parameters:
+    ///   - field: is evaluated at its first use, because creating all key paths would delay the start.
+    ///   - standard: returns the default, if that depends on other directives.
     init<Value>(
         _ name: String,
-        _ field: any WritableKeyPath<Configuration, Value> & Sendable,
+        _ field: @autoclosure @escaping @Sendable () -> any WritableKeyPath<Configuration, Value> & Sendable,
         _ kind: Kind<Value>,
         aliases: [String] = [],
         _ traits: Traits = [],
@@ -70,12 +72,12 @@ public struct Directive: Sendable {
         self.init(
             name,
             kind,
-            standard: { standard?($0) ?? Configuration.standard[keyPath: field] },
+            standard: { standard?($0) ?? Configuration.standard[keyPath: field()] },
             aliases: aliases,
             traits,
             isEffective: !traits.contains(.inert),
-            get: { $0[keyPath: field] },
-            put: { $1[keyPath: field] = $0 }
+            get: { $0[keyPath: field()] },
+            put: { $1[keyPath: field()] = $0 }
         )
     }
 
@@ -155,15 +157,15 @@ extension Directive {
     public static let all: [Directive] = groups.flatMap(\.directives)
 
     /// Returns the directive with this lowercase name or alias.
-    public static func named(_ name: String) -> Directive? { byName[name] }
+    public static func named(_ name: String) -> Directive? { positions[name].map { all[$0] } }
 
-    private static let byName: [String: Directive] = {
-        var byName: [String: Directive] = [:]
-        for directive in all {
-            for name in [directive.name] + directive.aliases {
-                precondition(byName.updateValue(directive, forKey: name) == nil, "two directives are called \(name)")
+    private static let positions: [String: Int] = {
+        var positions = [String: Int](minimumCapacity: 2 * all.count)
+        for position in all.indices {
+            for name in [all[position].name] + all[position].aliases {
+                precondition(positions.updateValue(position, forKey: name) == nil, "two directives are called \(name)")
             }
         }
-        return byName
+        return positions
     }()
 }

@@ -18,7 +18,7 @@ package enum SystemMemory {
     }
 
     /// Returns a figure of /proc/meminfo, which counts in KiB.
-    private static func machineByteCount(_ label: Substring) -> Int? {
+    private static func machineByteCount(_ label: String) -> Int? {
         number(in: "/proc/meminfo", after: label).map { min($0, .max >> 10) << 10 }
     }
 
@@ -36,9 +36,9 @@ package enum SystemMemory {
     }
 
     /// Returns the word with this index in a file, if it is a number. With `label`, the words after the label count.
-    private static func number(in path: String, after label: Substring? = nil, at index: Int = 0) -> Int? {
-        guard let words = Files.read(path)?.text.split(whereSeparator: \.isWhitespace) else { return nil }
-        let rest = label.map { label in words.drop { $0 != label }.dropFirst() } ?? words[...]
-        return rest.dropFirst(index).first.flatMap { Int($0) }
+    private static func number(in path: String, after label: String? = nil, at index: Int = 0) -> Int? {
+        guard let words = Files.read(path)?.split(whereSeparator: { $0 <= UInt8(ascii: " ") }) else { return nil }
+        let rest = label.map { label in words.drop { !$0.elementsEqual(label.utf8) }.dropFirst() } ?? words[...]
+        return rest.dropFirst(index).first.flatMap { Int(String(decoding: $0, as: UTF8.self)) }
     }
 }

@@ -90,6 +90,6 @@ import Testing
         let container = try #require(table.named["trick"])
 
         #expect(container.flags == [.admin])
-        #expect(container.categories == ["admin", "dangerous", "slow"])
+        #expect(container.categories.sorted() == ["admin", "dangerous", "slow"])
     }
 }

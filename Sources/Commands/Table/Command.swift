@@ -128,7 +128,8 @@ public final class Command: Sendable {
     public let history: History
     public let status: Status
     public let complexity: String
-    public let categories: Set<String>
+    /// The ACL categories, in no particular order. Sets would take a tenth of the server's start.
+    public let categories: [String]
     /// Hints for clients and proxies, such as how to combine the replies of several nodes.
     public let tips: [StaticString]
     public let scope: Scope
@@ -174,7 +175,7 @@ public final class Command: Sendable {
         history: History = [:],
         status: Status = .current,
         complexity: String = "O(1)",
-        categories: Set<String>? = nil,
+        categories: [String]? = nil,
         tips: [StaticString] = [],
         scope: Scope = .keys,
         syntax: String = "",
@@ -183,10 +184,11 @@ public final class Command: Sendable {
         usesOtherDatabases: Bool = false,
         _ body: @escaping Body
     ) {
-        let words = name.split(separator: " ")
-        isHidden = words.count > 1
-        self.name = String(words.first ?? "")
-        ownName = String(name.split { $0 == "|" || $0 == " " }.last ?? "")
+        let space = name.utf8.firstIndex(of: UInt8(ascii: " "))
+        let separator = space ?? name.utf8.firstIndex(of: UInt8(ascii: "|"))
+        isHidden = space != nil
+        self.name = space.map { String(name[..<$0]) } ?? name
+        ownName = separator.map { String(name[name.utf8.index(after: $0)...]) } ?? name
         self.summary = summary
         self.arity = arity
         self.keys = keys
@@ -199,7 +201,7 @@ public final class Command: Sendable {
         self.history = history
         self.status = status
         self.complexity = complexity
-        self.categories = flags.impliedCategories.union(categories ?? group.category.map { [$0] } ?? [])
+        self.categories = flags.categories(adding: categories ?? group.category.map { [$0] } ?? [])
         self.tips = tips
         self.scope = scope
         usesData = if case .nothing = scope { false } else { group != .server || !flags.contains(.stale) }
@@ -234,10 +236,10 @@ public final class Command: Sendable {
         since: String,
         status: Status = .current,
         complexity: String = "Depends on subcommand.",
-        categories: Set<String> = [],
+        categories: [String] = [],
         tips: [StaticString] = [],
         helpSince: String? = nil,
-        helpCategories: Set<String> = [],
+        helpCategories: [String] = [],
         subcommands: [Command]
     ) {
         self.name = name
@@ -256,7 +258,7 @@ public final class Command: Sendable {
         history = [:]
         self.status = status
         self.complexity = complexity
-        self.categories = flags.impliedCategories.union(categories)
+        self.categories = flags.categories(adding: categories)
         self.tips = tips
         (scope, usesData) = (.nothing, false)
         syntax = ""
@@ -336,11 +338,9 @@ public final class Command: Sendable {
         flags: CommandFlags,
         group: Group,
         since: String,
-        categories: Set<String>
+        categories: [String]
     ) -> Command {
-        let container = name.prefix { $0 != "|" && $0 != " " }
-        let title = "\(container.uppercased()) <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
-        return Command(
+        Command(
             name,
             "Shows what the subcommands do.",
             arity: .exactly(2),
@@ -350,6 +350,8 @@ public final class Command: Sendable {
             categories: categories,
             scope: .nothing
         ) { call throws(CommandError) in
+            let container = name.prefix { $0 != "|" && $0 != " " }
+            let title = "\(container.uppercased()) <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
             let lines = subcommands.sorted { $0.ownName < $1.ownName }.flatMap { [$0.usage, "    " + $0.summary] }
             let text = [title] + lines + ["HELP", "    Print this help."]
             call.reply.array(text.count)
@@ -403,14 +405,17 @@ public struct CommandFlags: OptionSet, Sendable {
 
     public var names: [String] { Self.names.filter { contains($0.0) }.map(\.1) }
 
-    /// The ACL categories that follow from the flags alone.
-    var impliedCategories: Set<String> {
-        var categories: Set<String> = [contains(.fast) ? "fast" : "slow"]
-        if contains(.write) { categories.insert("write") }
-        if contains(.readonly), !contains(.runsScript) { categories.insert("read") }
-        if contains(.admin) { categories.formUnion(["admin", "dangerous"]) }
-        if contains(.pubsub) { categories.insert("pubsub") }
-        if contains(.blocking) { categories.insert("blocking") }
+    /// Returns the ACL categories that follow from the flags, and `others`.
+    func categories(adding others: [String]) -> [String] {
+        var categories = others
+        categories.reserveCapacity(others.count + 3)
+        func add(_ category: String) { if !others.contains(category) { categories.append(category) } }
+        add(contains(.fast) ? "fast" : "slow")
+        if contains(.write) { add("write") }
+        if contains(.readonly), !contains(.runsScript) { add("read") }
+        if contains(.admin) { ["admin", "dangerous"].forEach(add) }
+        if contains(.pubsub) { add("pubsub") }
+        if contains(.blocking) { add("blocking") }
         return categories
     }
 }

@@ -16,8 +16,6 @@ public final class CommandTable: @unchecked Sendable {
     public let indexCount: Int
     /// The top-level commands by the names that clients use.
     public let named: [String: Command]
-    /// The ACL categories.
-    public let categories: [String]
     /// The boxed types of values that the commands store.
     public let valueTypes: [any StoredValue.Type]
     /// The modules of Redis that the features replace.
@@ -27,8 +25,6 @@ public final class CommandTable: @unchecked Sendable {
     private let mask: Int
     /// The lowercase names in the slots that are not exact.
     private let spellings: [Int: [UInt8]]
-    /// The hash multiplier. It is chosen so that the command names rarely collide.
-    private let multiplier: UInt64
 
     /// A slot of the hash table. It holds a name as two 64-bit words and a length, so that a comparison is quick.
     @safe
@@ -59,24 +55,22 @@ public final class CommandTable: @unchecked Sendable {
         }
         all = declared.flatMap { [$0] + $0.shownSubcommands.sorted { $0.name < $1.name } }
         indexCount = Self.number(all)
-        (categories, valueTypes) = (Command.categories(of: all), features.flatMap { $0.valueTypes })
+        valueTypes = features.flatMap { $0.valueTypes }
         (modules, stateTypes) = (features.compactMap(\.module), features.compactMap { $0.state })
 
-        // The table has many slots, so a multiplier with few or no collisions is soon found.
+        // The table has many slots, so that few names collide.
         var capacity = 64
         while capacity < named.count * 16 { capacity *= 2 }
         unsafe slots = .allocate(capacity: capacity)
         unsafe slots.initialize(repeating: Slot(), count: capacity)
         self.named = named
         mask = capacity - 1
-        let names = named.keys.sorted().map { name in (name, Array(name.lowercased().utf8).withBytes { FoldedName($0) })
-        }
-        multiplier = Self.multiplier(spreading: names.map(\.1), over: capacity)
         var spellings: [Int: [UInt8]] = [:]
-        for (name, folded) in names {
-            guard let command = named[name] else { continue }
-            let isExact = name.utf8.count <= 16 && name.lowercased().utf8.allSatisfy { $0 &- 0x61 < 26 }
-            var index = folded.place(multiplier) & mask
+        for (name, command) in named {
+            let spelling = name.utf8.map(ApusCommands.folded)
+            let folded = spelling.withBytes { FoldedName($0) }
+            let isExact = spelling.count <= 16 && spelling.allSatisfy { $0 &- 0x61 < 26 }
+            var index = folded.place & mask
             while unsafe slots[index].command != nil { index = (index + 1) & mask }
             unsafe slots[index] = Slot(
                 name: folded,
@@ -84,7 +78,7 @@ public final class CommandTable: @unchecked Sendable {
                 isExact: isExact,
                 plainName: isExact && command.subcommands.isEmpty ? folded : .none
             )
-            if !isExact { spellings[index] = Array(name.lowercased().utf8) }
+            if !isExact { spellings[index] = spelling }
         }
         self.spellings = spellings
     }
@@ -102,23 +96,15 @@ public final class CommandTable: @unchecked Sendable {
         }
     }
 
-    /// Returns the first tried multiplier that causes no collision, or else the one that causes the fewest. The
-    /// first candidate is the best of 2,000 for the present commands; trying that many would delay each start by 2 ms.
-    private static func multiplier(spreading names: [FoldedName], over capacity: Int) -> UInt64 {
-        var best: (multiplier: UInt64, collisions: Int) = (0xF7A1_8D37_4E27_96AD, .max)
-        var candidate = best.multiplier
-        var lastTrial = [Int](repeating: -1, count: capacity)
-        for trial in 0..<32 where best.collisions > 0 {
-            var collisions = 0
-            for name in names {
-                let place = name.place(candidate) & (capacity - 1)
-                if lastTrial[place] == trial { collisions += 1 }
-                lastTrial[place] = trial
-            }
-            if collisions < best.collisions { best = (candidate, collisions) }
-            candidate = (candidate &* 0x5851_F42D_4C95_7F2D &+ 0x1405_7B7E_F767_814F) | 1
+    /// The ACL categories. Takes O(*n*).
+    public var categories: [String] { Command.categories(of: all) }
+
+    /// The names that are not in their first slot, and so take longer to find.
+    package var displacedNames: [String] {
+        named.keys.filter { name in
+            let folded = Array(name.utf8).withBytes { FoldedName($0) }
+            return unsafe slots[folded.place & mask].name != folded
         }
-        return best.multiplier
     }
 
     /// Returns the command of a request, or its subcommand if the second word names one. Ignores case.
@@ -131,7 +117,7 @@ public final class CommandTable: @unchecked Sendable {
     public func find(_ arguments: Arguments) -> Unmanaged<Command>? {
         // The first slot is nearly always the right one.
         let folded = FoldedName(arguments[0])
-        let slot = unsafe slots + (folded.place(multiplier) & mask)
+        let slot = unsafe slots + (folded.place & mask)
         if unsafe slot.pointee.plainName == folded { return unsafe slot.pointee.command }
         return unsafe findOnSlowPath(arguments)
     }
@@ -141,7 +127,7 @@ public final class CommandTable: @unchecked Sendable {
     private func findOnSlowPath(_ arguments: Arguments) -> Unmanaged<Command>? {
         let name = arguments[0]
         let folded = FoldedName(name)
-        var index = folded.place(multiplier) & mask
+        var index = folded.place & mask
         while let command = unsafe slots[index].command {
             if unsafe slots[index].name == folded, unsafe slots[index].isExact || isSpelled(name, asIn: index) {
                 guard unsafe !slots[index].isPlain, arguments.count > 1 else { return unsafe command }
@@ -218,10 +204,10 @@ private struct FoldedName: Equatable {
         }
     }
 
-    /// Returns the hash of the name. `multiplier` must be an odd number with well-mixed bits.
+    /// The hash of the name. The odd multiplier is chosen so that the names of the commands rarely collide.
     @inline(__always)
-    func place(_ multiplier: UInt64) -> Int {
-        let mixed = (head ^ (tail << 7 &+ UInt64(truncatingIfNeeded: count))) &* multiplier
+    var place: Int {
+        let mixed = (head ^ (tail << 7 &+ UInt64(truncatingIfNeeded: count))) &* 0x9DEB_4D5C_7A27_AB5B
         return Int(truncatingIfNeeded: mixed >> 40)
     }
 }

@@ -16,58 +16,58 @@ public struct CommandTraits: OptionSet, Sendable {
     /// It waits for long commands, which must not store their results after it has replied.
     public static let awaitsLongCommands = CommandTraits(rawValue: 1 << 3)
     /// It is KEYS. If it takes long, the engine lists the keys in steps instead of running the body on a thread.
-    public static let listsKeys = CommandTraits(rawValue: 1 << 24)
+    public static let listsKeys = CommandTraits(rawValue: 1 << 4)
     /// Scripts of Redis 7.0 must not call it, because it could wait.
-    public static let notInScriptsOfRedis70 = CommandTraits(rawValue: 1 << 4)
+    public static let notInScriptsOfRedis70 = CommandTraits(rawValue: 1 << 5)
     /// DEBUG SET-DISABLE-DENY-SCRIPTS allows it in scripts. Other `noscript` commands could replace the data or the
     /// script while it runs.
-    public static let forDebuggingScripts = CommandTraits(rawValue: 1 << 5)
+    public static let forDebuggingScripts = CommandTraits(rawValue: 1 << 6)
     /// It runs during a slow script like a command with the flag `allowBusy`, which Redis does not give it.
-    public static let runsBesideScripts = CommandTraits(rawValue: 1 << 6)
+    public static let runsBesideScripts = CommandTraits(rawValue: 1 << 7)
 
     // MARK: The connection
 
     /// The next command counts as preceded by ASKING.
-    public static let beginsAsking = CommandTraits(rawValue: 1 << 7)
+    public static let beginsAsking = CommandTraits(rawValue: 1 << 8)
     /// It does not use up the effect of CLIENT CACHING.
-    public static let keepsCaching = CommandTraits(rawValue: 1 << 8)
+    public static let keepsCaching = CommandTraits(rawValue: 1 << 9)
     /// Later commands use the database that its first argument names.
-    public static let selectsDatabase = CommandTraits(rawValue: 1 << 9)
+    public static let selectsDatabase = CommandTraits(rawValue: 1 << 10)
 
     // MARK: Keys
 
     /// It sends its keys to another node, and completes on another thread after its partitions were unlocked.
-    public static let migratesKeys = CommandTraits(rawValue: 1 << 10)
+    public static let migratesKeys = CommandTraits(rawValue: 1 << 11)
     /// Its key is a cursor, which names a slot and is never missing.
-    public static let hasCursorAsKey = CommandTraits(rawValue: 1 << 11)
+    public static let hasCursorAsKey = CommandTraits(rawValue: 1 << 12)
     /// It looks at its keys without using them, so HOTKEYS does not count them.
-    public static let inspectsKeys = CommandTraits(rawValue: 1 << 12)
+    public static let inspectsKeys = CommandTraits(rawValue: 1 << 13)
     /// NX or XX after its keys is a condition on all of them, so the gateway cannot split such a call.
-    public static let hasConditionAfterKeys = CommandTraits(rawValue: 1 << 20)
+    public static let hasConditionAfterKeys = CommandTraits(rawValue: 1 << 14)
     /// It takes elements from its first key, and only adds them to its second. Between slots, it records these halves
     /// as two commands. So it can run without the value of the second key.
-    public static let movesElements = CommandTraits(rawValue: 1 << 21)
+    public static let movesElements = CommandTraits(rawValue: 1 << 15)
 
     // MARK: Indexes
 
     /// It removes all keys of a database. For database 0, the gateway also removes the shared definitions.
-    public static let empties = CommandTraits(rawValue: 1 << 22)
+    public static let empties = CommandTraits(rawValue: 1 << 16)
     /// In a cluster, it changes shared definitions and no keys. So the gateway of a replica can run it, too.
-    public static let changesDefinitions = CommandTraits(rawValue: 1 << 23)
+    public static let changesDefinitions = CommandTraits(rawValue: 1 << 17)
 
     // MARK: Rights to databases and channels
 
     /// All arguments are databases, and it uses no other.
-    public static let namesOnlyDatabases = CommandTraits(rawValue: 1 << 13)
-    public static let usesAllDatabases = CommandTraits(rawValue: 1 << 14)
+    public static let namesOnlyDatabases = CommandTraits(rawValue: 1 << 18)
+    public static let usesAllDatabases = CommandTraits(rawValue: 1 << 19)
     /// The argument after its key is a database.
-    public static let hasDatabaseAfterKey = CommandTraits(rawValue: 1 << 15)
+    public static let hasDatabaseAfterKey = CommandTraits(rawValue: 1 << 20)
     /// The option DB after its two keys names a database.
-    public static let hasDatabaseOption = CommandTraits(rawValue: 1 << 16)
+    public static let hasDatabaseOption = CommandTraits(rawValue: 1 << 21)
     /// The first argument is a channel.
-    public static let publishes = CommandTraits(rawValue: 1 << 17)
+    public static let publishes = CommandTraits(rawValue: 1 << 22)
     /// All arguments are channels.
-    public static let subscribes = CommandTraits(rawValue: 1 << 18)
+    public static let subscribes = CommandTraits(rawValue: 1 << 23)
     /// Its channels are patterns.
-    public static let takesPatterns = CommandTraits(rawValue: 1 << 19)
+    public static let takesPatterns = CommandTraits(rawValue: 1 << 24)
 }

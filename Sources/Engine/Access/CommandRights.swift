@@ -34,8 +34,9 @@ struct CommandRights {
         let (allows, name) = (rule.first == UInt8(ascii: "+"), Rule(rule.dropFirst()))
         if name.first == UInt8(ascii: "@") {
             let category = Rule(name.dropFirst()).shown
-            guard context.table.categories.contains(category) else { throw .unknownName }
-            set(context.table.all.filter { $0.categories.contains(category) }, allowed: allows)
+            let commands = context.table.all.filter { $0.categories.contains(category) }
+            guard !commands.isEmpty || context.table.categories.contains(category) else { throw .unknownName }
+            set(commands, allowed: allows)
         } else if let command = context.table.command(declaredAs: name.shown) {
             let former = self
             set([command] + command.subcommands, allowed: allows)

@@ -41,7 +41,7 @@ struct DatabaseRights {
         if let position = named.first(where: { forbid(arguments[$0]) }) { return position }
         guard !allowed.contains(selected) else { return nil }
         let hasKeys = command.keys.contains { !$0.access.contains(.notKey) }
-        return hasKeys || !command.categories.isDisjoint(with: Self.categories) ? 0 : nil
+        return hasKeys || command.categories.contains(where: Self.categories.contains) ? 0 : nil
     }
 
     /// Whether `argument` names an existing database that is not allowed. The command itself refuses a database that
