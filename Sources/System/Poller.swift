@@ -1,6 +1,6 @@
 // Waits for events of descriptors: epoll, edge-triggered, with one registration per descriptor.
 //
-// The only file that calls epoll. Another engine (io_uring, kqueue) must offer the same: watch, unwatch, wait, wake.
+// The only file that calls epoll. Another engine (io_uring, kqueue) must offer the same: watch, renew, unwatch, wait, wake.
 
 internal import CApusSystem
 internal import Glibc
@@ -61,10 +61,19 @@ package final class Poller: @unchecked Sendable {
     package func watch(_ file: Int32, token: Token, for interest: Readiness = .all)
         -> Bool
     {
+        control(EPOLL_CTL_ADD, file, token, interest)
+    }
+
+    /// Makes the next `wait` report again what a descriptor is ready for. It must be watched for all events.
+    ///
+    /// - Returns: false if the kernel refuses.
+    package func renew(_ file: Int32, token: Token) -> Bool { control(EPOLL_CTL_MOD, file, token, .all) }
+
+    private func control(_ operation: Int32, _ file: Int32, _ token: Token, _ interest: Readiness) -> Bool {
         var event = unsafe epoll_event()
         unsafe event.events = interest.rawValue | EPOLLET.rawValue
         unsafe event.data.u64 = token
-        return unsafe epoll_ctl(descriptor, EPOLL_CTL_ADD, file, &event) == 0
+        return unsafe epoll_ctl(descriptor, operation, file, &event) == 0
     }
 
     package func unwatch(_ file: Int32) {

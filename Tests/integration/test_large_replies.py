@@ -34,3 +34,21 @@ def test_all_requests_run_if_the_client_closes_without_reading(server):
             wire.send((command("GET", "large") + command("INCR", "count")) * 3)
 
     wait_for_value(b"30", lambda: server.call("GET", "count"))
+
+
+@pytest.mark.parametrize("size", [(128 << 10) - 11, (128 << 10) - 10, (256 << 10) - 11, 20 << 20])
+def test_a_reply_that_leaves_in_pieces_arrives_whole_before_the_connection_ends(server, size):
+    value = (VALUE * 40)[:size]
+    server.call("SET", "large", value)
+    with server.wire() as wire:
+        wire.send(command("MGET", "large") * 2 + command("QUIT"))
+
+        assert [wire.read() for _ in range(3)] == [[value], [value], "OK"]
+
+
+def test_the_large_reply_of_a_long_command_needs_no_further_request(server):
+    members = [b"%064d" % number for number in range(50_000)]
+    server.call("SADD", "set", *members)
+    with server.wire() as wire:
+        for _ in range(3):
+            assert sorted(wire.call("SMEMBERS", "set")) == members

@@ -86,12 +86,14 @@ extension Worker {
             && executor.reply.count <= Self.longestWaitingReply && !client.isReplica && !client.sendsChanges
     }
 
-    /// Writes pending replies and then messages until the socket takes no more, unless the replies are held.
+    /// Writes pending replies and then messages until the socket takes no more, unless the replies are held. Large
+    /// replies leave in pieces.
     package func flush(_ client: Client) {
         guard client.hasOutput, !client.isOutputHeld else { return }
         if client.cachesKeys, client.pending != nil { client.keepPushes() }  // They leave with one system call.
         if let pending = client.pending {
-            guard write(pending, of: client) else { return close(client) }
+            let isLarge = pending.count > Self.pieceByteCount && client.isPlain
+            guard isLarge ? writePiece(of: pending, client) : write(pending, of: client) else { return close(client) }
             if pending.isEmpty { client.pending = nil }
         }
         if client.pending == nil, !writePushes(of: client) { return close(client) }
@@ -115,6 +117,18 @@ extension Worker {
             if count < bytes.count { return true }
         }
         return true
+    }
+
+    /// The kernel needs about a tenth of a millisecond to send so many bytes. A socket may take twenty times as many.
+    private static let pieceByteCount = 128 << 10
+
+    /// Like `write`, but stops after a piece, and continues in the next turn, so that other clients need not wait.
+    private func writePiece(of buffer: ReplyBuffer, _ client: Client) -> Bool {
+        guard let count = transmit(buffer.unsent[0..<Self.pieceByteCount], to: client) else { return false }
+        buffer.didSend(count)
+        // Only a socket that was full reports by itself that it takes more.
+        return count < Self.pieceByteCount || poller.renew(client.file, token: client.token)
+            || write(buffer, of: client)
     }
 
     /// Like `write`, for the messages of a client.
