@@ -169,9 +169,11 @@ class Report:
 
 def memory(node):
     """Returns the resident set size and `used_memory`, both in bytes."""
+    # INFO comes first, because its first call loads code, which would otherwise count as memory of the keys.
+    used = node.client().info("memory")["used_memory"]
     status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
     resident = int(next(line.split()[1] for line in status.splitlines() if line.startswith("VmRSS"))) * 1024
-    return resident, node.client().info("memory")["used_memory"]
+    return resident, used
 
 
 class Benchmark:
