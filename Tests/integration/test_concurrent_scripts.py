@@ -137,3 +137,19 @@ def test_one_of_two_scripts_that_need_each_others_keys_succeeds(start):
         wire.send(command("EVAL", script, 1, f"key{number}"))
     replies = [wire.read() for wire in wires]
     assert 2 in replies and all(reply in (1, 2) or reply.startswith("TRYAGAIN") for reply in replies)
+
+
+def test_keys_and_a_long_command_end_although_a_script_comes_between_their_steps(start, workers):
+    node = start_node(start, workers, "--busy-reply-threshold", 0)
+    fill = "for i = 1, 40000 do redis.call('SET', 'k' .. i, 1) redis.call('XADD', 'stream', i, 'f', 'v') end"
+    node.call("EVAL", fill, 0)
+    lister, reader, runner = connections(node, 3)
+    # The script outlasts the patience of KEYS, which must not see its first key without the second.
+    script = f"redis.call('SET', KEYS[1], 1) {SPIN.format(1.3)} return redis.call('SET', KEYS[2], 1)"
+    lister.send(command("KEYS", "k*"))
+    reader.send(command("XRANGE", "stream", "-", "+"))
+    runner.send(command("EVAL", script, 2, "k-first", "k-second"))
+
+    assert len(lister.read()) in (40_000, 40_002)
+    assert len(reader.read()) == 40_000
+    assert runner.read() == "OK"
