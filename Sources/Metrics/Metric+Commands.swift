@@ -11,7 +11,14 @@ internal import ApusSystem
 extension Metric {
     static let commands = MetricSection("Commandstats", isDefault: false, needs: .commands) {
         lines("cmdstat_", by: "command", "A command's calls, their time, its refusals and its failures.") {
-            $0.commands.map { MetricSample($0.name, value: $0.line) }
+            reading,
+            lines in
+            for command in reading.commands {
+                let (counts, microseconds) = (command.counts, command.microseconds)
+                lines.line(command.name).with("calls", counts.calls).with("usec", Int64(microseconds))
+                    .with("usec_per_call", counts.calls > 0 ? microseconds / Double(counts.calls) : 0)
+                    .with("rejected_calls", counts.refused).with("failed_calls", counts.failed)
+            }
         }
 
         perCommand("redis_commands_total", "Calls of a command.") { $0.counts.calls }
@@ -26,13 +33,9 @@ extension Metric {
         }
     }
 
-    static let errors = MetricSection("Errorstats", needs: .workers) {
+    static let errors = MetricSection("Errorstats", needs: .statistics) {
         lines("errorstat_", by: "code", "The error replies with a code.") {
-            $0.errorCounts(keepingBytes: $0.followsRedis88).map { code, count in
-                var sample = MetricSample(code.text, value: "count=\(count)")
-                sample.bytesInInfo = code
-                return sample
-            }
+            for (code, count) in $0.errorCounts(keepingBytes: $0.followsRedis88) { $1.line(code).with("count", count) }
         }
 
         family("redis_errors_total", .counter, by: ["err"], help: "The error replies with a code.") {
@@ -42,15 +45,17 @@ extension Metric {
 
     static let latencies = MetricSection("Latencystats", isDefault: false, needs: .histograms) {
         lines("latency_percentiles_usec_", by: "command", "Percentiles of a command's time in microseconds.") {
-            reading in
-            reading.commands.map { MetricSample($0.name, value: $0.histogram.map(reading.percentileText)) }
+            reading,
+            lines in
+            for command in reading.commands where command.histogram != nil {
+                reading.writePercentiles(of: command.histogram, to: lines.line(command.name))
+            }
         }
 
         distribution("redis_commands_latencies_usec", .histogram, "A command's times, in powers of two.") {
             histogram,
             reading in
-            let counts = histogram.cumulativeCounts(upTo: bucketBounds.map { $0 * reading.core.ticks.perMicrosecond })
-            return zip(bucketBounds, counts).map { ($0, Double($1)) }
+            bucketBounds.map { ($0, Double(histogram.count(upTo: $0 * reading.core.ticks.perMicrosecond))) }
         }
         distribution("redis_latency_percentiles_usec", .summary, "A command's percentiles. `quantile` is in percent.") {
             histogram,
@@ -71,9 +76,12 @@ extension Metric {
 
     static let keySizes = MetricSection("Keysizes", isDefault: false, needs: [.partitions, .keySizes]) {
         lines("db", by: "histogram", "A database's values of one type by size, in powers of two; estimated if many.") {
-            $0.core.keySizes.total.histograms.compactMap { database, type, bins in
-                let counts = bins.map { "\(sizeText($0.leastSize))=\($0.count)" }.joined(separator: ",")
-                return sizeNames[type].map { MetricSample("\(database)_distrib_\($0)", value: counts) }
+            reading,
+            lines in
+            for (database, type, bins) in reading.core.keySizes.total.histograms {
+                guard let name = sizeNames[type] else { continue }
+                let line = lines.line("\(database)_distrib_\(name)")
+                for bin in bins { line.add(named: sizeText(bin.leastSize), bin.count) }
             }
         }
     }
@@ -92,12 +100,12 @@ extension Metric {
     static let keyspace = MetricSection("Keyspace", needs: .partitions) {
         lines("db", by: "number", "A database's keys, those with an expiry, their mean TTL, and hashes with expiries.")
         {
-            let volatileHashes = $0.followsRedis88 ? "subexpiry" : "keys_with_volatile_items"
-            return $0.databases.map { index, database in
-                let text =
-                    "keys=\(database.keyCount),expires=\(database.volatileCount),"
-                    + "avg_ttl=\(database.averageTTLMilliseconds),\(volatileHashes)=\(database.volatileHashCount)"
-                return MetricSample("\(index)", value: text)
+            reading,
+            lines in
+            let volatileHashes: StaticString = reading.followsRedis88 ? "subexpiry" : "keys_with_volatile_items"
+            for (index, database) in reading.databases {
+                lines.line(index).with("keys", database.keyCount).with("expires", database.volatileCount)
+                    .with("avg_ttl", database.averageTTLMilliseconds).with(volatileHashes, database.volatileHashCount)
             }
         }
 
@@ -126,7 +134,7 @@ extension Metric {
         _ name: String,
         _ kind: Kind,
         _ help: String,
-        points: @escaping @Sendable (LatencyHistogram, NodeReading) -> [(position: Double, value: Double)]
+        points: @escaping @Sendable (LatencyDistribution, NodeReading) -> [(position: Double, value: Double)]
     ) -> Metric {
         family(name, kind, in: .microseconds, by: ["cmd"], help: help) { reading in
             reading.commands.compactMap { command in
@@ -158,51 +166,37 @@ struct CommandFigures {
     let counts: CommandStatistics.Counts
     let microseconds: Double
     /// Nil if no time was recorded, or if the reading has no histograms.
-    let histogram: LatencyHistogram?
+    let histogram: LatencyDistribution?
 
     /// The commands that were called or refused.
     static func all(in reading: NodeReading) -> [CommandFigures] {
-        let (all, commands) = (reading.statistics.counts, reading.core.table.all)
-        let used = all.indices.filter { all[$0].calls > 0 || all[$0].refused > 0 || all[$0].failed > 0 }
+        let commands = reading.core.table.all
         // A visit of all commands would take a tenth of INFO's time. The index is usually the position in the table.
-        let positions = used.compactMap { index in
-            index < commands.count && commands[index].index == index ? index : commands.firstIndex { $0.index == index }
+        let used = reading.statistics.commands.compactMap { usage in
+            let index = usage.index
+            let isInPlace = index < commands.count && commands[index].index == index
+            return (isInPlace ? index : commands.firstIndex { $0.index == index }).map { (position: $0, usage: usage) }
         }
-        return positions.sorted().map { position in
-            let command = commands[position]
-            let counts = all[command.index]
-            let histograms = reading.workers.map { $0.histograms[command.index] }
-            return CommandFigures(
-                name: command.name,
-                counts: counts,
-                microseconds: reading.core.ticks.microseconds(counts.ticks),
-                histogram: LatencyHistogram(sumOf: histograms)
+        return used.sorted { $0.position < $1.position }.map { position, usage in
+            CommandFigures(
+                name: commands[position].name,
+                counts: usage.counts,
+                microseconds: reading.core.ticks.microseconds(usage.counts.ticks),
+                histogram: usage.durations
             )
         }
-    }
-
-    fileprivate var line: String {
-        let mean = counts.calls > 0 ? microseconds / Double(counts.calls) : 0
-        return "calls=\(counts.calls),usec=\(Int64(microseconds)),usec_per_call=\(decimal(mean)),"
-            + "rejected_calls=\(counts.refused),failed_calls=\(counts.failed)"
     }
 }
 
 extension NodeReading {
-    /// Returns the `latency-tracking-info-percentiles` in microseconds.
-    func percentileText(of histogram: LatencyHistogram?) -> String {
-        let (text, total) = (ReplyBuffer(capacity: 128), histogram?.total ?? 0)
-        for percent in configuration.latencyPercentiles {
-            text.append(text.isEmpty ? "p" as StaticString : ",p")
-            text.append(trimmed(percent))
-            text.append("=")
-            text.append(decimal((histogram?.percentile(percent, total: total) ?? 0) / core.ticks.perMicrosecond, 3))
+    /// Writes the `latency-tracking-info-percentiles` in microseconds.
+    func writePercentiles(of histogram: LatencyDistribution?, to line: InfoPairs) {
+        for (percent, name) in zip(configuration.latencyPercentiles, percentileNames) {
+            line.add(percentile: name, percentile(percent, of: histogram))
         }
-        defer { extendLifetime(text) }
-        return text.unsent.text
     }
 
-    fileprivate func percentile(_ percent: Double, of histogram: LatencyHistogram?) -> Double {
+    fileprivate func percentile(_ percent: Double, of histogram: LatencyDistribution?) -> Double {
         (histogram?.percentile(percent) ?? 0) / core.ticks.perMicrosecond
     }
 

@@ -2,19 +2,18 @@
 
 internal import ApusConfiguration
 internal import ApusEngine
-internal import ApusSystem
 
 extension Metric {
     static let memory = MetricSection("Memory", needs: [.partitions, .workers]) {
         gauge("used_memory", in: .bytes, "Keys, buffers and the base of the process.") { $0.memory.used }
             .exported(as: "redis_memory_used_bytes")
-        text("used_memory_human", "The same with a unit.") { human($0.memory.used) }
+        text("used_memory_human", "The same with a unit.") { MetricValue.size($0.memory.used) }
         gauge("used_memory_rss", in: .bytes, "The resident memory of the process.") { $0.memory.resident }
             .exported(as: "redis_memory_used_rss_bytes")
-        text("used_memory_rss_human", "The same with a unit.") { human($0.memory.resident) }
+        text("used_memory_rss_human", "The same with a unit.") { MetricValue.size($0.memory.resident) }
         gauge("used_memory_peak", in: .bytes, "The highest used memory that was reported.") { $0.memory.peak }
             .exported(as: "redis_memory_used_peak_bytes")
-        text("used_memory_peak_human", "The same with a unit.") { human($0.memory.peak) }
+        text("used_memory_peak_human", "The same with a unit.") { MetricValue.size($0.memory.peak) }
         text("used_memory_peak_perc", "The used memory as a share of the peak.") {
             percent($0.memory.used, of: $0.memory.peak)
         }
@@ -35,10 +34,10 @@ extension Metric {
             .exported(as: "redis_allocator_resident_bytes")
         gauge("total_system_memory", in: .bytes, "The memory of the machine.") { $0.memory.system }
             .exported(as: "redis_total_system_memory_bytes")
-        text("total_system_memory_human", "The same with a unit.") { human($0.memory.system) }
+        text("total_system_memory_human", "The same with a unit.") { MetricValue.size($0.memory.system) }
         gauge("maxmemory", in: .bytes, "The limit of the used memory, or 0.") { $0.configuration.maxMemory }
             .exported(as: "redis_memory_max_bytes")
-        text("maxmemory_human", "The same with a unit.") { human($0.configuration.maxMemory) }
+        text("maxmemory_human", "The same with a unit.") { MetricValue.size($0.configuration.maxMemory) }
         text("maxmemory_policy", "Which keys are evicted at the limit.") { $0.configuration.maxMemoryPolicy.rawValue }
         gauge("allocator_frag_ratio", "Active by allocated memory.") { ratio($0.memory.active, $0.memory.allocated) }
             .exported()
@@ -98,7 +97,7 @@ extension Metric {
             .exported(as: "redis_memory_used_lua_bytes")
         gauge("used_memory_vm_eval", in: .bytes, "The memory of Lua for scripts.") { $0.sum(\.luaBytes.scripts) }
             .exported(as: "redis_memory_used_vm_eval_bytes")
-        text("used_memory_lua_human", "The same with a unit.") { human($0.sum(\.luaBytes.scripts)) }
+        text("used_memory_lua_human", "The same with a unit.") { MetricValue.size($0.sum(\.luaBytes.scripts)) }
         gauge("used_memory_scripts_eval", in: .bytes, "The sources of cached scripts.") { $0.scripts.scriptByteCount }
             .exported(as: "redis_memory_used_scripts_eval_bytes")
         gauge("number_of_cached_scripts", "Scripts in the cache.") { $0.scripts.scriptCount }.exported()
@@ -110,18 +109,18 @@ extension Metric {
         .exported(as: "redis_memory_used_vm_functions_bytes")
         gauge("used_memory_vm_total", in: .bytes, "All memory of Lua.") { $0.luaByteCount }
             .exported(as: "redis_memory_used_vm_total")
-        text("used_memory_vm_total_human", "The same with a unit.") { human($0.luaByteCount) }
+        text("used_memory_vm_total_human", "The same with a unit.") { MetricValue.size($0.luaByteCount) }
         gauge("used_memory_functions", in: .bytes, "The sources of libraries.") { $0.scripts.libraryByteCount }
             .exported(as: "redis_memory_used_functions_bytes")
         gauge("used_memory_scripts", in: .bytes, "The sources of scripts and libraries.") { $0.sourceByteCount }
             .exported(as: "redis_memory_used_scripts_bytes")
-        text("used_memory_scripts_human", "The same with a unit.") { human($0.sourceByteCount) }
+        text("used_memory_scripts_human", "The same with a unit.") { MetricValue.size($0.sourceByteCount) }
 
         series("redis_config_maxmemory", in: .bytes, help: "The directive `maxmemory`.") { $0.configuration.maxMemory }
     }
 
     private static func ratio(_ part: Int, _ whole: Int) -> Double { Double(part) / Double(max(1, whole)) }
-    private static func percent(_ part: Int, of whole: Int) -> String { decimal(ratio(part, whole) * 100) + "%" }
+    private static func percent(_ part: Int, of whole: Int) -> MetricValue { .percent(ratio(part, whole) * 100) }
 }
 
 extension NodeReading {

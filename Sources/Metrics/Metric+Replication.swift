@@ -47,7 +47,12 @@ extension Metric {
             $0.goodReplicaCount
         }
         lines("slave", by: "number", "A replica's address, state, confirmed offset, and seconds since it confirmed.") {
-            $0.replicaLines
+            reading,
+            lines in
+            for (index, replica) in reading.replicas.enumerated() {
+                lines.line(index).with("ip", replica.host).with("port", replica.port).with("state", replica.state)
+                    .with("offset", replica.offset).with("lag", replica.lag(at: reading.now)).with("type", "replica")
+            }
         }
         text("master_failover_state", "The step of FAILOVER.") {
             $0.node.replication.failover?.step.rawValue ?? "no-failover"
@@ -121,14 +126,5 @@ extension NodeReading {
     fileprivate var goodReplicaCount: Int? {
         guard configuration.minReplicasToWrite > 0 else { return nil }
         return node.replication.countGood(within: configuration.minReplicasMaxLagSeconds, now: now)
-    }
-
-    fileprivate var replicaLines: [MetricSample] {
-        replicas.enumerated().map { index, replica in
-            let text =
-                "ip=\(replica.host),port=\(replica.port),state=\(replica.state),offset=\(replica.offset),"
-                + "lag=\(replica.lag(at: now)),type=replica"
-            return MetricSample("\(index)", value: text)
-        }
     }
 }

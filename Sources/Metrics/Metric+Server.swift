@@ -24,7 +24,7 @@ extension Metric {
             "processor counter, \(Int($0.core.ticks.perMicrosecond)) per us"
         }
         text("multiplexing_api", "Always `epoll`.") { _ in "epoll" }
-        gauge("process_id", "The id of the process.") { _ in Int(getpid()) }.exported()
+        gauge("process_id", "The id of the process.") { _ in processID }.exported()
         text("process_supervised", "The supervisor that the process reports to.") { $0.node.host.supervision.rawValue }
         text("run_id", "A random id that is new at each start.") { $0.node.runID }
         text("tcp_port", "The port for clients.") { $0.configuration.shownPort }
@@ -42,7 +42,7 @@ extension Metric {
         gauge("shutdown_in_milliseconds", in: .milliseconds, "During a shutdown, the time left for replicas.") {
             $0.shutdownMilliseconds
         }
-        lines("listener", by: "number", "The addresses of a kind of listening sockets.") { $0.listeners }
+        lines("listener", by: "number", "The addresses of a kind of listening sockets.") { $0.writeListeners(to: $1) }
 
         series("redis_up", help: "Always 1. A node that is down has 0 in the series `up`.") { _ in 1 }
         series("redis_start_time_seconds", help: "The Unix time of the start.") {
@@ -111,7 +111,7 @@ extension Metric {
         series("redis_config_maxclients", help: "The directive `maxclients`.") { $0.configuration.maxClients }
     }
 
-    static let cpu = MetricSection("CPU", needs: .workers) {
+    static let cpu = MetricSection("CPU", needs: .processorTimes) {
         counter("used_cpu_sys", in: .seconds, "Processor time in the kernel.") { $0.processTime.system }
             .exported(as: "redis_cpu_sys_seconds_total")
         counter("used_cpu_user", in: .seconds, "Processor time outside the kernel.") { $0.processTime.user }
@@ -121,11 +121,11 @@ extension Metric {
         counter("used_cpu_user_children", in: .seconds, "Other time of child processes.") { $0.childrenTime.user }
             .exported(as: "redis_cpu_user_children_seconds_total")
         counter("used_cpu_sys_main_thread", in: .seconds, "Kernel time of the first worker.") {
-            $0.workers[0].processorTime.system
+            $0.workers[0].processorTime?.system
         }
         .exported(as: "redis_cpu_sys_main_thread_seconds_total")
         counter("used_cpu_user_main_thread", in: .seconds, "Other time of the first worker.") {
-            $0.workers[0].processorTime.user
+            $0.workers[0].processorTime?.user
         }
         .exported(as: "redis_cpu_user_main_thread_seconds_total")
 
@@ -138,9 +138,10 @@ extension Metric {
     }
 
     static let modules = MetricSection("Modules") {
-        texts("module", "The built-in modules; the vector sets only with `compatible-version 8.8`.") { reading in
-            reading.core.table.modules.filter { reading.followsRedis88 || $0.isAlwaysListed }.map {
-                "name=\($0.name),ver=\($0.version),api=1,filters=0,usedby=[],using=[],options=[]"
+        lines("module", "The built-in modules; the vector sets only with `compatible-version 8.8`.") { reading, lines in
+            for module in reading.core.table.modules where reading.followsRedis88 || module.isAlwaysListed {
+                lines.line().with("name", module.name).with("ver", module.version).with("api", 1).with("filters", 0)
+                    .with("usedby", "[]").with("using", "[]").with("options", "[]")
             }
         }
     }
@@ -159,6 +160,7 @@ extension Metric {
         "tcp_port",
     ]
 
+    fileprivate static let processID = Int(getpid())
     private static let executable = Files.executable()
 
     fileprivate static let operatingSystem: String = {
@@ -180,7 +182,7 @@ extension NodeReading {
         MetricSample(
             configuration.maxMemoryPolicy.rawValue,
             Metric.operatingSystem,
-            "\(getpid())",
+            "\(Metric.processID)",
             "0",
             mode,
             configuration.compatibleVersion.text,
@@ -191,14 +193,19 @@ extension NodeReading {
         )
     }
 
-    fileprivate var listeners: [MetricSample] {
-        let addresses = configuration.binds.map { ",bind=\($0)" }.joined()
-        let (port, path, tlsPort) = (configuration.port, configuration.unixSocket, configuration.tls.port)
-        return [
-            MetricSample("0", value: port > 0 ? "name=tcp\(addresses),port=\(port)" : nil),
-            MetricSample("1", value: path.isEmpty ? nil : "name=unix,bind=\(path)"),
-            MetricSample("2", value: tlsPort > 0 ? "name=tls\(addresses),port=\(tlsPort)" : nil),
-        ]
+    fileprivate func writeListeners(to lines: InfoLines) {
+        func write(_ number: Int, _ name: String, port: Int) {
+            guard port > 0 else { return }
+            configuration.binds.reduce(lines.line(number).with("name", name)) { $0.with("bind", "\($1)") }.with(
+                "port",
+                port
+            )
+        }
+        write(0, "tcp", port: configuration.port)
+        if !configuration.unixSocket.isEmpty {
+            lines.line(1).with("name", "unix").with("bind", configuration.unixSocket)
+        }
+        write(2, "tls", port: configuration.tls.port)
     }
 
     fileprivate var certificates: (server: Certificate?, client: Certificate?, authority: Certificate?) {

@@ -8,7 +8,7 @@ internal import ApusSystem
 internal import Synchronization
 
 extension Metric {
-    static let stats = MetricSection("Stats", needs: [.partitions, .workers]) {
+    static let stats = MetricSection("Stats", needs: [.partitions, .statistics]) {
         counter("total_connections_received", "Accepted connections.") { $0.sum(\.counters.accepted) }
             .exported(as: "redis_connections_received_total")
         counter("total_commands_processed", "Commands that have run.") { $0.statistics.total }
@@ -100,9 +100,11 @@ extension Metric {
         gauge("current_active_defrag_time", in: .milliseconds, "The duration of the running pass.") {
             $0.greatest(\.currentDefragmentation) / 1_000_000
         }
-        text("maintenance_slice_usec", "Percentiles of the microseconds for which maintenance locks a partition.") {
-            let slices = $0.workers.map(\.maintenanceSlices)
-            return $0.percentileText(of: slices.count == 1 ? slices[0] : LatencyHistogram(sumOf: slices))
+        lines("maintenance_slice_usec", "Percentiles of the microseconds for which maintenance locks a partition.") {
+            $0.writePercentiles(
+                of: LatencyDistribution(sumOf: $0.workers.compactMap(\.maintenanceSlices)),
+                to: $1.line()
+            )
         }
 
         gauge("tracking_total_keys", "Keys that clients cache.") { $0.core.trackingTotals.keyCount }.exported()

@@ -24,11 +24,13 @@ package struct Metric: Sendable {
         /// The result is nil while the metric does not apply.
         case single(@Sendable (NodeReading) -> MetricValue?)
         case samples(@Sendable (NodeReading) -> [MetricSample])
+        /// Only for INFO.
+        case lines(Write)
     }
 
     /// The name in INFO, or its beginning if `isPrefix`. Nil if only Prometheus gets the metric.
     package private(set) var field: StaticString?
-    /// Whether the first label of a sample completes the name in INFO, as in `cmdstat_get`.
+    /// Whether a label completes the name in INFO, as in `cmdstat_get`.
     package private(set) var isPrefix = false
     /// The name in Prometheus. Nil if only INFO shows the metric.
     package private(set) var series: String?
@@ -57,8 +59,10 @@ package struct Metric: Sendable {
 
 extension Metric {
     typealias Read<Value> = @Sendable (NodeReading) -> Value
+    typealias Write = @Sendable (NodeReading, InfoLines) -> Void
 
     /// A field of INFO with a number that goes up and down.
+    @inline(always)
     static func gauge(_ field: StaticString, in unit: Unit? = nil, _ help: String, read: @escaping Read<some Figure>)
         -> Metric
     {
@@ -66,6 +70,7 @@ extension Metric {
     }
 
     /// A field of INFO with a number that only grows.
+    @inline(always)
     static func counter(_ field: StaticString, in unit: Unit? = nil, _ help: String, read: @escaping Read<some Figure>)
         -> Metric
     {
@@ -73,20 +78,25 @@ extension Metric {
     }
 
     /// A field of INFO that is no plain number.
+    @inline(always)
     static func text(_ field: StaticString, _ help: String, read: @escaping Read<some Figure>) -> Metric {
         Metric(field: field, kind: .text, help: help, source: .single { read($0).metricValue })
     }
 
-    /// A field that INFO repeats for each text.
-    static func texts(_ field: StaticString, _ help: String, read: @escaping Read<[String]>) -> Metric {
-        Metric(field: field, kind: .text, help: help, source: .samples { read($0).map { MetricSample(value: $0) } })
-    }
-
-    /// A line of INFO for each sample. Its name is `prefix` and the sample's label.
-    static func lines(_ prefix: StaticString, by label: String, _ help: String, read: @escaping Read<[MetricSample]>)
-        -> Metric
+    /// Any number of lines of INFO, each with pairs such as `calls=1,usec=2`.
+    ///
+    /// - Parameter label: the meaning of what follows `field` in the name of a line; nil if all have the same name.
+    static func lines(_ field: StaticString, by label: String? = nil, _ help: String, write: @escaping Write) -> Metric
     {
-        Metric(field: prefix, isPrefix: true, kind: .text, labels: [label], help: help, source: .samples(read))
+        let labels = label.map { [$0] } ?? []
+        return Metric(
+            field: field,
+            isPrefix: label != nil,
+            kind: .text,
+            labels: labels,
+            help: help,
+            source: .lines(write)
+        )
     }
 
     /// A field of INFO that only a replica has. In Prometheus, its labels are the address of the primary.

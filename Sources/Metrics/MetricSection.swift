@@ -10,7 +10,9 @@ package final class MetricSection: Sendable {
         package static let workers = Needs(rawValue: 1 << 1)
         static let histograms: Needs = [Needs(rawValue: 1 << 2), .commands]
         package static let keySizes = Needs(rawValue: 1 << 3)
-        static let commands: Needs = [Needs(rawValue: 1 << 4), .workers]
+        static let commands: Needs = [Needs(rawValue: 1 << 4), .statistics]
+        static let statistics: Needs = [Needs(rawValue: 1 << 5), .workers]
+        static let processorTimes: Needs = [Needs(rawValue: 1 << 6), .workers]
     }
 
     @resultBuilder

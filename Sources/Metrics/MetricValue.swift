@@ -6,6 +6,9 @@ enum MetricValue: Sendable {
     /// A word in INFO, and 1 or 0 in Prometheus.
     case state(StaticString, isGood: Bool)
     case text(String)
+    /// A number of bytes with a unit, such as `1.50M`.
+    case size(Int)
+    case percent(Double)
     case distribution(Distribution)
 
     /// The points of a histogram or of a summary.
@@ -17,7 +20,6 @@ enum MetricValue: Sendable {
     }
 
     static func status(isOK: Bool) -> MetricValue { .state(isOK ? "ok" : "err", isGood: isOK) }
-
 }
 
 /// A type that a metric can return.
@@ -59,8 +61,6 @@ struct MetricSample: Sendable {
     /// The values of `Metric.labels`, in the same order.
     let labels: [String]
     let value: MetricValue?
-    /// Replaces the first label in INFO. Unlike a label, it need not be valid UTF-8.
-    var bytesInInfo: [UInt8]?
 
     init(_ labels: String..., value: some Figure) { (self.labels, self.value) = (labels, value.metricValue) }
 }

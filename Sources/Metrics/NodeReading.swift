@@ -78,8 +78,9 @@ package final class NodeReading {
         workers.reduce(0) { max($0, value($1)) }
     }
 
-    private(set) lazy var statistics = CommandStatistics.Snapshot(sumOf: workers.map(\.statistics))
+    private(set) lazy var statistics = CommandStatistics.Snapshot(sumOf: workers.compactMap(\.statistics))
     private(set) lazy var commands = CommandFigures.all(in: self)
+    private(set) lazy var percentileNames = configuration.latencyPercentiles.map(trimmed)
     private(set) lazy var processTime = ProcessorTime(of: .process)
     private(set) lazy var childrenTime = ProcessorTime(of: .children)
 

@@ -23,10 +23,11 @@ package struct PrometheusText {
 
     private func write(_ metric: Metric, of reading: NodeReading) {
         guard let name = metric.series else { return }
-        let samples =
+        let samples: [MetricSample] =
             switch metric.source {
             case .single(let read): [MetricSample(value: read(reading))]
             case .samples(let read): read(reading)
+            case .lines: []
             }
         guard samples.contains(where: { $0.value != nil }) else { return }
         text.append("# HELP \(name) \(metric.help)\n# TYPE \(name) \(Self.type(of: metric.kind, named: name))\n")
@@ -38,7 +39,7 @@ package struct PrometheusText {
             case .decimal(let number, _): write(name, labels, number / divisor)
             case .state(_, let isGood): write(name, labels, isGood ? 1 : 0)
             case .distribution(let distribution): write(distribution, metric.kind, name, labels)
-            case .text: assertionFailure("Prometheus has no form for \(name)")
+            case .text, .size, .percent: assertionFailure("Prometheus has no form for \(name)")
             case nil: break
             }
         }

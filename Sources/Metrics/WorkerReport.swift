@@ -20,14 +20,13 @@ package final class WorkerReport: Sendable {
     let misses: Int64
     let slowLogCount: Int
     let luaBytes: (scripts: Int, functions: Int)
-    let statistics: CommandStatistics.Snapshot
-    /// The latency histograms by `Command.index`; empty if the client has not asked for them.
-    let histograms: [Int: LatencyHistogram]
-    let maintenanceSlices: LatencyHistogram
+    /// These three are nil unless a section needs them.
+    let statistics: CommandStatistics.Snapshot?
+    let maintenanceSlices: LatencyDistribution?
+    let processorTime: ProcessorTime?
     let counters: ConnectionCounters
     let rates: Rates
     let gateway: GatewayFigures
-    let processorTime: ProcessorTime
     let defragmentationEffort: Int
     let currentDefragmentation: Int64
     let totalDefragmentation: Int64
@@ -39,17 +38,14 @@ package final class WorkerReport: Sendable {
         (largestInput, largestOutput) = (worker.census.largestInput, worker.census.largestOutput)
         (trackerCount, deadlineCount) = (executor.trackerCount, executor.deadlineCount)
         (localKeyCount, unfinishedExpiryCount) = (executor.localKeyCount, executor.unfinishedExpiryCount)
-        processorTime = ProcessorTime(of: .thread)
+        processorTime = needs.contains(.processorTimes) ? ProcessorTime(of: .thread) : nil
         (hits, misses) = (executor.call.hitCount, executor.call.missCount)
         slowLogCount = executor.commandLog(.slow).count
         luaBytes = executor.luaBytes
-        statistics = executor.statistics.snapshot(ofEachCommand: needs.contains(.commands))
-        var histograms: [Int: LatencyHistogram] = [:]
-        for index in 0..<(needs.contains(.histograms) ? executor.core.table.indexCount : 0) {
-            if let histogram = executor.statistics.histogram(index) { histograms[index] = histogram.copy }
-        }
-        self.histograms = histograms
-        maintenanceSlices = executor.maintenanceSlices
+        let detail: CommandStatistics.Detail =
+            needs.contains(.histograms) ? .durations : needs.contains(.commands) ? .counts : .none
+        statistics = needs.contains(.statistics) ? executor.statistics.snapshot(ofEachCommand: detail) : nil
+        maintenanceSlices = needs.contains(.statistics) ? executor.maintenanceSlices : nil
         (counters, rates, gateway) = (worker.counters, worker.rates, worker.gatewayFigures)
         defragmentationEffort = worker.housekeeping.defragmenter.effortShown(at: clock)
         currentDefragmentation = worker.housekeeping.defragmenter.currentNanoseconds(at: clock)

@@ -1,39 +1,48 @@
 // Formats numbers for INFO and for the log.
 
+package import ApusProtocol
+
 /// Returns `number` with `places` decimal places, or "0" if it is not finite or its magnitude is 10^12 or more.
-package func decimal(_ number: Double, _ places: Int = 2) -> String {
-    var scale = 1
-    for _ in 0..<places { scale *= 10 }
-    guard number.isFinite, abs(number) < 1e12 else { return "0" }
-    let scaled = Int((abs(number) * Double(scale)).rounded())
-    // INFO formats dozens of numbers, and joining strings would cost more than all the rest of it.
-    var digitCount = places + 1
-    var whole = scaled / scale
-    while whole >= 10 { (whole, digitCount) = (whole / 10, digitCount + 1) }
-    let byteCount = digitCount + 1 + (number < 0 ? 1 : 0)
-    return unsafe String(unsafeUninitializedCapacity: byteCount) { bytes in
-        var rest = scaled
-        for position in (0..<byteCount).reversed() {
-            let isPoint = position == byteCount - 1 - places
-            unsafe bytes[position] = isPoint ? UInt8(ascii: ".") : UInt8(ascii: "0") + UInt8(rest % 10)
-            if !isPoint { rest /= 10 }
-        }
-        if number < 0 { unsafe bytes[0] = UInt8(ascii: "-") }
-        return byteCount
-    }
-}
+package func decimal(_ number: Double, _ places: Int = 2) -> String { text { $0.append(number, places: places) } }
 
 /// Returns a number of bytes in a readable form, such as `1.50M`.
-package func human(_ byteCount: Int) -> String {
-    guard byteCount >= 1024 else { return byteCount.description + "B" }
-    let units = ["K", "M", "G", "T", "P"]
-    var (number, unit) = (Double(byteCount) / 1024, 0)
-    while number >= 1024, unit < units.count - 1 {
-        number /= 1024
-        unit += 1
-    }
-    return decimal(number) + units[unit]
-}
+package func human(_ byteCount: Int) -> String { text { $0.append(readableByteCount: byteCount) } }
 
 /// Returns `number` without a point if it is whole.
 package func trimmed(_ number: Double) -> String { Int(exactly: number).map { "\($0)" } ?? "\(number)" }
+
+private func text(_ write: (ReplyBuffer) -> Void) -> String {
+    let buffer = ReplyBuffer(capacity: 64)
+    write(buffer)
+    return withExtendedLifetime(buffer) { buffer.unsent.text }
+}
+
+extension ReplyBuffer {
+    /// Appends the text of `decimal`. There may be 1 to 6 `places`.
+    package func append(_ number: Double, places: Int) {
+        guard abs(number) < 1e12 else { return append("0") }
+        let scale = (0..<places).reduce(Int64(1)) { scale, _ in scale &* 10 }
+        let (whole, fraction) = Int64((abs(number) * Double(scale)).rounded()).quotientAndRemainder(dividingBy: scale)
+        if number < 0 { append("-") }
+        append(digitsOf: whole)
+        append(".")
+        var unit = scale / 10
+        while unit > max(1, fraction) {
+            append("0")
+            unit /= 10
+        }
+        append(digitsOf: fraction)
+    }
+
+    /// Appends the text of `human`.
+    package func append(readableByteCount count: Int) {
+        let units: InlineArray<6, StaticString> = ["B", "K", "M", "G", "T", "P"]
+        let unit = min((Int.bitWidth - 1 - max(1, count).leadingZeroBitCount) / 10, units.count - 1)
+        if unit == 0 {
+            append(digitsOf: Int64(count))
+        } else {
+            append(Double(count) / Double(1 << (10 * unit)), places: 2)
+        }
+        append(units[unit])
+    }
+}

@@ -25,6 +25,16 @@ import Testing
     func `has two decimals`(number: Double, text: String) {
         #expect(decimal(number) == text)
     }
+
+    @Test(
+        arguments: [
+            (0, "0.000000"), (0.000_001, "0.000001"), (0.000_01, "0.000010"), (3.1, "3.100000"),
+            (9.999_999_9, "10.000000"), (.nan, "0"),
+        ] as [(Double, String)]
+    )
+    func `keeps the zeros after its point`(number: Double, text: String) {
+        #expect(decimal(number, 6) == text)
+    }
 }
 
 @Suite struct `A file` {

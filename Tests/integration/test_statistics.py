@@ -131,3 +131,19 @@ def test_a_flush_resets_the_mean_ttl(server):
     server.call("SET", "a", 1, "EX", 100)
 
     assert server.client().info("keyspace")["db0"]["avg_ttl"] <= 100_000
+
+
+@pytest.mark.apus_only
+def test_info_adds_up_the_commands_of_all_workers(start):
+    node = start("apus", workers=4)
+    wires = [node.wire() for _ in range(16)]
+    for number, wire in enumerate(wires):
+        wire.pipeline([("GET", "a")] + [("ECHO", "a")] * (number % 2) + [("STRLEN",)] * (number == 5))
+    info = node.client().info("everything")
+
+    assert (info["cmdstat_get"]["calls"], info["cmdstat_echo"]["calls"]) == (16, 8)
+    assert (info["cmdstat_strlen"]["calls"], info["cmdstat_strlen"]["rejected_calls"]) == (0, 1)
+    assert 0 < info["latency_percentiles_usec_get"]["p50"] <= info["latency_percentiles_usec_get"]["p99.9"]
+    assert "latency_percentiles_usec_strlen" not in info
+    for section in ("stats", "errorstats", "commandstats", "latencystats", "cpu", "memory", "clients"):
+        assert set() < set(node.client().info(section)) <= set(node.client().info("everything"))

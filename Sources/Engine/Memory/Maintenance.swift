@@ -10,8 +10,8 @@ struct Maintenance {
     /// How often active expiry has run out of time before it was done.
     private(set) var unfinishedExpiryCount = 0
 
-    /// A copy of the times for which slices have locked a partition.
-    var sliceDurations: LatencyHistogram { slices.copy }
+    /// The times for which slices have locked a partition.
+    var sliceDurations: LatencyDistribution { slices.distribution }
 
     mutating func deferToNextTick(_ work: @escaping Work) { workOfTick.append(work) }
     mutating func takeWorkOfTick() -> [Work] { exchange(&workOfTick, with: []) }
@@ -22,8 +22,8 @@ struct Maintenance {
 }
 
 extension Executor {
-    /// A copy of the times for which the slices of maintenance have locked a partition.
-    public var maintenanceSlices: LatencyHistogram { maintenance.sliceDurations }
+    /// The times for which the slices of maintenance have locked a partition.
+    public var maintenanceSlices: LatencyDistribution { maintenance.sliceDurations }
     /// How often active expiry has run out of time before it was done.
     public var unfinishedExpiryCount: Int { maintenance.unfinishedExpiryCount }
 }

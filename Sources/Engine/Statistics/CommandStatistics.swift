@@ -14,10 +14,30 @@ public struct CommandStatistics: ~Copyable {
         public var failed: Int64 = 0
     }
 
+    /// The calls of one command.
+    public struct Usage: Sendable {
+        /// The command's number.
+        public let index: Int
+        public fileprivate(set) var counts: Counts
+        /// Nil if no time was recorded, or if the durations were not asked for.
+        public fileprivate(set) var durations: LatencyDistribution?
+
+        fileprivate mutating func add(_ other: Usage) {
+            counts.calls += other.counts.calls
+            counts.ticks += other.counts.ticks
+            counts.refused += other.counts.refused
+            counts.failed += other.counts.failed
+            durations = LatencyDistribution(sumOf: [durations, other.durations].compactMap { $0 })
+        }
+    }
+
+    /// How much a snapshot tells about each command.
+    public enum Detail: Sendable { case none, counts, durations }
+
     /// The counts until now.
     public struct Snapshot: Sendable {
-        /// Indexed by the commands' numbers. Empty unless it was asked for.
-        public fileprivate(set) var counts: [Counts] = []
+        /// The commands that were called or refused, in the order of their numbers.
+        public fileprivate(set) var commands: [Usage] = []
         /// The number and the duration of the calls of all commands.
         public fileprivate(set) var total: Int64 = 0
         public fileprivate(set) var ticks: UInt64 = 0
@@ -29,11 +49,9 @@ public struct CommandStatistics: ~Copyable {
         public init(sumOf snapshots: [Snapshot]) {
             self = snapshots[0]
             for other in snapshots.dropFirst() {
-                for index in counts.indices {
-                    counts[index].calls += other.counts[index].calls
-                    counts[index].ticks += other.counts[index].ticks
-                    counts[index].refused += other.counts[index].refused
-                    counts[index].failed += other.counts[index].failed
+                let both = (commands + other.commands).sorted { $0.index < $1.index }
+                commands = both.reduce(into: []) { sums, usage in
+                    if sums.last?.index == usage.index { sums[sums.count - 1].add(usage) } else { sums.append(usage) }
                 }
                 errors.merge(other.errors, uniquingKeysWith: +)
                 errorTotal += other.errorTotal
@@ -73,19 +91,24 @@ public struct CommandStatistics: ~Copyable {
         return unsafe counts[index]
     }
 
-    public func snapshot(ofEachCommand: Bool) -> Snapshot {
+    public func snapshot(ofEachCommand detail: Detail) -> Snapshot {
         var snapshot = Snapshot(errors: errors, errorTotal: errorTotal)
         for index in 0..<commandCount {
-            snapshot.total &+= unsafe counts[index].calls
-            snapshot.ticks &+= unsafe counts[index].ticks
+            let counts = unsafe counts[index]
+            guard counts.calls | counts.refused | counts.failed != 0 else { continue }
+            snapshot.total &+= counts.calls
+            snapshot.ticks &+= counts.ticks
+            guard detail != .none else { continue }
+            let durations = detail == .durations ? durations(of: index) : nil
+            snapshot.commands.append(Usage(index: index, counts: counts, durations: durations))
         }
-        if ofEachCommand { snapshot.counts = (0..<commandCount).map { self[$0] } }
         return snapshot
     }
 
-    public func histogram(_ index: Int) -> LatencyHistogram? {
+    /// Returns nil if no time of the command was recorded.
+    public func durations(of index: Int) -> LatencyDistribution? {
         precondition(index >= 0 && index < commandCount, "no command has this index")
-        return unsafe histograms[index]?.takeUnretainedValue()
+        return unsafe histograms[index]?.takeUnretainedValue().distribution
     }
 
     /// The number of calls of all commands on this thread.

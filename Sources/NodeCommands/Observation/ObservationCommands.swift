@@ -227,12 +227,12 @@ enum ObservationCommands {
             }
         let ticks = call.executor.core.ticks
         call.askWorkers { worker in
-            chosen.map { worker.executor.statistics.histogram($0.index)?.copy }
+            chosen.map { worker.executor.statistics.durations(of: $0.index) }
         } _: { histograms, reply in
             let opening = reply.openArray()
             var count = 0
             for (index, command) in chosen.enumerated() {
-                guard let histogram = LatencyHistogram(sumOf: histograms.map { $0[index] }) else { continue }
+                guard let histogram = LatencyDistribution(sumOf: histograms.compactMap { $0[index] }) else { continue }
                 count += 1
                 reply.bulk(command.name)
                 write(histogram, ticks, to: reply)
@@ -241,7 +241,7 @@ enum ObservationCommands {
         }
     }
 
-    private static func write(_ histogram: LatencyHistogram, _ ticks: Ticks, to reply: ReplyBuffer) {
+    private static func write(_ histogram: LatencyDistribution, _ ticks: Ticks, to reply: ReplyBuffer) {
         reply.map(2)
         reply.bulk("calls")
         reply.integer(Int64(histogram.total))

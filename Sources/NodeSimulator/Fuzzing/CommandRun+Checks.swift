@@ -13,10 +13,11 @@ extension CommandRun {
     /// The number of successful calls of each command.
     public var successCounts: [String: Int64] {
         let statistics = CommandStatistics.Snapshot(
-            sumOf: node.executors.map { $0.statistics.snapshot(ofEachCommand: true) }
+            sumOf: node.executors.map { $0.statistics.snapshot(ofEachCommand: .counts) }
         )
         let counts = node.core.table.all.filter(RandomCalls.mayCall).map { command in
-            (command.name, statistics.counts[command.index].calls - statistics.counts[command.index].failed)
+            let counts = statistics.commands.first { $0.index == command.index }?.counts
+            return (command.name, counts.map { $0.calls - $0.failed } ?? 0)
         }
         return Dictionary(uniqueKeysWithValues: counts)
     }
