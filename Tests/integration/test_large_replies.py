@@ -52,3 +52,15 @@ def test_the_large_reply_of_a_long_command_needs_no_further_request(server):
     with server.wire() as wire:
         for _ in range(3):
             assert sorted(wire.call("SMEMBERS", "set")) == members
+
+
+@pytest.mark.apus_only
+def test_a_long_command_is_answered_whole_after_the_client_has_ended_its_stream(server):
+    elements = [b"%08d" % number for number in range(30_000)]
+    server.call("RPUSH", "list", *elements)
+    for _ in range(5):
+        with server.wire() as wire:
+            wire.send(command("LRANGE", "list", 0, -1))
+            wire.finish()
+
+            assert wire.read() == elements

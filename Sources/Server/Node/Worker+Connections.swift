@@ -149,7 +149,7 @@ extension Worker {
         if readiness.contains(.readable) || client.isPeerClosed { client.isReadable = true }
         if readiness.contains(.writable), client.isReplica { client.replica?.isSocketFull = false }
         if readiness.contains(.writable), client.hasOutput {
-            flush(client)
+            flush(client, inPieces: true)
             if client.isClosed { return }
         }
         if client.isReadable { serve(client) }
@@ -157,7 +157,7 @@ extension Worker {
 
     /// Continues with a client that has more to do, or that was suspended.
     func continueServing(_ client: Client) {
-        if client.hasOutput { flush(client) }
+        if client.hasOutput { flush(client, inPieces: true) }
         if client.isClosed { return }
         if client.obstacles.contains(.closing), !client.hasOutput, !client.awaitsReply { return close(client) }
         noteMemory(of: client)
@@ -200,7 +200,10 @@ extension Worker {
             if count > 0 { runKept(client) }
         }
         guard !client.isClosed else { return }
-        if count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR) { return close(client) }
+        if count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR) {
+            flush(client)  // The client may still read the rest of a reply that leaves in pieces.
+            return close(client)
+        }
         if count < 0 { client.isReadable = false }
         if client.isEncrypted, client.transport.tls?.hasMoreInput == true { client.isReadable = true }
         if client.isReadable, !isHeld(client) { makeReady(client) }

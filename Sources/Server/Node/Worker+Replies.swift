@@ -86,14 +86,18 @@ extension Worker {
             && executor.reply.count <= Self.longestWaitingReply && !client.isReplica && !client.sendsChanges
     }
 
-    /// Writes pending replies and then messages until the socket takes no more, unless the replies are held. Large
-    /// replies leave in pieces.
-    package func flush(_ client: Client) {
+    /// Writes pending replies and then messages until the socket takes no more, unless the replies are held.
+    ///
+    /// - Parameter inPieces: whether large replies may leave over several turns. They do so only while the client
+    ///   waits for them, because the replies of a pipeline would grow faster than they leave.
+    package func flush(_ client: Client, inPieces: Bool = false) {
         guard client.hasOutput, !client.isOutputHeld else { return }
         if client.cachesKeys, client.pending != nil { client.keepPushes() }  // They leave with one system call.
         if let pending = client.pending {
-            let isLarge = pending.count > Self.pieceByteCount && client.isPlain
-            guard isLarge ? writePiece(of: pending, client) : write(pending, of: client) else { return close(client) }
+            let isSplit =
+                inPieces && pending.count > Self.pieceByteCount && client.isPlain && client.input.isEmpty
+                && !client.isPeerClosed
+            guard isSplit ? writePiece(of: pending, client) : write(pending, of: client) else { return close(client) }
             if pending.isEmpty { client.pending = nil }
         }
         if client.pending == nil, !writePushes(of: client) { return close(client) }
