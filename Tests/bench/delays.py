@@ -65,7 +65,8 @@ class Delays(Benchmark):
                     values.send(node.port, values.members("set", size) + values.scores("zset", size) + values.entries("stream", size))
                 load.fill(node.port, size, b"x" * 8)
                 for command in (command for command in commands if (command[0] == "EVAL") == is_script):
-                    with load.repeating(node.port, command), persistence.separate_cores(node, is_busy=True):
+                    # In this order, the client that reads the large replies does not get the core of the server.
+                    with persistence.separate_cores(node, is_busy=True), load.repeating(node.port, command):
                         # A script keeps the keys of its own partition waiting. One key is seldom among these.
                         latencies = load.fixed_rate(node.port, 2000, seconds, 10, 1 if is_script else KEYS)
                     for title, rank in (("p50", 0.5), ("p99", 0.99), ("worst", 1)):
