@@ -81,7 +81,7 @@ extension ClusterState {
             && (core.autopilotRecord.hasLeft || core.hasOtherMembers && !core.isUnformed)
         membership.leaveCluster(&core)
         core.slots.closeAll()
-        for slot in 0..<slotCount where core.slots.owner(of: slot) != nil { core.setOwner(of: slot, to: nil) }
+        for index in core.nodes.indices { core.setOwner(of: core.nodes[index].slots, to: nil) }
         for index in core.nodes.indices where index != .myself { removeMember(index) }
         core.nodes[.myself].flags.remove(.attractsReplicas)
         core.removedNodes = RemovedNodes()

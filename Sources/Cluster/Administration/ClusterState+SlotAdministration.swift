@@ -20,10 +20,8 @@ extension ClusterState {
             seen.insert(slot)
         }
         try core.checkMayOwnSlots(.myself)
-        for slot in added {
-            core.slots.importing[slot] = nil
-            core.setOwner(of: slot, to: .myself)
-        }
+        for slot in added { core.slots.importing[slot] = nil }
+        core.setOwner(of: seen, to: .myself)
         // nodes.conf is saved without waiting for fsync, because no epoch changes, and because redis-cli adds thousands
         // of slots one by one.
         core.schedule(.save)
@@ -38,7 +36,7 @@ extension ClusterState {
             guard !seen.contains(slot) else { throw .slotGivenTwice(slot) }
             seen.insert(slot)
         }
-        for slot in deleted { core.setOwner(of: slot, to: nil) }
+        core.setOwner(of: seen, to: nil)
         core.schedule(.save)
     }
 
@@ -46,7 +44,7 @@ extension ClusterState {
     public mutating func flushSlots(databaseIsEmpty: Bool, at now: Instant) throws(ClusterError) {
         core.now = now
         guard databaseIsEmpty else { throw .databaseNotEmpty }
-        for slot in core.myself.slots { core.setOwner(of: slot, to: nil) }
+        core.setOwner(of: core.myself.slots, to: nil)
         core.schedule(.save)
     }
 

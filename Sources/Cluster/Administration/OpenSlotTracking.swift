@@ -55,9 +55,8 @@ enum OpenSlotTracking {
 
     /// Takes the slots whose import the former primary has finished but not announced. Called after a promotion.
     static func inherit(_ core: inout ClusterCore) {
-        for slot in core.slots.finishedImports where core.slots.importing[slot] != nil {
-            core.setOwner(of: slot, to: .myself)
-        }
+        let finished = SlotSet(core.slots.finishedImports.filter { core.slots.importing[$0] != nil })
+        core.setOwner(of: finished, to: .myself)
         let own = core.myself.slots
         core.slots.migrating = core.slots.migrating.filter { own.contains($0.key) }
         core.slots.importing = core.slots.importing.filter { !own.contains($0.key) }

@@ -24,8 +24,8 @@ enum Grants {
         core.schedule(.pongBroadcast)
     }
 
-    static func isGranted(_ slot: Int, to claimant: NodeIndex, _ core: ClusterCore) -> Bool {
-        !core.slots.grants.isEmpty && core.slots.grants[core.nodes[claimant].id]?.contains(slot) ?? false
+    static func slots(grantedTo claimant: NodeIndex, _ core: ClusterCore) -> SlotSet {
+        core.slots.grants[core.nodes[claimant].id] ?? SlotSet()
     }
 
     /// Makes this node the owner of slots whose keys it has got from `source`.
@@ -40,7 +40,7 @@ enum Grants {
             "This node takes the slots \(taken) from node \(core.nodes[source].id), "
                 + "with epoch \(core.myself.configEpoch)"
         )
-        for slot in taken { core.setOwner(of: slot, to: .myself) }
+        core.setOwner(of: taken, to: .myself)
         core.schedule([.durableSave, .pongBroadcast])
     }
 }

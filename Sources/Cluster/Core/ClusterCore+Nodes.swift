@@ -118,7 +118,7 @@ extension ClusterCore {
     mutating func removeNode(_ index: NodeIndex) {
         let node = nodes[index]
         if !node.isInHandshake { record(.removed, index, at: index) }
-        for slot in node.slots { setOwner(of: slot, to: nil) }
+        setOwner(of: node.slots, to: nil)
         slots.migrating = slots.migrating.filter { $0.value != index }
         slots.importing = slots.importing.filter { $0.value != index }
         for other in nodes.indices {

@@ -29,21 +29,20 @@ extension ClusterCore {
         if configuration.allowsCrossSlot, nodes[node].slots.isEmpty, slots.assignedCount > 0 { throw .secondShard }
     }
 
-    /// Changes the owner of a slot, in `slots` and in the bitmaps of both nodes. Nil: the slot has no owner.
-    package mutating func setOwner(of slot: Int, to owner: NodeIndex?) {
-        if let former = slots.owner(of: slot) {
-            assert(nodes[former].slots.contains(slot), "a slot is missing in the bitmap of its owner")
-            nodes[former].slots.remove(slot)
+    /// Changes the owner of slots, in `slots` and in the bitmaps of the nodes. Nil: the slots have no owner.
+    package mutating func setOwner(of moved: SlotSet, to owner: NodeIndex?) {
+        guard !moved.isEmpty else { return }
+        if let owner, nodes[owner].slots.isEmpty, nodes.indices.contains(where: { nodes[$0].isReplica }) {
+            nodes[owner].flags.insert(.attractsReplicas)
         }
-        slots.setOwner(of: slot, to: owner)
-        if let owner {
-            if nodes[owner].slots.isEmpty, nodes.indices.contains(where: { nodes[$0].isReplica }) {
-                nodes[owner].flags.insert(.attractsReplicas)
-            }
-            assert(!nodes[owner].slots.contains(slot), "a slot is in the bitmap of another node than its owner")
-            nodes[owner].slots.insert(slot)
-        }
+        for former in slots.owners(of: moved) { nodes[former].slots.subtract(moved) }
+        slots.setOwner(of: moved, to: owner)
+        if let owner { nodes[owner].slots.formUnion(moved) }
         schedule([.slotMap, .healthCheck])
+    }
+
+    package mutating func setOwner(of slot: Int, to owner: NodeIndex?) {
+        setOwner(of: SlotSet(CollectionOfOne(slot)), to: owner)
     }
 
     // MARK: Epochs without a vote

@@ -46,7 +46,7 @@ enum Candidacy {
     static func take(_ transfers: [SlotTransfer], _ core: inout ClusterCore) {
         for transfer in transfers {
             core.log(.notice, "This node takes the slots \(transfer.slots), with epoch \(core.myself.configEpoch)")
-            for slot in transfer.slots { core.setOwner(of: slot, to: .myself) }
+            core.setOwner(of: transfer.slots, to: .myself)
         }
         core.schedule(.handOver)
     }

@@ -244,7 +244,8 @@ struct Failover: Sendable {
         core.replication.noteLoss(of: core.nodes[primary].slots.subtracting(inherited))
         core.becomePrimary(.myself)
         core.record(.promoted, .myself, primary)
-        for slot in core.nodes[primary].slots { core.setOwner(of: slot, to: inherited.contains(slot) ? .myself : nil) }
+        core.setOwner(of: core.nodes[primary].slots.intersection(inherited), to: .myself)
+        core.setOwner(of: core.nodes[primary].slots, to: nil)
         Candidacy.take(transfers, &core)
         OpenSlotTracking.inherit(&core)
         core.epochs.votesSince = core.now

@@ -55,21 +55,24 @@ extension ClusterState {
         let formerSlots = core.nodes[primary].slots
         var lost = SlotSet()
         var predecessor: NodeIndex?
-        for slot in claim.subtracting(record) {
-            let owner = core.slots.owner(of: slot)
-            if let owner {
-                guard
-                    core.slots.unclaimed.contains(slot) || core.nodes[owner].configEpoch < epoch
-                        || owner == .myself && Grants.isGranted(slot, to: claimant, core)
-                else { continue }
-                if owner == .myself { lost.insert(slot) }
-                if core.nodes[owner].shard == core.nodes[claimant].shard { predecessor = owner }
-                if owner == primary { isMyShardsLoss = true }
+        var won = claim.subtracting(record)
+        for owner in core.slots.owners(of: won) {
+            let contested = won.intersection(core.nodes[owner].slots)
+            var taken = contested
+            if core.nodes[owner].configEpoch >= epoch {
+                var yielded = core.slots.unclaimed
+                if owner == .myself { yielded.formUnion(Grants.slots(grantedTo: claimant, core)) }
+                taken.formIntersection(yielded)
+                won.subtract(contested.subtracting(taken))
             }
-            OpenSlotTracking.settle(slot, takenBy: claimant, &core)
-            core.setOwner(of: slot, to: claimant)
-            core.schedule(.save)
+            guard !taken.isEmpty else { continue }
+            if owner == .myself { lost = taken }
+            if core.nodes[owner].shard == core.nodes[claimant].shard { predecessor = owner }
+            if owner == primary { isMyShardsLoss = true }
         }
+        if core.slots.hasOpenSlots { for slot in won { OpenSlotTracking.settle(slot, takenBy: claimant, &core) } }
+        core.setOwner(of: won, to: claimant)
+        if !won.isEmpty { core.schedule(.save) }
         if let predecessor { releaseHandedOverSlots(of: predecessor) }
         if !lost.isEmpty {
             core.log(.notice, "Node \(core.nodes[claimant].id) owns the slots \(lost) now, with epoch \(epoch)")
@@ -101,7 +104,7 @@ extension ClusterState {
         var rest = core.inheritance(of: predecessor)
         if predecessor == .myself { for offer in handOver.offers.slots { rest.subtract(offer.slots) } }
         guard rest.isEmpty else { return }
-        for slot in core.nodes[predecessor].slots { core.setOwner(of: slot, to: nil) }
+        core.setOwner(of: core.nodes[predecessor].slots, to: nil)
     }
 
     // MARK: After a restart
@@ -131,10 +134,8 @@ extension ClusterState {
         )
         if !unowned.isEmpty {
             core.log(.notice, "This node takes the slots \(unowned), because it has keys in them and no node owns them")
-            for slot in unowned {
-                core.slots.importing[slot] = nil
-                core.setOwner(of: slot, to: .myself)
-            }
+            for slot in unowned { core.slots.importing[slot] = nil }
+            core.setOwner(of: unowned, to: .myself)
             core.schedule(.save)
         }
         if !foreign.isEmpty {
@@ -191,8 +192,8 @@ extension ClusterState {
         core.slots.closeAll()
         core.becomePrimary(.myself)
         (core.nodes[.myself].configEpoch, core.nodes[.myself].shard) = (recollection.epoch, recollection.shard)
-        for slot in core.myself.slots.subtracting(claim) { core.setOwner(of: slot, to: nil) }
-        for slot in claim { core.setOwner(of: slot, to: .myself) }
+        core.setOwner(of: core.myself.slots.subtracting(claim), to: nil)
+        core.setOwner(of: claim, to: .myself)
         for replica in core.nodes.replicas(of: .myself) where core.nodes[replica].bytesReceived == nil {
             core.nodes[replica].replicaOf = nil
         }

@@ -39,7 +39,7 @@ extension ClusterState {
             if entry.flags.contains(.replica), entry.primary != entry.id {
                 core.nodes[index].replicaOf = entry.primary.flatMap { core.nodes.index(of: $0) }
             }
-            for slot in entry.slots { core.setOwner(of: slot, to: index) }
+            core.setOwner(of: entry.slots, to: index)
         }
         for open in own.migrating { core.slots.migrating[open.slot] = core.nodes.index(of: open.peer) }
         for open in own.importing { core.slots.importing[open.slot] = core.nodes.index(of: open.peer) }

@@ -36,7 +36,7 @@ extension ClusterState {
     /// - Returns: false if the packet is older than a failover that this node knows of.
     private mutating func demote(_ sender: NodeIndex, under claimed: NodeIndex?, from header: BusHeader) -> Bool {
         guard let claimed, core.nodes[claimed].shard == core.nodes[sender].shard else {
-            for slot in core.nodes[sender].slots { core.setOwner(of: slot, to: nil) }
+            core.setOwner(of: core.nodes[sender].slots, to: nil)
             return true
         }
         // The packet was sent before a failover that this node knows of already.
@@ -51,7 +51,7 @@ extension ClusterState {
         // If the packet names this node as primary although this node is a replica, the packet is outdated.
         guard claimed != .myself || core.myself.isPrimary else { return false }
         guard core.nodes[claimed].isReplica else {
-            for slot in core.nodes[sender].slots { core.setOwner(of: slot, to: nil) }
+            core.setOwner(of: core.nodes[sender].slots, to: nil)
             return true
         }
         // After a failover, the old primary's packet has arrived before that of the new one.
@@ -59,9 +59,8 @@ extension ClusterState {
         core.becomePrimary(claimed)
         core.nodes[claimed].configEpoch = header.configEpoch
         // The sender may have handed slots over before the failover.
-        for slot in core.nodes[sender].slots {
-            core.setOwner(of: slot, to: !isCapable || header.slots.contains(slot) ? claimed : nil)
-        }
+        if isCapable { core.setOwner(of: core.nodes[sender].slots.subtracting(header.slots), to: nil) }
+        core.setOwner(of: core.nodes[sender].slots, to: claimed)
         core.schedule(.durableSave)
         return true
     }

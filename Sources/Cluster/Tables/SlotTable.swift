@@ -28,10 +28,24 @@ package struct SlotTable: Sendable {
         owners[slot] == SlotTable.noOwner ? nil : NodeIndex(rawValue: owners[slot])
     }
 
-    mutating func setOwner(of slot: Int, to owner: NodeIndex?) {
-        assignedCount += (owner == nil ? 0 : 1) - (owners[slot] == SlotTable.noOwner ? 0 : 1)
-        owners[slot] = owner?.rawValue ?? SlotTable.noOwner
-        unclaimed.remove(slot)
+    /// The different owners of `slots`, in the order of their first slots.
+    func owners(of slots: SlotSet) -> [NodeIndex] {
+        var (found, last) = ([NodeIndex](), SlotTable.noOwner)
+        for range in slots.ranges {
+            for owner in owners[range] where owner != last && owner != SlotTable.noOwner {
+                last = owner
+                if !found.contains(NodeIndex(rawValue: owner)) { found.append(NodeIndex(rawValue: owner)) }
+            }
+        }
+        return found
+    }
+
+    mutating func setOwner(of slots: SlotSet, to owner: NodeIndex?) {
+        for range in slots.ranges {
+            assignedCount += (owner == nil ? 0 : range.count) - owners[range].count { $0 != SlotTable.noOwner }
+            owners.replaceSubrange(range, with: repeatElement(owner?.rawValue ?? SlotTable.noOwner, count: range.count))
+        }
+        unclaimed.subtract(slots)
         assert((0...slotCount).contains(assignedCount))
     }
 

@@ -124,9 +124,8 @@ struct Formation: Sendable {
         case .primary(let share, let epoch) where state.myself.isPrimary:
             state.core.nodes[.myself].configEpoch = max(state.myself.configEpoch, epoch)
             state.core.epochs.current = max(state.core.epochs.current, epoch)
-            for slot in share where state.core.slots.owner(of: slot) == nil {
-                state.core.setOwner(of: slot, to: .myself)
-            }
+            let unowned = SlotSet(share.filter { state.core.slots.owner(of: $0) == nil })
+            state.core.setOwner(of: unowned, to: .myself)
             state.core.schedule(.pongBroadcast)
         case .replica(let id) where state.myself.isPrimary && state.myself.slots.isEmpty:
             guard let primary = state.nodes.index(of: id) else {

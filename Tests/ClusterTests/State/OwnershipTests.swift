@@ -21,6 +21,18 @@ import Testing
         #expect(save < publish && publish < drop)
     }
 
+    @Test func `wins against some owners and loses against others in one packet`() throws {
+        var cluster = try FourNodes()
+        var claimant = cluster.peers[1]
+        claimant.header.slots = SlotSet(0..<16384)
+
+        cluster.subject.receive(.ping(Heartbeat()), from: claimant, on: cluster.inbound[1])
+
+        #expect(cluster.subject.node(claimant)?.slots.ranges == [0..<12288])
+        #expect(cluster.subject.node(cluster.peers[0])?.slots.isEmpty == true)
+        #expect(cluster.subject.node(cluster.peers[2])?.slots.ranges == [12288..<16384])
+    }
+
     @Test func `is not made for keys that were loaded, if another node owns their slots`() throws {
         var cluster = try FourNodes()
         try cluster.subject.state.deleteSlots([1, 2], at: cluster.subject.now)
@@ -366,5 +378,29 @@ import Testing
         subject.handle(.received(bytes, on: link))
 
         #expect(subject.closed.isEmpty && subject.sent.isEmpty)
+    }
+}
+
+@Suite struct `A change of owners` {
+    @Test(arguments: 0..<4)
+    func `of many slots equals that of one after the other`(seed: UInt64) throws {
+        var random = SeededGenerator(seed: seed)
+        var core = try FourNodes().subject.state.core
+        var expected = (0..<16384).map(core.slots.owner)
+        let choices: [NodeIndex?] = [nil] + core.nodes.indices
+
+        for _ in 0..<20 {
+            let first = Int.random(in: 0..<16384, using: &random)
+            let range = first..<Int.random(in: first...16384, using: &random)
+            let gap = Int.random(in: 2...300, using: &random)
+            let moved = range.filter { $0 % gap != 0 }
+            let owner = choices[Int.random(in: choices.indices, using: &random)]
+
+            core.setOwner(of: SlotSet(moved), to: owner)
+
+            for slot in moved { expected[slot] = owner }
+            #expect((0..<16384).map(core.slots.owner) == expected)
+            core.slots.checkInvariants(core.nodes)
+        }
     }
 }
