@@ -34,6 +34,8 @@ package final class NodesFile: Sendable {
     /// The descriptor that locks nodes.conf against other processes. The mutex allows one sync at a time.
     private let lock: Mutex<Int32>
     private let draft = Mutex(Draft())
+    /// The descriptors of files that `save` has replaced. Closing one frees its blocks, which takes as long as a sync.
+    private let replaced = Mutex<[Int32]>([])
     private var draftPath: String { path + ".draft" }
 
     /// Opens and locks the file, and creates it if necessary. Returns nil if another process has locked it.
@@ -46,6 +48,7 @@ package final class NodesFile: Sendable {
     deinit {
         draft.withLock { if $0.file >= 0 { close($0.file) } }
         lock.withLock { _ = close($0) }
+        closeReplacedFiles()
     }
 
     /// Returns the newest text, from the draft or from nodes.conf. Call this once, before `write`.
@@ -74,19 +77,43 @@ package final class NodesFile: Sendable {
         }
     }
 
+    /// Replaces nodes.conf by `text`, and waits for the disk. `closeReplacedFiles` must be called soon.
+    ///
+    /// Thread: the one that calls `write`.
+    package func save(_ text: [UInt8]) {
+        // A draft that exists must not keep an older text.
+        let hasDraft = draft.withLock { draft in
+            if draft.file < 0 { draft.text = text }
+            return draft.file >= 0
+        }
+        if hasDraft { write(text) }
+        guard let former = replace() else { return }
+        // The winner of an election saves twice in a row.
+        replaced.withLock { if $0.count < 2 { $0.append(former) } else { close(former) } }
+    }
+
+    package func closeReplacedFiles() {
+        for file in replaced.withLock({ exchange(&$0, with: []) }) { close(file) }
+    }
+
     /// Replaces nodes.conf by the newest text, and waits for the disk.
-    package func sync() {
+    package func sync() { if let former = replace() { close(former) } }
+
+    /// Returns the descriptor of the former nodes.conf, if there was a text to replace it by.
+    private func replace() -> Int32? {
         lock.withLock { lock in
             let text = draft.withLock { draft in
                 if let text = draft.text { draft.predecessors.append(Self.checksum(text)) }
                 return draft.text.take()
             }
-            guard let text else { return }
+            guard let text else { return nil }
+            let next: Int32?
             do throws(SystemError) {
                 try Files.replace(path, with: text)
-                if let next = try Self.locked(path) { close(exchange(&lock, with: next)) }
+                next = try Self.locked(path)
             } catch {
-                return fail(error)
+                fail(error)
+                return nil
             }
             draft.withLock { draft in
                 draft.predecessors.removeFirst()
@@ -94,6 +121,7 @@ package final class NodesFile: Sendable {
                 close(exchange(&draft.file, with: -1))
                 Files.remove(draftPath)
             }
+            return next.map { exchange(&lock, with: $0) }
         }
     }
 

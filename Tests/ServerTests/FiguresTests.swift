@@ -63,4 +63,23 @@ import Testing
         first.sync()
         #expect(try NodesFile(path: path, Lifecycle { _ in }, Log()) == nil)
     }
+
+    @Test(arguments: [false, true])
+    func `of nodes has the saved text at once, and no draft with an older one`(hasDraft: Bool) throws {
+        let path = "/tmp/apus-nodes-test-\(UInt64.random(in: .min ... .max))"
+        defer { Files.remove(path) }
+        let file = try #require(try NodesFile(path: path, Lifecycle { _ in }, Log()))
+        _ = try file.load()
+
+        for vote in 1...5 {
+            if hasDraft { file.write(Array("slots".utf8)) }
+            file.save(Array("vote \(vote)".utf8))
+
+            #expect(Files.read(path) == Array("vote \(vote)".utf8))
+            #expect(Files.expand(path + "*") == [path])
+            #expect(try NodesFile(path: path, Lifecycle { _ in }, Log()) == nil)
+        }
+        file.closeReplacedFiles()
+        #expect(try NodesFile(path: path, Lifecycle { _ in }, Log()) == nil)
+    }
 }

@@ -131,6 +131,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             state.handle(.workersRespond(change.isAlive), at: now)
         }
         network.tick()
+        file.closeReplacedFiles()
         tickCount += 1
         if tickCount % 20 == 0, source != nil { noteContact() }
         if tickCount % 10 == 0, keeper.saveFailure != nil { keeper.save(state.sharedTable, node.log) }
@@ -240,8 +241,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private func carryOut(_ effect: ClusterEffect) {
         switch effect {
         case .saveNodesConfiguration(let durably):
-            file.write(Array(state.nodesConfiguration.utf8))
-            if durably { file.sync() }
+            let text = Array(state.nodesConfiguration.utf8)
+            if durably { file.save(text) } else { file.write(text) }
         case .syncNodesConfiguration: file.syncInBackground()
         case .publishSlotMap:
             let (map, members) = (state.slotMap, state.redisMembers)
