@@ -260,13 +260,20 @@ extension KeyCommands {
 public struct KeyPattern {
     private let pattern: Bytes
     private let fitsAll: Bool
+    /// The byte with which each matching key begins, if there is one. It rules out most keys without a call.
+    private let firstByte: UInt8?
 
     public init(_ pattern: Bytes) {
         self.pattern = pattern
         fitsAll = pattern.count == 1 && pattern[0] == UInt8(ascii: "*")
+        firstByte = pattern.count == 0 || "*?[\\".utf8.contains(pattern[0]) ? nil : pattern[0]
     }
 
-    public func fits(_ key: Bytes) -> Bool { fitsAll || globMatches(pattern, key) }
+    @inline(__always)
+    public func fits(_ key: Bytes) -> Bool {
+        if let firstByte, key.count == 0 || key[0] != firstByte { return false }
+        return fitsAll || globMatches(pattern, key)
+    }
 }
 
 /// The options after the cursor of SCAN, SSCAN, HSCAN and ZSCAN.
