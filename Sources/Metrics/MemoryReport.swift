@@ -36,12 +36,12 @@ package final class MemoryReport: Sendable {
     var notCountedForEviction: Int { backlog + slowReplicas + unwrittenChanges }
     package var dataset: Int { max(0, used - overhead) }
 
-    /// Measures now.
+    /// Has the present figures of the partitions, and recent ones of the process.
     ///
     /// - Parameter executor: an executor that has locked all partitions.
     package convenience init(_ executor: Executor) {
         executor.publishFigures(of: executor.core.partitions.all)
-        self.init(executor.worker.node, keyspaces: executor.core.figures.total.memory, process: .measure())
+        self.init(executor.worker.node, keyspaces: executor.core.figures.total.memory, process: .recent)
     }
 
     init(_ node: Node, keyspaces: KeyspaceMemory, process: ProcessMemory) {
