@@ -47,20 +47,20 @@ extension Metric {
         lines("latency_percentiles_usec_", by: "command", "Percentiles of a command's time in microseconds.") {
             reading,
             lines in
-            for command in reading.commands where command.histogram != nil {
-                reading.writePercentiles(of: command.histogram, to: lines.line(command.name))
+            for command in reading.commands where command.durations != nil {
+                reading.writePercentiles(of: command.durations, to: lines.line(command.name))
             }
         }
 
         distribution("redis_commands_latencies_usec", .histogram, "A command's times, in powers of two.") {
-            histogram,
+            durations,
             reading in
-            bucketBounds.map { ($0, Double(histogram.count(upTo: $0 * reading.core.ticks.perMicrosecond))) }
+            bucketBounds.map { ($0, Double(durations.count(upTo: $0 * reading.core.ticks.perMicrosecond))) }
         }
         distribution("redis_latency_percentiles_usec", .summary, "A command's percentiles. `quantile` is in percent.") {
-            histogram,
+            durations,
             reading in
-            Set(reading.configuration.latencyPercentiles).sorted().map { ($0, reading.percentile($0, of: histogram)) }
+            Set(reading.configuration.latencyPercentiles).sorted().map { ($0, reading.percentile($0, of: durations)) }
         }
     }
 
@@ -138,7 +138,7 @@ extension Metric {
     ) -> Metric {
         family(name, kind, in: .microseconds, by: ["cmd"], help: help) { reading in
             reading.commands.compactMap { command in
-                guard let times = command.histogram else { return nil }
+                guard let times = command.durations else { return nil }
                 let (sum, count) = (command.microseconds.rounded(.down), times.total)
                 let value = MetricValue.distribution(.init(points: points(times, reading), sum: sum, count: count))
                 return MetricSample(command.name, value: value)
@@ -166,7 +166,7 @@ struct CommandFigures {
     let counts: CommandStatistics.Counts
     let microseconds: Double
     /// Nil if no time was recorded, or if the reading has no histograms.
-    let histogram: LatencyDistribution?
+    let durations: LatencyDistribution?
 
     /// The commands that were called or refused.
     static func all(in reading: NodeReading) -> [CommandFigures] {
@@ -182,7 +182,7 @@ struct CommandFigures {
                 name: commands[position].name,
                 counts: usage.counts,
                 microseconds: reading.core.ticks.microseconds(usage.counts.ticks),
-                histogram: usage.durations
+                durations: usage.durations
             )
         }
     }
@@ -190,14 +190,14 @@ struct CommandFigures {
 
 extension NodeReading {
     /// Writes the `latency-tracking-info-percentiles` in microseconds.
-    func writePercentiles(of histogram: LatencyDistribution?, to line: InfoPairs) {
+    func writePercentiles(of durations: LatencyDistribution?, to line: InfoPairs) {
         for (percent, name) in zip(configuration.latencyPercentiles, percentileNames) {
-            line.add(percentile: name, percentile(percent, of: histogram))
+            line.add(percentile: name, percentile(percent, of: durations))
         }
     }
 
-    fileprivate func percentile(_ percent: Double, of histogram: LatencyDistribution?) -> Double {
-        (histogram?.percentile(percent) ?? 0) / core.ticks.perMicrosecond
+    fileprivate func percentile(_ percent: Double, of durations: LatencyDistribution?) -> Double {
+        (durations?.percentile(percent) ?? 0) / core.ticks.perMicrosecond
     }
 
     fileprivate var databases: [(key: Int, value: PartitionFigures.Database)] {

@@ -196,10 +196,9 @@ extension NodeReading {
     fileprivate func writeListeners(to lines: InfoLines) {
         func write(_ number: Int, _ name: String, port: Int) {
             guard port > 0 else { return }
-            configuration.binds.reduce(lines.line(number).with("name", name)) { $0.with("bind", "\($1)") }.with(
-                "port",
-                port
-            )
+            let line = lines.line(number).with("name", name)
+            for address in configuration.binds { line.with("bind", address) }
+            line.with("port", port)
         }
         write(0, "tcp", port: configuration.port)
         if !configuration.unixSocket.isEmpty {
