@@ -76,7 +76,7 @@ public struct Directive: Sendable {
             aliases: aliases,
             traits,
             isEffective: !traits.contains(.inert),
-            get: { $0[keyPath: field()] },
+            get: { $0.value(at: field()) },
             put: { $1[keyPath: field()] = $0 }
         )
     }
@@ -135,6 +135,14 @@ public struct Directive: Sendable {
 
     /// The arguments of each line that sets the default; none if the default is to leave the directive out.
     package var defaultLines: [String] { lines(.standard).map { String(decoding: $0.text, as: UTF8.self) } }
+}
+
+extension Configuration {
+    /// Reads a stored field by its offset. Applying the key path would retain and release all other fields.
+    fileprivate func value<Value>(at path: KeyPath<Configuration, Value>) -> Value {
+        guard let offset = MemoryLayout<Configuration>.offset(of: path) else { return self[keyPath: path] }
+        return unsafe withUnsafeBytes(of: self) { unsafe $0.load(fromByteOffset: offset, as: Value.self) }
+    }
 }
 
 extension Refusal {

@@ -15,7 +15,8 @@ extension Call {
     var worker: Worker { executor.worker }
     var node: Node { worker.node }
     /// The current configuration.
-    var configuration: Configuration { worker.configuration }
+    /// Lends the worker's configuration, because a copy takes thousands of instructions.
+    var configuration: Configuration { _read { yield worker.configuration } }
 
     /// An offset in the change log at or after the end of the client's last change.
     var changeOffset: Int64 {

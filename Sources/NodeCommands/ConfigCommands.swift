@@ -74,10 +74,10 @@ enum ConfigCommands {
             return call.reply.error(Executor.loadingText)
         }
         do throws(ChangeError) {
-            let former = ClusterConfiguration(call.node.configuration.current)
+            let former = call.clusterConfiguration
             try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call)
             // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
-            if call.isClusterEnabled, ClusterConfiguration(call.node.configuration.current) != former {
+            if call.clusterConfiguration != former {
                 try? call.askCluster(isChange: true) { _, _ in }
             }
             let (caller, setsPassword) = (
@@ -150,25 +150,18 @@ extension Node {
     func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], isLocal: Bool, by call: Call)
         throws(ChangeError)
     {
-        let result = configuration.withLock { configuration -> Result<Configuration, ChangeError> in
-            // The change is made on a copy, because the old configuration is still needed below.
-            var changed = configuration
-            do throws(ChangeError) {
-                try changed.change(
-                    pairs,
-                    allowsProtected: configuration.protectedConfigsPermission.allows(isLocal: isLocal)
-                ) { (old, new, directives) throws(ApplyError) in
-                    try hold(old, &new, directives.map(\.name), call)
-                }
-            } catch {
-                return .failure(error)
+        let changed = try configuration.withLock { (configuration) throws(ChangeError) in
+            let password = configuration.requirePass
+            try configuration.change(
+                pairs,
+                allowsProtected: configuration.protectedConfigsPermission.allows(isLocal: isLocal)
+            ) { (old, new, directives) throws(ApplyError) in
+                try hold(old, &new, directives.map(\.name), call)
             }
-            let password = changed.requirePass
-            if password != configuration.requirePass { users.withLock { $0.require(password) } }
-            configuration = changed
-            return .success(changed)
+            if case let new = configuration.requirePass, new != password { users.withLock { $0.require(new) } }
+            return configuration
         }
-        apply(try result.get(), call.executor)
+        apply(changed, call.executor)
     }
 
     func crossSlotObstacle(after old: Configuration) -> String? {
@@ -279,6 +272,13 @@ extension Node {
 
     /// Held during CONFIG REWRITE, so that an older configuration cannot replace a newer one.
     private static let rewritingLock = Mutex(())
+}
+
+extension Call {
+    /// The part of the node's configuration that the cluster's thread uses; nil without one.
+    fileprivate var clusterConfiguration: ClusterConfiguration? {
+        isClusterEnabled ? node.configuration.withLock { ClusterConfiguration($0) } : nil
+    }
 }
 
 extension Worker {

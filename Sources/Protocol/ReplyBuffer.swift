@@ -258,7 +258,13 @@ public final class ReplyBuffer {
         putLineEnd()
     }
     @_disfavoredOverload
-    public func bulk(_ text: String) { Array(text.utf8).withBytes { bulk($0) } }
+    public func bulk(_ text: String) {
+        var text = text
+        text.withUTF8 { utf8 in
+            guard let start = utf8.baseAddress else { return bulk("") }
+            unsafe bulk(Bytes(base: start, count: utf8.count))
+        }
+    }
     public func bulk(_ text: StaticString) {
         unsafe bulk(Bytes(base: text.utf8Start, count: text.utf8CodeUnitCount))
     }

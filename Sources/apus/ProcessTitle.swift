@@ -45,25 +45,34 @@ extension Configuration {
     ///
     /// - Parameter program: the name that the server was started with.
     func processTitle(program: String, configurationPath: String?) -> String {
-        let address = shownPort == 0 && !unixSocket.isEmpty ? unixSocket : "\(binds.first ?? "*"):\(shownPort)"
-        let values = [
-            "title": program, "config-file": configurationPath ?? "", "port": "\(port)", "tls-port": "\(tls.port)",
-            "unixsocket": unixSocket, "listen-addr": address, "server-mode": isClusterEnabled ? "[cluster]" : "",
-        ]
-        var title = ""
-        var rest = processTitleTemplate[...]
-        while let brace = rest.firstIndex(of: "{") {
-            title += rest[..<brace]
-            rest = rest[rest.index(after: brace)...]
-            if rest.first == "{" {
-                title += "{"
-                rest.removeFirst()
-            } else if let end = rest.firstIndex(of: "}") {
-                title += values[String(rest[..<end])] ?? ""
-                rest = rest[rest.index(after: end)...]
+        func value(of variable: String) -> String {
+            switch variable {
+            case "title": program
+            case "config-file": configurationPath ?? ""
+            case "port": String(port)
+            case "tls-port": String(tls.port)
+            case "unixsocket": unixSocket
+            case "listen-addr":
+                shownPort == 0 && !unixSocket.isEmpty ? unixSocket : "\(binds.first ?? "*"):\(shownPort)"
+            case "server-mode": isClusterEnabled ? "[cluster]" : ""
+            default: ""
             }
         }
-        title += rest
+        // Each CONFIG SET makes the title, and bytes are many times faster to search than characters.
+        var (bytes, rest) = ([UInt8](), ArraySlice(processTitleTemplate.utf8))
+        while let byte = rest.popFirst() {
+            guard byte == UInt8(ascii: "{") else {
+                bytes.append(byte)
+                continue
+            }
+            if rest.first == byte {
+                bytes.append(rest.removeFirst())
+            } else if let end = rest.firstIndex(of: UInt8(ascii: "}")) {
+                bytes += value(of: String(decoding: rest[..<end], as: UTF8.self)).utf8
+                rest = rest[(end + 1)...]
+            }
+        }
+        var title = String(decoding: bytes, as: UTF8.self)
         while title.last?.isWhitespace == true { title.removeLast() }
         return title
     }

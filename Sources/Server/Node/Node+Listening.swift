@@ -37,8 +37,8 @@ extension Node {
 
     /// Logs a warning if other machines could control the cluster, once.
     func warnOfOpenBus(_ configuration: Configuration) {
-        let isProtected = configuration.tls.encryptsCluster || ClusterSecrets(configuration).present != nil
-        guard !isProtected, busListeners?.areExposed == true, !hasWarnedOfOpenBus.exchange(true, ordering: .relaxed)
+        guard busListeners?.areExposed == true, !configuration.tls.encryptsCluster,
+            ClusterSecrets(configuration).present == nil, !hasWarnedOfOpenBus.exchange(true, ordering: .relaxed)
         else { return }
         log.warning(
             "WARNING: Other machines can reach the cluster bus on port \(configuration.busPort), and anyone who does "
