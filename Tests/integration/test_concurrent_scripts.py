@@ -139,7 +139,7 @@ def test_one_of_two_scripts_that_need_each_others_keys_succeeds(start):
     assert 2 in replies and all(reply in (1, 2) or reply.startswith("TRYAGAIN") for reply in replies)
 
 
-def test_keys_and_a_long_command_end_although_a_script_comes_between_their_steps(start, workers):
+def test_keys_and_a_long_command_end_beside_a_long_script(start, workers):
     node = start_node(start, workers, "--busy-reply-threshold", 0)
     fill = "for i = 1, 40000 do redis.call('SET', 'k' .. i, 1) redis.call('XADD', 'stream', i, 'f', 'v') end"
     node.call("EVAL", fill, 0)

@@ -37,13 +37,25 @@ def test_all_requests_run_if_the_client_closes_without_reading(server):
 
 
 @pytest.mark.parametrize("size", [(128 << 10) - 11, (128 << 10) - 10, (256 << 10) - 11, 20 << 20])
-def test_a_reply_that_leaves_in_pieces_arrives_whole_before_the_connection_ends(server, size):
+def test_large_replies_arrive_whole_before_the_connection_ends(server, size):
     value = (VALUE * 40)[:size]
     server.call("SET", "large", value)
     with server.wire() as wire:
         wire.send(command("MGET", "large") * 2 + command("QUIT"))
 
         assert [wire.read() for _ in range(3)] == [[value], [value], "OK"]
+
+
+@pytest.mark.parametrize("surplus", [-1, 0, 1])
+def test_the_reply_of_a_long_command_may_end_at_the_edge_of_a_piece(server, surplus):
+    elements = [b"x"] * 30_000
+    # A request of these words is as long as the reply. A last element of 10,000 to 99,999 bytes has a frame of 10.
+    elements.append(b"y" * ((256 << 10) + surplus - len(command(*elements)) - 10))
+    assert len(command(*elements)) == (256 << 10) + surplus
+    server.call("RPUSH", "list", *elements)
+    with server.wire() as wire:
+        assert wire.call("LRANGE", "list", 0, -1) == elements
+        assert wire.call("PING") == "PONG"
 
 
 def test_the_large_reply_of_a_long_command_needs_no_further_request(server):
