@@ -43,6 +43,14 @@ struct ListpackLoader {
             advance(by: byteCount, and: 1)
             return .bytes(unsafe Bytes(base: source.base + start + 1, count: byteCount &- 1))
         }
+        // Streams have many numbers of 13 bits. The general way takes almost half more instructions to load these.
+        if head & 0xE0 == 0xC0, start &+ 2 < endOffset {
+            guard source[start &+ 2] == 2 else { return nil }
+            let word = source.word16(at: start)
+            unsafe target.storeBytes(of: word.littleEndian, toByteOffset: position, as: UInt16.self)
+            advance(by: 2, and: 1)
+            return .integer(Int64(Int16(truncatingIfNeeded: word.byteSwapped &<< 3) >> 3))
+        }
         guard let size = Listpack.checkedSize(at: start, of: source, .full, end: endOffset) else { return nil }
         unsafe source[start..<start &+ size.content].copy(to: target + position)
         advance(by: size.content, and: size.backLength)
