@@ -55,7 +55,7 @@ extension Configuration {
             case "listen-addr":
                 shownPort == 0 && !unixSocket.isEmpty ? unixSocket : "\(binds.first ?? "*"):\(shownPort)"
             case "server-mode": isClusterEnabled ? "[cluster]" : ""
-            default: ""
+            default: "{\(variable)}"
             }
         }
         // Each CONFIG SET makes the title, and bytes are many times faster to search than characters.
