@@ -41,10 +41,11 @@ package final class MemoryReport: Sendable {
     /// - Parameter executor: an executor that has locked all partitions.
     package convenience init(_ executor: Executor) {
         executor.publishFigures(of: executor.core.partitions.all)
-        self.init(executor.worker.node, keyspaces: executor.core.figures.total.memory, process: .recent)
+        self.init(executor.worker.node, keyspaces: executor.core.figures.total.memory)
     }
 
-    init(_ node: Node, keyspaces: KeyspaceMemory, process: ProcessMemory) {
+    init(_ node: Node, keyspaces: KeyspaceMemory) {
+        let process = ProcessMemory.recent(dataByteCount: keyspaces.usedBytes)
         // Partitions also map memory directly from the kernel, which is added to jemalloc's statistics here. The unused
         // part of this memory counts as resident. Gaps between used blocks also count as active.
         var all = keyspaces

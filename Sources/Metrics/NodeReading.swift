@@ -86,7 +86,7 @@ package final class NodeReading {
 
     // MARK: Memory and shared tables
 
-    private(set) lazy var memory = MemoryReport(node, keyspaces: partitions.memory, process: .recent)
+    private(set) lazy var memory = MemoryReport(node, keyspaces: partitions.memory)
     private(set) lazy var scripts = core.scripts.totals
     private(set) lazy var ledger = core.ledger.figures(at: now)
     private(set) lazy var channels = core.channels.counts

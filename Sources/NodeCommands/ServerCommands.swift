@@ -183,7 +183,7 @@ enum ServerCommands {
     ) { call throws(CommandError) in
         apus_purge_allocator()
         for keyspace in call.keyspaces { _ = keyspace.releaseMemory(budget: .max, keepsSome: false) }
-        ProcessMemory.measure()  // INFO shows the effect at once.
+        ProcessMemory.invalidate()  // INFO shows the effect at once.
         call.reply.ok()
     }
 

@@ -80,6 +80,14 @@ def test_the_numbers_of_clients_follow_their_states(node):
     wait_for_value([0, 0, 0], counts)
 
 
+def test_the_figures_of_the_allocator_follow_a_large_change_at_once(node):
+    with node.wire() as wire:
+        before, _, after = wire.pipeline([("MEMORY", "STATS"), ("SETRANGE", "large", 8 << 20, "x"), ("MEMORY", "STATS")])
+
+    position = before.index(b"allocator.allocated") + 1
+    assert after[position] - before[position] > 7 << 20
+
+
 def test_memory_stats_names_the_databases_with_keys(node):
     with node.wire() as wire:
         wire.pipeline([("SET", "a", 1), ("SELECT", 3), ("SET", "a", 1), ("SELECT", 5), ("SET", "a", 1), ("DEL", "a")])
