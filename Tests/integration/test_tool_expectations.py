@@ -82,7 +82,9 @@ def test_the_numbers_of_clients_follow_their_states(node):
 
 def test_the_figures_of_the_allocator_follow_a_large_change_at_once(node):
     with node.wire() as wire:
-        before, _, after = wire.pipeline([("MEMORY", "STATS"), ("SETRANGE", "large", 8 << 20, "x"), ("MEMORY", "STATS")])
+        before, _, after = wire.pipeline(
+            [("MEMORY", "STATS"), ("SETRANGE", "large", 8 << 20, "x"), ("MEMORY", "STATS")]
+        )
 
     position = before.index(b"allocator.allocated") + 1
     assert after[position] - before[position] > 7 << 20
