@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import time
 
 import pytest
 
@@ -291,6 +292,30 @@ def test_a_rolling_update_without_volumes_loses_no_key(start, keeps_address):
 
     fleet.wait_for_shape(2, 2, 2)
     assert tool.strings(fleet.nodes) == values
+
+
+def test_a_clone_that_has_probed_the_seeds_invites_no_new_node(start):
+    fleet = Fleet(start, 3, "--cluster-autopilot-replicas", 0)
+    original, other, replaced = fleet.add(3)
+    fleet.wait_for_shape(1, 1, 1)
+    clone = start("apus", *fleet.options, cluster=True, start=False)
+    shutil.copytree(original.folder, clone.folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.log"))
+    clone.start()
+    clone.wait_for_log("No known node answers: meeting the seeds")
+    wait_for(lambda: int(clone.info().get("cluster_stats_messages_pong_received", 0)) > 0)
+
+    for node in original, other:
+        node.pause()
+    replaced.kill()
+    shutil.rmtree(replaced.folder)
+    replaced.start()
+    clone.wait_for_log(f"Node {replaced.call('CLUSTER', 'MYID').decode()} answers at")
+    time.sleep(1)  # An invitation would take a tenth of this.
+    for node in original, other:
+        node.resume()
+
+    address = wait_for(lambda: replaced.nodes().get(original.id))[1]
+    assert address.startswith(tool.address(original) + "@")
 
 
 def test_nodes_stay_ready_when_another_fails_but_a_spare_does_not(start):

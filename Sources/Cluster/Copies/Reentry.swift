@@ -35,7 +35,7 @@ struct Reentry: Sendable {
     /// Applies a PONG on the link to a member.
     mutating func noteRegard(of index: NodeIndex, in header: BusHeader, on id: LinkID, _ core: inout ClusterCore) {
         if core.links[id].hasAnswered {
-            core.nodes[index].hasKnownThisNode = true
+            (core.nodes[index].hasKnownThisNode, core.nodes[index].hasAcceptedThisRun) = (true, true)
             // An older version gives no recollection.
             if header.membership?.run == nil { noteSharedStateIsCurrent(&core) }
         }

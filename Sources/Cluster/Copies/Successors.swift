@@ -20,9 +20,11 @@ enum Successors {
     }
 
     /// No member answers a clone. A new node that the clone invited would take it for the original.
+    ///
+    /// Not every packet is such an answer: a seed also answers the anonymous probe of a clone.
     private static func mayInvite(_ core: ClusterCore) -> Bool {
         let members = core.nodes.indices.filter { $0 != .myself && !core.nodes[$0].isInHandshake }
-        return members.contains { core.nodes[$0].bytesReceived != nil }
+        return members.contains { core.nodes[$0].hasAcceptedThisRun }
             || members.allSatisfy { core.nodes[$0].succession.occupant != nil }
     }
 

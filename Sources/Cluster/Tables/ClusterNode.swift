@@ -96,6 +96,8 @@ public struct ClusterNode: Sendable {
     package internal(set) var succession = Succession()
     /// Whether the node has taken this one for a member, in this run or by nodes.conf.
     var hasKnownThisNode = false
+    /// Whether the node has answered this process as a member, which it does not do for a clone.
+    var hasAcceptedThisRun = false
     /// Whether the node has sent its `Recollection`.
     var hasRecollected = false
     /// Whether this node has counted the node among its shard when it compared its loaded data with theirs.
