@@ -106,11 +106,14 @@ def test_slots_are_chosen_as_in_redis(start, workers):
 def test_costly_keys_of_all_clients_are_found_among_many(start, workers):
     node = start("apus", workers=workers)
     node.call("RPUSH", "slow", *range(10_000))
+    # As in Redis, the time of a command includes that in which its thread waits for a core. A busy machine can add
+    # a tenth of a second to any GET, so the slow key must take much longer.
+    spin = ["EVAL", "local start = os.clock() repeat until os.clock() > start + 0.2", 1, "slow"]
     node.call("HOTKEYS", "START", "METRICS", 2, "CPU", "NET", "COUNT", 2)
     for client in range(4):
         with node.wire() as wire:
             wire.pipeline([["GET", f"key:{client}:{number}" if number % 50 else "often"] for number in range(2000)])
-            wire.pipeline([["MULTI"], *[["LRANGE", "slow", 0, -1]] * 3, ["EXEC"]])
+            wire.pipeline([["MULTI"], *[["LRANGE", "slow", 0, -1]] * 3, spin, ["EXEC"]])
     found = report(node)
 
     assert found[b"by-net-bytes"][::2] == [b"slow", b"often"]
