@@ -136,7 +136,7 @@ private func matchLength(in bytes: Bytes, _ earlier: Int, _ offset: Int) -> Int 
 private func decompress(_ block: Bytes, into result: inout BoundedOutput) throws(LZFError) {
     var output = result
     defer { result = output }
-    var offset = 0
+    var offset = output.putInnerRuns(of: block)
     while offset < block.count {
         let start = offset
         let control = Int(block[offset])
@@ -230,6 +230,37 @@ private struct BoundedOutput {
             count += step
         }
         return true
+    }
+
+    /// Expands the first runs of `block`, as long as any run fits into the rest of both `block` and the output. Without
+    /// the checks of lengths, a run takes half the instructions.
+    ///
+    /// - Returns: the offset of the next run. It may be a faulty one.
+    @inline(__always)
+    mutating func putInnerRuns(of block: Bytes) -> Int {
+        let (lastOffset, lastCount) = (block.count &- longestLiteral &- 1, capacity &- longestReference)
+        func byte(_ offset: Int) -> Int { Int(unsafe block.uncheckedLoad(at: offset, as: UInt8.self)) }
+        var offset = 0
+        while offset <= lastOffset, count <= lastCount {
+            let (control, target) = unsafe (byte(offset), UnsafeMutableRawPointer(base + count))
+            if control < longestLiteral {
+                unsafe target.copyMemory(from: block.base + offset + 1, byteCount: longestLiteral)
+                (offset, count) = (offset &+ control &+ 2, count &+ control &+ 1)
+                continue
+            }
+            var (length, last) = (control >> 5 &+ 2, offset &+ 1)
+            if control >= 7 << 5 { (length, last) = (length &+ byte(last), last &+ 1) }
+            let distance = (control & 0x1F) << 8 &+ byte(last) &+ 1
+            guard distance <= count else { break }
+            if length <= distance, length <= 16 {
+                unsafe target.copyMemory(from: target - distance, byteCount: 16)
+                count &+= length
+            } else if !putCopy(distance: distance, length: length) {
+                break
+            }
+            offset = last &+ 1
+        }
+        return offset
     }
 
     @inline(__always)

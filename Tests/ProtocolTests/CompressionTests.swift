@@ -114,6 +114,47 @@ import Testing
     }
 
     @Test(arguments: 0..<20)
+    func `expands a long block as the format says, also if it is damaged`(seed: UInt64) {
+        var state = seed &* 0x9E37_79B9_7F4A_7C15 | 1
+        func random(_ limit: Int) -> Int {
+            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+            return Int(state >> 33) % limit
+        }
+        for _ in 0..<20 {
+            var (block, expected, firstFault) = ([UInt8](), [UInt8](), Int?.none)
+            for _ in 0..<random(100) {
+                guard !expected.isEmpty, random(2) == 0 else {
+                    let literals = (0...random(32)).map { _ in UInt8(random(256)) }
+                    block += [UInt8(literals.count - 1)] + literals
+                    expected += literals
+                    continue
+                }
+                let (length, isFaulty) = (3 + random([16, 262][random(2)]), random(100) == 0)
+                let distance = isFaulty ? expected.count + 1 : 1 + random(min(expected.count, [20, 8192][random(2)]))
+                guard distance <= 8192 else { continue }
+                if isFaulty { firstFault = firstFault ?? block.count }
+                block.append(UInt8(min(length - 2, 7) << 5 | (distance - 1) >> 8))
+                if length >= 9 { block.append(UInt8(length - 9)) }
+                block.append(UInt8((distance - 1) & 0xFF))
+                for _ in 0..<length { expected.append(isFaulty ? 0 : expected[expected.count - distance]) }
+            }
+            func expand(to byteCount: Int) -> Result<[UInt8], LZFError> {
+                block.withBytes { block in
+                    Result { () throws(LZFError) in try decompressLZF(block, byteCount: byteCount) }
+                }
+            }
+
+            if let firstFault {
+                #expect(expand(to: expected.count) == .failure(.referenceBeforeStart(offset: firstFault)))
+            } else if !expected.isEmpty {
+                let fewer = random(expected.count)
+                #expect(expand(to: expected.count) == .success(expected))
+                #expect(expand(to: fewer) == .failure(.wrongByteCount(expected: fewer)))
+            }
+        }
+    }
+
+    @Test(arguments: 0..<20)
     func `accepts or refuses random bytes, and never writes beyond the promised size`(seed: UInt64) {
         var state = seed &+ 99
         for _ in 0..<500 {
