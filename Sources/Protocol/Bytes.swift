@@ -149,3 +149,15 @@ extension Array<UInt8> {
         }
     }
 }
+
+extension String {
+    /// Lends the text's bytes to `body`.
+    @inline(__always)
+    func withUTF8Bytes(_ body: (Bytes) -> Void) {
+        var text = self
+        text.withUTF8 { utf8 in
+            guard let start = utf8.baseAddress else { return [UInt8]().withBytes(body) }
+            unsafe body(Bytes(base: start, count: utf8.count))
+        }
+    }
+}

@@ -157,12 +157,7 @@ public final class ReplyBuffer {
     }
 
     @_disfavoredOverload
-    public func append(_ text: String) {
-        var text = text
-        text.withUTF8 { utf8 in
-            if let start = utf8.baseAddress { unsafe append(Bytes(base: start, count: utf8.count)) }
-        }
-    }
+    public func append(_ text: String) { text.withUTF8Bytes { append($0) } }
 
     // The `put` functions do not check the capacity. The caller must call `reserve` first.
 
@@ -258,13 +253,7 @@ public final class ReplyBuffer {
         putLineEnd()
     }
     @_disfavoredOverload
-    public func bulk(_ text: String) {
-        var text = text
-        text.withUTF8 { utf8 in
-            guard let start = utf8.baseAddress else { return bulk("") }
-            unsafe bulk(Bytes(base: start, count: utf8.count))
-        }
-    }
+    public func bulk(_ text: String) { text.withUTF8Bytes { bulk($0) } }
     public func bulk(_ text: StaticString) {
         unsafe bulk(Bytes(base: text.utf8Start, count: text.utf8CodeUnitCount))
     }
@@ -403,7 +392,7 @@ public final class ReplyBuffer {
         if version == 3 { append("(" + digits + "\r\n") } else { bulk(digits) }
     }
     /// Writes a verbatim string with the format `txt`. In RESP2 it is a plain bulk string.
-    public func verbatim(_ text: String) { Array(text.utf8).withBytes { verbatim($0, format: Array("txt".utf8)) } }
+    public func verbatim(_ text: String) { text.withUTF8Bytes { verbatim($0, format: Array("txt".utf8)) } }
     /// - Parameter format: `txt` or `mkd`. Others are cut or padded to three bytes.
     public func verbatim(_ text: Bytes, format: [UInt8]) {
         guard version == 3 else { return bulk(text) }
