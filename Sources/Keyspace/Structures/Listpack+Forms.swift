@@ -100,10 +100,12 @@ extension Listpack {
                     as: UInt16.self
                 )
                 (offset, written) = (offset &+ 1 &+ skipped, written &+ 1 &+ added)
-            } else if head < 0xA0, written &+ 33 <= capacity, offset &+ 32 <= endOffset {
-                let byteCount = Int(head) &- 0x7F
+            } else if case let byteCount = contentEnd(of: offset) &- offset, byteCount <= 32, written &+ 33 <= capacity,
+                offset &+ 32 <= endOffset
+            {
                 unsafe (target + written).copyMemory(from: base + offset, byteCount: 32)
-                unsafe target.storeBytes(of: head &- 0x7F, toByteOffset: written &+ byteCount, as: UInt8.self)
+                let length = UInt8(truncatingIfNeeded: byteCount)
+                unsafe target.storeBytes(of: length, toByteOffset: written &+ byteCount, as: UInt8.self)
                 (offset, written) = (offset &+ byteCount &+ skipped, written &+ byteCount &+ added)
             } else {
                 let content = block[offset..<contentEnd(of: offset)]
