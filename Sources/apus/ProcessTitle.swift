@@ -40,26 +40,38 @@ struct ProcessTitle: @unchecked Sendable {
     }
 }
 
-extension Configuration {
+/// The values of the directives from which the title is made.
+struct TitleSource: Equatable {
+    private let template: String
+    private let port, tlsPort, shownPort: Int
+    private let address: String?
+    private let unixSocket: String
+    private let isCluster: Bool
+
+    init(_ configuration: Configuration) {
+        (template, isCluster) = (configuration.processTitleTemplate, configuration.isClusterEnabled)
+        (port, tlsPort, shownPort) = (configuration.port, configuration.tls.port, configuration.shownPort)
+        (address, unixSocket) = (configuration.binds.first, configuration.unixSocket)
+    }
+
     /// The title according to `proc-title-template`. `{{` stands for a brace.
     ///
     /// - Parameter program: the name that the server was started with.
-    func processTitle(program: String, configurationPath: String?) -> String {
+    func title(program: String, configurationPath: String?) -> String {
         func value(of variable: String) -> String {
             switch variable {
             case "title": program
             case "config-file": configurationPath ?? ""
             case "port": String(port)
-            case "tls-port": String(tls.port)
+            case "tls-port": String(tlsPort)
             case "unixsocket": unixSocket
             case "listen-addr":
-                shownPort == 0 && !unixSocket.isEmpty ? unixSocket : "\(binds.first ?? "*"):\(shownPort)"
-            case "server-mode": isClusterEnabled ? "[cluster]" : ""
+                shownPort == 0 && !unixSocket.isEmpty ? unixSocket : "\(address ?? "*"):\(shownPort)"
+            case "server-mode": isCluster ? "[cluster]" : ""
             default: "{\(variable)}"
             }
         }
-        // Each CONFIG SET makes the title, and bytes are many times faster to search than characters.
-        var (bytes, rest) = ([UInt8](), ArraySlice(processTitleTemplate.utf8))
+        var (bytes, rest) = ([UInt8](), ArraySlice(template.utf8))
         while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "{") else {
                 bytes.append(byte)

@@ -19,6 +19,7 @@ final class ServerProcess: Sendable {
     private let oomScore: OOMScore
     private let stallReporter = StallReporter()
     private let title: ProcessTitle?
+    private let titleSource = Mutex<TitleSource?>(nil)
     /// Nil until the node is created.
     private let lifecycle = Mutex<Lifecycle?>(nil)
     /// Nil if no PID file was written.
@@ -163,7 +164,13 @@ extension ServerProcess: NodeHost {
 
     func configurationDidChange(_ configuration: Configuration) {
         apus_report_crashes(configuration.reportsCrashes)
-        title?.show(configuration.processTitle(program: CommandLine.arguments[0], configurationPath: configurationPath))
+        guard let title else { return }
+        let source = TitleSource(configuration)
+        titleSource.withLock { shown in
+            guard source != shown else { return }
+            title.show(source.title(program: CommandLine.arguments[0], configurationPath: configurationPath))
+            shown = source
+        }
     }
 
     func roleDidChange(isReplica: Bool) { oomScore.setRole(isReplica: isReplica) }
