@@ -106,7 +106,7 @@ extension Configuration {
             try? apply(candidate, &restored, changed)
             throw .refused(name: Self.name(of: refusal.directive, in: pairs), reason: refusal.reason)
         }
-        self = candidate
+        swap(&self, &candidate)
     }
 
     /// Returns the directives that `pairs` name. Throws an error if one of them must not be set.

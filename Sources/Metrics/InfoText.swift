@@ -22,9 +22,11 @@ package struct InfoText {
         }
     }
 
-    private let text = ReplyBuffer(capacity: 16 << 10)
+    private let text: ReplyBuffer
 
     package init(_ sections: [MetricSection], of reading: NodeReading) {
+        // A small block comes from the thread's cache.
+        text = ReplyBuffer(capacity: sections.count == 1 && sections[0].fields.count < 32 ? 1024 : 16 << 10)
         for section in sections {
             text.append(text.isEmpty ? "# " as StaticString : "\r\n# ")
             text.append(section.title)

@@ -14,7 +14,6 @@ extension Call {
     var client: Client? { session as? Client }
     var worker: Worker { executor.worker }
     var node: Node { worker.node }
-    /// The current configuration.
     /// Lends the worker's configuration, because a copy takes thousands of instructions.
     var configuration: Configuration { _read { yield worker.configuration } }
 
