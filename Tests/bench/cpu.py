@@ -158,7 +158,8 @@ class CPU(Benchmark):
         try:
             for node in nodes.values():
                 load.fill(node.port, keys, b"xxx")
-            for call in ["INFO", "INFO everything", "INFO memory", "INFO replication", "INFO keyspace"]:
+            sections = ["INFO", "INFO everything", "INFO memory", "INFO replication", "INFO keyspace"]
+            for call in [*sections, "MEMORY STATS", "CONFIG GET hz", "CONFIG SET hz 10"]:
                 found = {server: [] for server in nodes}
                 for _ in range(rounds):
                     for server, node in nodes.items():
@@ -166,7 +167,7 @@ class CPU(Benchmark):
                 medians[call] = {server: statistics.median(values) for server, values in found.items()}
         finally:
             end(nodes.values())
-        self.report.compared("Server CPU per INFO, no pipeline, 50 clients, µs", "call", medians, ".1f")
+        self.report.compared("Server CPU per INFO or CONFIG, no pipeline, 50 clients, µs", "call", medians, ".1f")
 
     def start_up(self):
         """Measures the time from the start of the process to the first PONG."""
