@@ -32,9 +32,9 @@ public func compressLZF(_ bytes: Bytes, limit: Int) -> [UInt8]? {
 /// Like `compressLZF`, but lends the result to `body`. A short input needs no heap allocation.
 public func withCompressedLZF(_ bytes: Bytes, limit: Int, _ body: (Bytes?) -> Void) {
     guard bytes.count >= 4, limit > 0 else { return body(nil) }
-    unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: min(limit, bytes.count)) { buffer in
-        let base = unsafe buffer.baseAddress.unsafelyUnwrapped
-        var output = unsafe BoundedOutput(base: base, capacity: buffer.count)
+    let capacity = min(limit, bytes.count)
+    unsafe withScratch(byteCount: capacity) { base in
+        var output = unsafe BoundedOutput(base: base.assumingMemoryBound(to: UInt8.self), capacity: capacity)
         unsafe body(compress(bytes, into: &output) ? Bytes(base: base, count: output.count) : nil)
     }
 }
@@ -66,10 +66,8 @@ public func withDecompressedLZF<Result: ~Copyable>(
     byteCount: Int,
     _ body: (Bytes) -> Result
 ) throws(LZFError) -> Result {
-    try unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: max(1, byteCount)) {
-        (buffer) throws(LZFError) -> Result in
-        let base = unsafe buffer.baseAddress.unsafelyUnwrapped
-        var output = unsafe BoundedOutput(base: base, capacity: byteCount)
+    try unsafe withScratch(byteCount: byteCount) { (base) throws(LZFError) -> Result in
+        var output = unsafe BoundedOutput(base: base.assumingMemoryBound(to: UInt8.self), capacity: byteCount)
         try decompress(block, into: &output)
         return unsafe body(Bytes(base: base, count: byteCount))
     }
@@ -79,41 +77,55 @@ private func compress(_ bytes: Bytes, into output: inout BoundedOutput) -> Bool 
     // A short input gets a small table, because clearing a large one would take longer than the compression.
     switch bytes.count {
     case ..<512: Compressor<256>.run(bytes, into: &output)
-    case ...8192: Compressor<2048>.run(bytes, into: &output)
+    case ...farthest: Compressor<2048>.run(bytes, into: &output)
     default: Compressor<8192>.run(bytes, into: &output)
     }
 }
 
 /// Finds repetitions of at least four bytes in a table of `size` places. Shorter ones would hardly save anything.
-private enum Compressor<let size: Int> {
+private struct Compressor<let size: Int> {
+    /// The low bits of the last offset for each hash, or 0. They suffice, because a reference reaches only 8 KiB back.
+    private var seen = InlineArray<size, UInt16>(repeating: 0)
+
     @inline(never)
     static func run(_ bytes: Bytes, into result: inout BoundedOutput) -> Bool {
-        // The low bits of the last offset for each hash. They suffice, because a reference reaches only 8 KiB back.
-        var seen = InlineArray<size, UInt16>(repeating: 0)
+        var compressor = Self()
         // A local copy can stay in registers.
         var output = result
         defer { result = output }
-        var (offset, literalStart, missCount) = (1, 0, 0)
-        while offset <= bytes.count &- 4 {
-            let four = unsafe bytes.uncheckedLoad(at: offset, as: UInt32.self)
-            let place = Int((four &* 0x9E37_79B1) &>> (32 &- size.trailingZeroBitCount))
-            // The table has 0 or an earlier offset, so the distance is at most `offset`. One that is too far wraps
-            // around to other bytes, which the comparison rejects.
-            let distance = (offset &- Int(seen[place]) &- 1) & (farthest - 1) &+ 1
-            seen[place] = UInt16(truncatingIfNeeded: offset)
-            guard unsafe bytes.uncheckedLoad(at: offset &- distance, as: UInt32.self) == four else {
-                // The steps grow in bytes that do not compress, and begin again after 64.
-                (offset, missCount) = (offset &+ 1 &+ (missCount >> 6) & 63, missCount &+ 1)
-                continue
-            }
-            let length = unsafe matchLength(in: bytes, offset &- distance, offset)
+        var (offset, literalStart) = (1, 0)
+        while let earlier = compressor.findRepetition(in: bytes, from: &offset) {
+            let length = unsafe matchLength(in: bytes, earlier, offset)
             guard output.putLiterals(of: bytes, from: literalStart, to: offset),
-                output.putReference(length: length, distance: distance)
+                output.putReference(length: length, distance: offset &- earlier)
             else { return false }
             offset &+= length
-            (literalStart, missCount) = (offset, 0)
+            literalStart = offset
         }
         return output.putLiterals(of: bytes, from: literalStart, to: bytes.count)
+    }
+
+    /// Advances `offset`, which is positive, to four bytes that repeat earlier ones, and returns the offset of those.
+    @inline(__always)
+    private mutating func findRepetition(in bytes: Bytes, from offset: inout Int) -> Int? {
+        // The steps grow in bytes that do not compress, and begin again after 64.
+        var step = 1
+        while offset <= bytes.count &- 4 {
+            let last = min(offset &+ 63 &* step, bytes.count &- 4)
+            repeat {
+                let four = unsafe bytes.uncheckedLoad(at: offset, as: UInt32.self)
+                let place = Int((four &* 0x9E37_79B1) &>> (32 &- size.trailingZeroBitCount))
+                var earlier = Int(seen[place])
+                // Only a long input has offsets that are too far back. They wrap around to other bytes, which the
+                // comparison rejects. The distance is at most `offset`, so these bytes are inside the input.
+                if size == 8192 { earlier = offset &- 1 &- (offset &- earlier &- 1) & (farthest - 1) }
+                seen[place] = UInt16(truncatingIfNeeded: offset)
+                if unsafe bytes.uncheckedLoad(at: earlier, as: UInt32.self) == four { return earlier }
+                offset &+= step
+            } while offset <= last
+            step = step & 63 &+ 1
+        }
+        return nil
     }
 }
 
@@ -265,6 +277,14 @@ private struct BoundedOutput {
 
     @inline(__always)
     mutating func putLiterals(of bytes: Bytes, from first: Int, to end: Int) -> Bool {
+        guard first < end else { return true }
+        // Most runs are short, and far from both ends.
+        if case let length = end &- first, length <= 16, count &+ 17 <= capacity, first &+ 16 <= bytes.count {
+            unsafe base[count] = UInt8(truncatingIfNeeded: length &- 1)
+            unsafe UnsafeMutableRawPointer(base + count + 1).copyMemory(from: bytes.base + first, byteCount: 16)
+            count &+= length &+ 1
+            return true
+        }
         var start = first
         while start < end {
             let length = min(longestLiteral, end &- start)
@@ -277,8 +297,16 @@ private struct BoundedOutput {
     @inline(__always)
     mutating func putReference(length: Int, distance: Int) -> Bool {
         let (short, back) = (length &- 2, distance &- 1)
-        guard put(UInt8(truncatingIfNeeded: min(short, 7) << 5 | back >> 8)) else { return false }
-        if short >= 7, !put(UInt8(truncatingIfNeeded: short &- 7)) { return false }
-        return put(UInt8(truncatingIfNeeded: back))
+        guard capacity &- count >= (short < 7 ? 2 : 3) else { return false }
+        if short < 7 {
+            unsafe base[count] = UInt8(truncatingIfNeeded: short << 5 | back >> 8)
+        } else {
+            unsafe base[count] = UInt8(truncatingIfNeeded: 7 << 5 | back >> 8)
+            count &+= 1
+            unsafe base[count] = UInt8(truncatingIfNeeded: short &- 7)
+        }
+        unsafe base[count &+ 1] = UInt8(truncatingIfNeeded: back)
+        count &+= 2
+        return true
     }
 }

@@ -88,6 +88,19 @@ import Testing
         #expect(back == bytes)
     }
 
+    @Test(arguments: [511, 512, 1024, 1025, 8192, 8193, 9216, 9217, 9221])
+    func `lends its results at the sizes at which the table or the buffer changes`(byteCount: Int) throws {
+        let bytes = Array((0...).lazy.flatMap { "member:\($0 * 7)".utf8 }.prefix(byteCount))
+        let block = try #require(bytes.withBytes { compressLZF($0, limit: byteCount) })
+        let back = try block.withBytes { (block) throws(LZFError) in
+            try withDecompressedLZF(block, byteCount: byteCount) { $0.array }
+        }
+
+        #expect(back == bytes)
+        #expect(bytes.withBytes { compressLZF($0, limit: block.count) } == block)
+        #expect(bytes.withBytes { compressLZF($0, limit: block.count - 1) } == nil)
+    }
+
     @Test func `returns nothing if the result would exceed the limit`() {
         let noise = (0..<200).map { UInt8(truncatingIfNeeded: $0 &* $0 &* 31 &+ $0) }
         #expect(noise.withBytes { compressLZF($0, limit: 100) } == nil)

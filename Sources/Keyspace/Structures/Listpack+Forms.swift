@@ -75,9 +75,8 @@ extension Listpack {
 
     private func withCopy<Result>(in form: Form, isShortest: Bool, _ body: (Bytes) -> Result) -> Result {
         let capacity = fullByteCountBounds.upperBound
-        return unsafe withUnsafeTemporaryAllocation(byteCount: capacity, alignment: 1) { buffer in
-            let target = unsafe buffer.baseAddress.unsafelyUnwrapped
-            return unsafe body(write(to: target, in: form, capacity: capacity, isShortest: isShortest).block)
+        return unsafe withScratch(byteCount: capacity) { target in
+            unsafe body(write(to: target, in: form, capacity: capacity, isShortest: isShortest).block)
         }
     }
 

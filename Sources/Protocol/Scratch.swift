@@ -1,0 +1,27 @@
+// Temporary memory for the nodes of lists and streams, which a snapshot converts and compresses one after the other.
+
+/// Lends `byteCount` bytes with any content to `body`.
+///
+/// `withUnsafeTemporaryAllocation` uses the heap above 1 KiB, where the allocator has no cache and takes a lock. This
+/// function uses the stack up to a little more than the default size of a node, which is 8 KiB.
+@unsafe @inlinable
+public func withScratch<Result: ~Copyable, Failure>(
+    byteCount: Int,
+    _ body: (UnsafeMutableRawPointer) throws(Failure) -> Result
+) throws(Failure) -> Result {
+    if byteCount > 1024, byteCount <= MemoryLayout<NodeScratch>.size { return try unsafe withNodeScratch(body) }
+    return try unsafe withUnsafeTemporaryAllocation(byteCount: max(1, byteCount), alignment: 1) {
+        (buffer) throws(Failure) -> Result in try unsafe body(buffer.baseAddress.unsafelyUnwrapped)
+    }
+}
+
+@usableFromInline typealias NodeScratch = InlineArray<9216, UInt8>
+
+/// Is not inlined, so that only its own frame is large.
+@unsafe @inlinable @inline(never)
+func withNodeScratch<Result: ~Copyable, Failure>(_ body: (UnsafeMutableRawPointer) throws(Failure) -> Result)
+    throws(Failure) -> Result
+{
+    var room = NodeScratch(repeating: 0)
+    return try unsafe withUnsafeMutablePointer(to: &room) { (start) throws(Failure) in try unsafe body(start) }
+}
