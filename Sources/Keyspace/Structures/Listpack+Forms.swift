@@ -91,14 +91,15 @@ extension Listpack {
         let (skipped, added) = (self.form == .full ? 1 : 0, form == .full ? 1 : 0)
         while offset < endOffset {
             // Short elements are copied with a fixed size and with their length. Later ones overwrite the surplus.
-            let head = block[offset]
-            if head < 0x80, written &+ 33 <= capacity {
-                unsafe target.storeBytes(
-                    of: (UInt16(head) | 1 << 8).littleEndian,
-                    toByteOffset: written,
-                    as: UInt16.self
-                )
-                (offset, written) = (offset &+ 1 &+ skipped, written &+ 1 &+ added)
+            if block[offset] < 0x80, added > skipped, written &+ 16 <= capacity, offset &+ 8 <= endOffset {
+                // Numbers of one byte come in runs, for example at the start of each entry of a stream.
+                let word = block.word64(at: offset)
+                let count = (word & 0x8080_8080_8080_8080).trailingZeroBitCount >> 3
+                let numbers = unsafe unsafeBitCast(word.littleEndian, to: SIMD8<UInt8>.self)
+                var pairs = SIMD16<UInt8>(repeating: 1)
+                pairs.evenHalf = numbers
+                unsafe target.storeBytes(of: pairs, toByteOffset: written, as: SIMD16<UInt8>.self)
+                (offset, written) = (offset &+ count, written &+ 2 &* count)
             } else if case let byteCount = contentEnd(of: offset) &- offset, byteCount <= 32, written &+ 33 <= capacity,
                 offset &+ 32 <= endOffset
             {
