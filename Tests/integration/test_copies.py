@@ -294,28 +294,75 @@ def test_a_rolling_update_without_volumes_loses_no_key(start, keeps_address):
     assert tool.strings(fleet.nodes) == values
 
 
-def test_a_clone_that_has_probed_the_seeds_invites_no_new_node(start):
-    fleet = Fleet(start, 3, "--cluster-autopilot-replicas", 0)
-    original, other, replaced = fleet.add(3)
-    fleet.wait_for_shape(1, 1, 1)
+def start_clone(start, fleet, original):
     clone = start("apus", *fleet.options, cluster=True, start=False)
     shutil.copytree(original.folder, clone.folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.log"))
     clone.start()
     clone.wait_for_log("No known node answers: meeting the seeds")
+    return clone
+
+
+def replace_machine(node, witness):
+    """Restarts a node without its files, and waits until `witness` has found it."""
+    node.kill()
+    shutil.rmtree(node.folder)
+    node.start()
+    witness.wait_for_log(f"Node {node.id} answers at")
+
+
+def known_address(witness, node):
+    return wait_for(lambda: witness.nodes().get(node.id))[1].partition("@")[0]
+
+
+def test_a_clone_that_has_probed_the_seeds_invites_no_new_node(start):
+    fleet = Fleet(start, 3, "--cluster-autopilot-replicas", 0)
+    original, other, replaced = fleet.add(3)
+    fleet.wait_for_shape(1, 1, 1)
+    clone = start_clone(start, fleet, original)
     wait_for(lambda: int(clone.info().get("cluster_stats_messages_pong_received", 0)) > 0)
 
     for node in original, other:
         node.pause()
-    replaced.kill()
-    shutil.rmtree(replaced.folder)
-    replaced.start()
-    clone.wait_for_log(f"Node {replaced.call('CLUSTER', 'MYID').decode()} answers at")
+    replace_machine(replaced, witness=clone)
     time.sleep(1)  # An invitation would take a tenth of this.
     for node in original, other:
         node.resume()
 
-    address = wait_for(lambda: replaced.nodes().get(original.id))[1]
-    assert address.startswith(tool.address(original) + "@")
+    assert known_address(replaced, original) == tool.address(original)
+
+
+def test_a_clone_lets_the_original_invite_the_only_other_member(start):
+    fleet = Fleet(start, 2, "--cluster-autopilot-replicas", 0, seed_count=2)
+    original, replaced = fleet.add(2)
+    fleet.wait_for_shape(1, 1)
+    clone = start_clone(start, fleet, original)
+
+    original.pause()
+    replace_machine(replaced, witness=clone)
+    time.sleep(0.3)
+    original.resume()
+
+    assert known_address(replaced, original) == tool.address(original)
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_a_restarted_node_invites_an_empty_seed_that_it_has_found_too_early(start, count):
+    fleet = Fleet(start, count, "--cluster-autopilot-replicas", 0, seed_count=1)
+    seed, first, *others = fleet.add(count)
+    fleet.wait_for_shape(*[1] * count)
+    for node in fleet.nodes:
+        node.kill()
+
+    shutil.rmtree(seed.folder)
+    seed.start()
+    first.start()
+    first.wait_for_log(f"Node {seed.id} answers at")
+    first.pause()  # So the others, too, find the seed before a member answers them.
+    for node in others:
+        node.start().wait_for_log(f"Node {seed.id} answers at")
+    first.resume()
+
+    assert known_address(seed, first) == tool.address(first)
 
 
 def test_nodes_stay_ready_when_another_fails_but_a_spare_does_not(start):

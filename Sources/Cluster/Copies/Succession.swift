@@ -9,8 +9,17 @@ package struct Succession: Sendable {
         case complete
     }
 
+    /// The address of an occupant that is still to be asked to join, and when it has answered there.
+    struct Invitation: Sendable {
+        let ip: String
+        let port: UInt16
+        let busPort: UInt16
+        let since: Instant
+    }
+
     /// A process without files that has answered at the member's address.
     var occupant: NodeID?
+    var invitation: Invitation?
     /// That process, when it has joined the cluster. The member's files then count as lost, until it sends a packet.
     package internal(set) var successor: NodeID?
     var coverage: Coverage?

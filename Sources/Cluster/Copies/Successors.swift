@@ -5,33 +5,44 @@ enum Successors {
     /// be the only seed.
     static func noteOccupant(_ header: BusHeader, at index: NodeIndex, _ core: inout ClusterCore) {
         guard let mark = header.membership, mark.status.contains(.isNew) else { return }
-        core.nodes[index].succession.occupant = header.sender
-        guard core.configuration.autopilot.isOn, !core.isUnformed, core.nodes.index(of: header.sender) == nil,
-            mark.flags.contains(.isFree), !mark.flags.contains(.holdsKeys), header.slots.isEmpty, mayInvite(core)
+        (core.nodes[index].succession.occupant, core.nodes[index].succession.invitation) = (header.sender, nil)
+        guard !core.isUnformed, mark.flags.contains(.isFree), !mark.flags.contains(.holdsKeys), header.slots.isEmpty
         else { return }
-        let handshake = Handshake(purpose: .joining(header.sender))
-        Membership.start(
-            handshake,
+        core.nodes[index].succession.invitation = .init(
             ip: core.nodes[index].ip,
             port: header.port,
             busPort: core.nodes[index].busPort,
-            &core
+            since: core.now
         )
+        invite(occupantAt: index, &core)
     }
 
-    /// No member answers a clone. A new node that the clone invited would take it for the original.
-    ///
-    /// Not every packet is such an answer: a seed also answers the anonymous probe of a clone.
-    private static func mayInvite(_ core: ClusterCore) -> Bool {
+    /// Asks the occupant to join, or keeps the invitation for a later tick.
+    private static func invite(occupantAt index: NodeIndex, _ core: inout ClusterCore) {
+        guard let invitation = core.nodes[index].succession.invitation else { return }
+        if let id = core.nodes[index].succession.occupant, core.nodes.index(of: id) == nil,
+            core.configuration.autopilot.isOn
+        {
+            guard mayInvite(after: invitation.since, core) else { return }
+            let handshake = Handshake(purpose: .joining(id))
+            Membership.start(handshake, ip: invitation.ip, port: invitation.port, busPort: invitation.busPort, &core)
+        }
+        core.nodes[index].succession.invitation = nil
+    }
+
+    /// A new node that a clone invited would take it for the original, so a member must have accepted this process. If
+    /// all members were replaced, none can. An original that they have accepted then gets a head start.
+    private static func mayInvite(after time: Instant, _ core: ClusterCore) -> Bool {
         let members = core.nodes.indices.filter { $0 != .myself && !core.nodes[$0].isInHandshake }
         return members.contains { core.nodes[$0].hasAcceptedThisRun }
-            || members.allSatisfy { core.nodes[$0].succession.occupant != nil }
+            || core.now - time >= .seconds(2) && members.allSatisfy { core.nodes[$0].succession.occupant != nil }
     }
 
     /// Called at every tick.
     static func tick(_ core: inout ClusterCore) {
         for index in core.nodes.indices
         where core.nodes[index].pingSent != nil || core.nodes[index].succession.occupant != nil {
+            invite(occupantAt: index, &core)
             guard !core.nodes[index].isReplaced, let successor = occupant(at: index, core) ?? namesake(of: index, core)
             else { continue }
             if !core.nodes[index].flags.contains(.withoutAddress) {

@@ -96,7 +96,7 @@ public struct ClusterNode: Sendable {
     package internal(set) var succession = Succession()
     /// Whether the node has taken this one for a member, in this run or by nodes.conf.
     var hasKnownThisNode = false
-    /// Whether the node has answered this process as a member, which it does not do for a clone.
+    /// Whether the node has answered this process as a member. The answer to an anonymous probe does not count.
     var hasAcceptedThisRun = false
     /// Whether the node has sent its `Recollection`.
     var hasRecollected = false
