@@ -365,6 +365,31 @@ def test_a_restarted_node_invites_an_empty_seed_that_it_has_found_too_early(star
     assert known_address(seed, first) == tool.address(first)
 
 
+def test_a_replaced_node_that_the_coordinator_does_not_know_is_forgotten(start):
+    fleet = Fleet(start, 3, "--cluster-autopilot-replicas", 0, "--cluster-node-timeout", 1000)
+    owners = fleet.add(3)
+    fleet.wait_for_shape(1, 1, 1)
+    assert owners[0].call("CLUSTER", "AUTOPILOT", "PAUSE") == "OK"
+    wait_for(lambda: all(plan(node)["state"] == "paused" for node in owners))
+    (spare,) = fleet.add(1)
+    old_id = spare.id
+    wait_for(lambda: all(old_id in node.nodes() for node in owners))
+    coordinator = min(owners, key=lambda node: node.id)
+    replace_machine(spare, witness=coordinator)
+    for node in owners:
+        node.wait_for_log(f"takes the place of node {old_id}")
+
+    # The coordinator is now like one that has joined after the replacement.
+    coordinator.kill()
+    file = coordinator.folder / "nodes.conf"
+    file.write_text("".join(line for line in file.read_text().splitlines(keepends=True) if old_id not in line))
+    coordinator.start()
+    assert coordinator.call("CLUSTER", "AUTOPILOT", "RESUME") == "OK"
+
+    # Another dead node would be kept for cluster-autopilot-replace-after, which is a minute.
+    wait_for(lambda: not any(old_id in node.nodes() for node in fleet.nodes), 40)
+
+
 def test_nodes_stay_ready_when_another_fails_but_a_spare_does_not(start):
     fleet = piloted(start)
     (spare,) = fleet.add(1)

@@ -140,15 +140,22 @@ struct Autopilot: ClusterService {
         }
     }
 
-    /// A node that was away may have missed removals. An idle coordinator knows no node that has been dead for so long.
+    /// A node that was away may have missed removals, and a new coordinator has never heard of nodes that had lost their
+    /// address before it joined. An idle coordinator knows no node that has been dead or replaced for so long.
     private func dropLeftovers(_ state: inout ClusterState) {
-        let limit = state.core.now - state.configuration.autopilot.replacementDelay - state.core.nodeTimeout * 2
+        let limit = state.core.now - state.core.nodeTimeout * 2
         for index in state.nodes.indices
         where index != .myself && index != state.myself.replicaOf && state.nodes[index].slots.isEmpty {
             let node = state.nodes[index]
-            guard !node.flags.isDisjoint(with: [.failed, .suspected, .withoutAddress]),
-                node.lastHeard ?? node.createdAt < limit
-            else { continue }
+            guard !node.flags.isDisjoint(with: [.failed, .suspected, .withoutAddress]) else { continue }
+            let lastHeard = node.lastHeard ?? node.createdAt
+            let successor = node.succession.successor.flatMap(state.nodes.index(of:))
+            // The status may be as old as a round, and so from before the successor has joined.
+            let isLongReplaced =
+                node.isReplaced
+                && max(lastHeard, successor.map { state.nodes[$0].createdAt } ?? lastHeard) < limit
+                    - Coordinator.patience
+            guard isLongReplaced || lastHeard < limit - state.configuration.autopilot.replacementDelay else { continue }
             state.core.log(.notice, "Removing node \(node.id), which the cluster has forgotten")
             state.removeMember(index, blockingFor: state.configuration.blacklistTime)
         }
