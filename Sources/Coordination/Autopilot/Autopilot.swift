@@ -150,11 +150,9 @@ struct Autopilot: ClusterService {
             guard !node.flags.isDisjoint(with: [.failed, .suspected, .withoutAddress]) else { continue }
             let lastHeard = node.lastHeard ?? node.createdAt
             let successor = node.succession.successor.flatMap(state.nodes.index(of:))
+            let replacedAt = max(lastHeard, successor.map { state.nodes[$0].createdAt } ?? lastHeard)
             // The status may be as old as a round, and so from before the successor has joined.
-            let isLongReplaced =
-                node.isReplaced
-                && max(lastHeard, successor.map { state.nodes[$0].createdAt } ?? lastHeard) < limit
-                    - Coordinator.patience
+            let isLongReplaced = node.isReplaced && replacedAt < limit - Coordinator.patience
             guard isLongReplaced || lastHeard < limit - state.configuration.autopilot.replacementDelay else { continue }
             state.core.log(.notice, "Removing node \(node.id), which the cluster has forgotten")
             state.removeMember(index, blockingFor: state.configuration.blacklistTime)
