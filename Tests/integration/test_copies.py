@@ -66,6 +66,13 @@ def restore(node):
     node.start()
 
 
+def start_copy(start, original, *options):
+    """Starts a copy of a node's folder at another address."""
+    clone = start("apus", *options, cluster=True, start=False)
+    shutil.copytree(original.folder, clone.folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.log"))
+    return clone.start()
+
+
 def wait_for_keys(nodes, values):
     def stored():
         try:
@@ -230,10 +237,8 @@ def test_a_primary_with_an_old_folder_of_the_same_epoch_waits_for_a_silent_repli
 def test_a_clone_takes_over_nothing_even_when_its_original_restarts(start):
     nodes = by_hand(start, 2, *DURABLE)
     values = tool.fill(nodes[0], 50)
-    clones = [start("apus", *DURABLE, cluster=True, start=False) for _ in nodes]
-    for node, clone in zip(nodes, clones, strict=True):
-        shutil.copytree(node.folder, clone.folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.log"))
-        clone.start()
+    for node in nodes:
+        start_copy(start, node, *DURABLE)
     for node in nodes:
         node.wait_for_log("it is a copy of node")
 
@@ -295,9 +300,7 @@ def test_a_rolling_update_without_volumes_loses_no_key(start, keeps_address):
 
 
 def start_clone(start, fleet, original):
-    clone = start("apus", *fleet.options, cluster=True, start=False)
-    shutil.copytree(original.folder, clone.folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.log"))
-    clone.start()
+    clone = start_copy(start, original, *fleet.options)
     clone.wait_for_log("No known node answers: meeting the seeds")
     return clone
 
