@@ -39,6 +39,7 @@ struct Branch {
         guard present.has(position) else { return nil }
         let rank = present.rank(of: position)
         guard shift == Self.step else { return branches[rank].withValue(at: index, shift: shift - Self.step, body) }
+        let leaves = leaves.span
         guard leaves[rank].present.has(Int(index & 63)) else { return nil }
         return leaves[rank].withValue(at: Int(index & 63), body)
     }
@@ -55,6 +56,7 @@ struct Branch {
     /// Visits the leaves in `range` with their first indexes, until `body` returns false. Returns whether it has
     /// visited all.
     func visit(_ range: IndexRange, base: UInt64, shift: Int, _ body: (UInt64, Leaf) -> Bool) -> Bool {
+        let leaves = leaves.span  // The subscript of the array would copy each leaf.
         for position in SetBits(present & range.children(from: base, shift: shift), descending: range.isDescending) {
             let (rank, start) = (present.rank(of: position), base + UInt64(position) << shift)
             let continues =

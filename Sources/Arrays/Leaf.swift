@@ -38,7 +38,7 @@ struct Leaf {
             // The places are all those of a range, so each value begins where the one before it ends.
             var start = range(of: rest.trailingZeroBitCount).lowerBound
             while rest != 0 {
-                let end = Int(ends[rest.trailingZeroBitCount & 63])
+                let end = end(of: rest.trailingZeroBitCount & 63)
                 if start <= packed.count &- 8, let number = parseDigits(end &- start, in: packed.word64(at: start)) {
                     result = combine(result, number)
                 } else {
@@ -74,8 +74,12 @@ struct Leaf {
 
     @inline(__always)
     private func range(of position: Int) -> Range<Int> {
-        (position == 0 ? 0 : Int(ends[position - 1]))..<Int(ends[position])
+        (position == 0 ? 0 : end(of: position - 1))..<end(of: position)
     }
+
+    /// Reads through a span, because the subscript of the array would copy all of it.
+    @inline(__always)
+    private func end(of position: Int) -> Int { Int(ends.span[position]) }
 
     private mutating func pack(_ value: Bytes, at position: Int) {
         let old = range(of: position)
