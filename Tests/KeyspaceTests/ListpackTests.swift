@@ -257,6 +257,19 @@ private final class OwnedListpack {
         }
     }
 
+    /// The last two are too large for marks, and the very last has more elements than its header can count.
+    @Test(arguments: [(3, 8), (63, 8), (64, 8), (65, 8), (128, 200), (6500, 8), (6600, 8), (70_000, 0)])
+    func `gets its marks while it is loaded`(count: Int, length: Int) throws {
+        let original = OwnedListpack(Array(repeating: String(repeating: "y", count: length), count: count))
+        let bytes = original.bytes
+
+        let loaded = try #require(bytes.withBytes { Listpack(loadingList: $0, memory: original.memory) })
+        defer { loaded.free(to: original.memory) }
+
+        #expect(loaded.form == (4...6500 ~= count ? .marked : .bare))
+        #expect(loaded.isIntact && loaded.withFullBytes { $0.array } == bytes)
+    }
+
     @Test(arguments: [0, 1, 2, 7, 8, 300], [1, 2])
     func `finds duplicates among the elements of a stride`(count: Int, stride: Int) {
         let names = (0..<count).map { $0.isMultiple(of: 2) ? "\($0)" : "name \($0)" }

@@ -89,16 +89,26 @@ extension Listpack {
 
     /// Creates the listpack of a list from untrusted `bytes`; nil if they are no valid listpack.
     init?(loadingList bytes: Bytes, memory: Memory) {
+        var outline = MarkedListpack.Outline()
         self.init(loading: bytes, memory: memory) { loader in
-            while loader.next() != nil {}
+            // Local copies can stay in registers.
+            var (local, collected) = (loader, MarkedListpack.Outline())
+            while case let offset = local.position, local.next() != nil {
+                collected.noteElement(from: offset, to: local.position)
+            }
+            (loader, outline) = (local, collected)
             return true
         }
-        markIfLarge(memory)
+        if needsMarks() { self = MarkedListpack(marking: self, by: outline, memory: memory).pack }
+    }
+
+    private func needsMarks(with byteCount: Int = 0) -> Bool {
+        form == .bare && self.byteCount + byteCount > Self.greatestUnmarkedByteCount && MarkedListpack.canMark(self)
     }
 
     private mutating func markIfLarge(with byteCount: Int = 0, _ memory: Memory) {
-        guard form == .bare, self.byteCount + byteCount > Self.greatestUnmarkedByteCount else { return }
-        if let marked = MarkedListpack(marking: self, memory: memory) { self = marked.pack }
+        guard needsMarks(with: byteCount) else { return }
+        self = MarkedListpack(marking: self, by: MarkedListpack.Outline(of: self), memory: memory).pack
     }
 
     private mutating func unmarkIfSmall(_ memory: Memory) {

@@ -142,28 +142,41 @@ struct MarkedListpack {
     /// Whether `pack` is small enough for marks.
     static func canMark(_ pack: Listpack) -> Bool { pack.hasRoom(for: 0, inFull: greatestFullByteCount) }
 
-    /// Adds marks to a bare listpack, which is read once for this. Takes over its block.
-    ///
-    /// Returns nil, and leaves `bare` unchanged, if the listpack is too large.
-    init?(marking bare: Listpack, memory: Memory) {
-        precondition(bare.form == .bare)
-        guard Self.canMark(bare) else { return nil }
-        let (end, count) = (bare.byteCount, bare.storedCount)
-        let needed = end + count >> Self.markShift * Self.markByteCount + MarksEnd.byteCount
-        let markedByteCount = SizeClass.byteCount(needed)
+    /// Collects the marks and the trailer of a bare listpack, from the sizes of its elements.
+    struct Outline {
+        fileprivate private(set) var marksEnd = MarksEnd(first: UInt16(Listpack.headerByteCount))
+        fileprivate private(set) var marks: [UInt16] = []
+
+        init() {}
+
+        /// Reads all elements of `bare`.
+        init(of bare: Listpack) {
+            var offset = Listpack.headerByteCount
+            while offset < bare.byteCount {
+                let next = bare.contentEnd(of: offset)
+                noteElement(from: offset, to: next)
+                offset = next
+            }
+        }
+
+        /// The numbers wrap around in a listpack that is too large for marks.
+        @inline(always)
+        mutating func noteElement(from offset: Int, to end: Int) {
+            marksEnd.noteLast(byteCount: end &- offset)
+            if Int(marksEnd.lastOrdinal) % markStride == 0 { marks.append(UInt16(truncatingIfNeeded: offset)) }
+        }
+    }
+
+    /// Adds marks to a bare listpack for which `canMark` holds. Takes over its block.
+    init(marking bare: Listpack, by outline: Outline, memory: Memory) {
+        precondition(bare.form == .bare && Self.canMark(bare))
+        let end = bare.byteCount
+        let markedByteCount = SizeClass.byteCount(end + outline.marks.count * Self.markByteCount + MarksEnd.byteCount)
         unsafe base = memory.resize(bare.base, from: end, to: markedByteCount)
         pack.byteCount = markedByteCount
-        var marksEnd = MarksEnd(first: UInt16(Listpack.headerByteCount), end: UInt16(end))
-        // `contentEnd` needs the end of the elements.
-        self.marksEnd = marksEnd
-        var offset = Listpack.headerByteCount
-        while offset < end {
-            let next = pack.contentEnd(of: offset)
-            marksEnd.noteLast(byteCount: next - offset)
-            if Int(marksEnd.lastOrdinal) % Self.markStride == 0 { setMark(marksEnd.markCount - 1, to: offset) }
-            offset = next
-        }
-        self.marksEnd = marksEnd
+        marksEnd = outline.marksEnd
+        marksEnd.end = UInt16(end)
+        for (index, offset) in outline.marks.enumerated() { setMark(index, to: Int(offset)) }
     }
 
     /// Removes the marks. Returns a bare listpack, which takes over the block.
