@@ -185,7 +185,10 @@ struct OrderedTree<Content: TreeContent> {
         var nodes = unsafe InlineArray<12, UnsafeMutableRawPointer?>(repeating: nil)
         var indices = InlineArray<12, Int>(repeating: 0)
 
-        func inner(_ level: Int) -> Inner { unsafe Inner(base: nodes[level].unsafelyUnwrapped) }
+        // These read through spans, because the subscript of an inline array would copy all of it.
+        func inner(_ level: Int) -> Inner { unsafe Inner(base: nodes.span[level].unsafelyUnwrapped) }
+        func index(at level: Int) -> Int { indices.span[level] }
+
         var leaf: Leaf { unsafe Leaf(base: nodes[0].unsafelyUnwrapped) }
         /// The index in the leaf.
         var index: Int { indices[0] }
