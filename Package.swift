@@ -13,6 +13,12 @@ let rules: [SwiftSetting] = [
     // Debug builds check it, and all unit tests run in them. The second flag lets the compiler inline functions of other
     // targets.
     .unsafeFlags(["-enforce-exclusivity=unchecked", "-cross-module-optimization"], .when(configuration: .release)),
+    // By default, the runtime looks each generic type up by its name, which delays the start. All targets need the flag,
+    // because the linker keeps any one of their copies of a specialized function.
+    .unsafeFlags(
+        ["-Xfrontend", "-disable-concrete-type-metadata-mangled-name-accessors"],
+        .when(configuration: .release)
+    ),
     // File by file, a debug build reads the declarations of a target again and again. Only with a number of threads
     // does the compiler write the object files that the package manager expects.
     .unsafeFlags(
@@ -37,14 +43,6 @@ let fastInTests: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"
 
 /// Optimizes a target for size, because it runs seldom.
 let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .release))]
-
-/// Refers to generic types directly. By default, the runtime looks each one up by its name, which delays the start.
-let directTypes: [SwiftSetting] = [
-    .unsafeFlags(
-        ["-Xfrontend", "-disable-concrete-type-metadata-mangled-name-accessors"],
-        .when(configuration: .release)
-    )
-]
 
 /// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
 /// so they have a prefix.
@@ -109,7 +107,7 @@ let package = Package(
         floor("Scripting", on: ["CLua", "Protocol"]),
         floor("Simulator", on: ["Protocol", "Cluster", "Coordination"], settings: fastInTests),
         floor("Persistence", on: ["CSystem", "Protocol", "Keyspace"]),
-        floor("Configuration", on: ["Protocol", "Cluster"], settings: small + directTypes),
+        floor("Configuration", on: ["Protocol", "Cluster"], settings: small),
         floor("Commands", on: ["CSystem", "Protocol", "Kernels", "Keyspace", "Persistence"]),
         floor("Expressions", on: ["Protocol", "CRE2"]),
         floor("Arrays", on: belowFeatures + ["Expressions"]),

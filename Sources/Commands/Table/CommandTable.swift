@@ -41,13 +41,13 @@ public final class CommandTable: @unchecked Sendable {
         var isPlain: Bool { plainName == name }
     }
 
-    /// The commands that have a number. It holds in the whole process, because several nodes can share a command.
-    private static let numbered = Mutex<[ObjectIdentifier: Command]>([:])
+    /// The number for the next command. It holds in the whole process, because several nodes can share a command.
+    private static let nextIndex = Mutex(0)
 
     /// - Parameter renamings: the `rename-command` lines in their order. An empty new name removes the command.
     public init(families: [[Command]], features: [Feature] = [], renamings: [(old: String, new: String)] = []) {
-        var named: [String: Command] = [:]
         let declared = (families + features.map(\.commands)).joined().sorted { $0.name < $1.name }
+        var named = [String: Command](minimumCapacity: declared.count)
         for command in declared { named[command.name] = command }
         for (old, new) in renamings {
             let command = named.removeValue(forKey: old)
@@ -87,10 +87,10 @@ public final class CommandTable: @unchecked Sendable {
 
     /// Numbers the commands that no table has had yet. Returns the highest number of `commands`, plus one.
     private static func number(_ commands: [Command]) -> Int {
-        numbered.withLock { numbered in
+        nextIndex.withLock { next in
             for command in commands where command.index < 0 {
-                for each in [command] + command.subcommands.filter(\.isHidden) { each.index = numbered.count }
-                numbered[ObjectIdentifier(command)] = command
+                for each in [command] + command.subcommands.filter(\.isHidden) { each.index = next }
+                next += 1
             }
             return commands.reduce(0) { max($0, $1.index + 1) }
         }
