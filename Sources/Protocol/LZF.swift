@@ -87,8 +87,12 @@ private struct Compressor<let size: Int> {
     /// The low bits of the last offset for each hash, or 0. They suffice, because a reference reaches only 8 KiB back.
     private var seen = InlineArray<size, UInt16>(repeating: 0)
 
+    /// Whether the input may be longer than a reference reaches. Smaller tables save the check of the distance.
+    private static var takesLongInput: Bool { size >= 8192 }
+
     @inline(never)
     static func run(_ bytes: Bytes, into result: inout BoundedOutput) -> Bool {
+        precondition(takesLongInput || bytes.count <= farthest, "the input is too long for this table")
         var compressor = Self()
         // A local copy can stay in registers.
         var output = result
@@ -118,7 +122,7 @@ private struct Compressor<let size: Int> {
                 var earlier = Int(seen[place])
                 // Only a long input has offsets that are too far back. They wrap around to other bytes, which the
                 // comparison rejects. The distance is at most `offset`, so these bytes are inside the input.
-                if size == 8192 { earlier = offset &- 1 &- (offset &- earlier &- 1) & (farthest - 1) }
+                if Self.takesLongInput { earlier = offset &- 1 &- (offset &- earlier &- 1) & (farthest - 1) }
                 seen[place] = UInt16(truncatingIfNeeded: offset)
                 if unsafe bytes.uncheckedLoad(at: earlier, as: UInt32.self) == four { return earlier }
                 offset &+= step

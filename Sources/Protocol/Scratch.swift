@@ -22,6 +22,7 @@ public func withScratch<Result: ~Copyable, Failure>(
 func withNodeScratch<Result: ~Copyable, Failure>(_ body: (UnsafeMutableRawPointer) throws(Failure) -> Result)
     throws(Failure) -> Result
 {
-    var room = NodeScratch(repeating: 0)
+    // Clearing the bytes would take a twentieth of the time to save a node.
+    var room = NodeScratch { unsafe $0.withUnsafeMutableBufferPointer { bytes, count in count = bytes.count } }
     return try unsafe withUnsafeMutablePointer(to: &room) { (start) throws(Failure) in try unsafe body(start) }
 }
