@@ -49,6 +49,12 @@ struct InfoPairs {
         return self
     }
 
+    /// Appends pairs that never change. They must not be the first.
+    func add(constant pairs: StaticString) {
+        text.append(",")
+        text.append(pairs)
+    }
+
     func add(named name: String, _ value: Int) {
         begin { text.append(name) }
         text.append(digitsOf: Int64(value))

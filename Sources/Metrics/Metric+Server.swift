@@ -140,8 +140,8 @@ extension Metric {
     static let modules = MetricSection("Modules") {
         lines("module", "The built-in modules; the vector sets only with `compatible-version 8.8`.") { reading, lines in
             for module in reading.core.table.modules where reading.followsRedis88 || module.isAlwaysListed {
-                lines.line().with("name", module.name).with("ver", module.version).with("api", 1).with("filters", 0)
-                    .with("usedby", "[]").with("using", "[]").with("options", "[]")
+                lines.line().with("name", module.name).with("ver", module.version)
+                    .add(constant: "api=1,filters=0,usedby=[],using=[],options=[]")
             }
         }
     }
