@@ -71,6 +71,16 @@ extension Configuration {
     /// Returns the value of the directive called `name` as CONFIG GET shows it; nil if there is no such directive.
     public func value(of name: String) -> [UInt8]? { Directive.named(name)?.shown(self) }
 
+    /// Whether any client may set `pairs`, and nothing would follow from it. The answer may be false although that is so,
+    /// for example if a value is not spelled as CONFIG GET shows it.
+    public func isUnchanged(by pairs: [(name: [UInt8], value: [UInt8])]) -> Bool {
+        guard let directives = try? Self.directives(of: pairs, allowsProtected: false) else { return false }
+        return pairs.indices.allSatisfy {
+            directives[$0].traits.isDisjoint(with: [.reloads, .follows])
+                && directives[$0].shown(self) == pairs[$0].value
+        }
+    }
+
     /// Changes all of `pairs`, or nothing.
     ///
     /// - Parameter allowsProtected: whether this client may set protected directives: see `protectedConfigsPermission`.
@@ -117,7 +127,8 @@ extension Configuration {
         var directives: [Directive] = []
         var names: Set<String> = []
         for (name, _) in pairs {
-            guard let directive = Directive.named(lowercased(name)) else { throw .unknown(name: name) }
+            let spelling = lowercased(name)
+            guard let directive = Directive.named(spelling) else { throw .unknown(name: name) }
             if directive.traits.contains(.immutable) {
                 throw .refused(name: name, reason: "can't set immutable config")
             }
@@ -125,7 +136,7 @@ extension Configuration {
                 throw .refused(name: name, reason: "can't set protected config")
             }
             // This compares the names as given. A directive and its alias may both occur, and the later value counts.
-            guard names.insert(lowercased(name)).inserted else {
+            guard pairs.count == 1 || names.insert(spelling).inserted else {
                 throw .refused(name: name, reason: "duplicate parameter")
             }
             directives.append(directive)

@@ -27,6 +27,8 @@ public struct Directive: Sendable {
         public static let inert = Traits(rawValue: 16)
         /// CONFIG SET is refused while data are being loaded.
         public static let fixedWhileLoading = Traits(rawValue: 32)
+        /// The value follows other directives until it is set, even if it is set to the value that it has.
+        static let follows = Traits(rawValue: 64)
     }
 
     /// A line of a rewritten file: the text after the name, and whether the value is the default.
@@ -74,7 +76,7 @@ public struct Directive: Sendable {
             kind,
             standard: { standard?($0) ?? Configuration.standard[keyPath: field()] },
             aliases: aliases,
-            traits,
+            standard == nil ? traits : traits.union(.follows),
             isEffective: !traits.contains(.inert),
             get: { $0.value(at: field()) },
             put: { $1[keyPath: field()] = $0 }

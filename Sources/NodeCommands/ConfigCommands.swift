@@ -67,32 +67,37 @@ enum ConfigCommands {
         guard call.arguments.count % 2 == 0 else { throw .syntax }
         let words = call.arguments.from(2).arrays
         let pairs = stride(from: 0, to: words.count, by: 2).map { (name: words[$0], value: words[$0 + 1]) }
-        let isAnyFixed = pairs.contains {
-            Directive.named($0.name.text.lowercased())?.traits.contains(.fixedWhileLoading) ?? false
-        }
-        guard !isAnyFixed || !call.node.storage.isLoading && !call.node.storage.isStaging else {
-            return call.reply.error(Executor.loadingText)
-        }
-        do throws(ChangeError) {
-            let former = call.clusterConfiguration
-            try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call)
-            // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
-            if call.clusterConfiguration != former {
-                try? call.askCluster(isChange: true) { _, _ in }
+        if call.node.storage.isLoading || call.node.storage.isStaging {
+            let directives = pairs.compactMap { Directive.named($0.name.text.lowercased()) }
+            guard !directives.contains(where: { $0.traits.contains(.fixedWhileLoading) }) else {
+                return call.reply.error(Executor.loadingText)
             }
-            let (caller, setsPassword) = (
-                call.session.id, pairs.contains { $0.name.text.lowercased() == "requirepass" }
-            )
-            // Each worker reads the node's current configuration, which may already include a later CONFIG SET.
-            call.askWorkers { worker in
-                worker.configurationDidChange(worker.node.configuration.current)
-                if setsPassword { worker.usersDidChange([User.defaultName], by: caller) }
-            } _: { _, reply in
-                reply.ok()
-            }
-        } catch {
-            call.reply.error("ERR " + error.text.text)
         }
+        // Tools that manage servers set the same values again and again.
+        if call.node.configuration.withLock({ $0.isUnchanged(by: pairs) }) {
+            // The change of another client may still be on its way to the other workers, or to this one.
+            guard call.node.workers.count > 1 else { return call.reply.ok() }
+        } else {
+            do throws(ChangeError) { try change(pairs, by: call) } catch {
+                return call.reply.error("ERR " + error.text.text)
+            }
+        }
+        let caller = call.session.id
+        let setsPassword = pairs.contains { $0.name.withBytes { $0.isWord("requirepass") } }
+        // Each worker reads the node's current configuration, which may already include a later CONFIG SET.
+        call.askWorkers { worker in
+            worker.configurationDidChange(worker.node.configuration.current)
+            if setsPassword { worker.usersDidChange([User.defaultName], by: caller) }
+        } _: { _, reply in
+            reply.ok()
+        }
+    }
+
+    private static func change(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError) {
+        let former = call.clusterConfiguration
+        try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call)
+        // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
+        if call.clusterConfiguration != former { try? call.askCluster(isChange: true) { _, _ in } }
     }
 
     static let rewrite = Command(

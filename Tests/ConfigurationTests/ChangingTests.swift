@@ -165,6 +165,34 @@ import Testing
         #expect(configuration.directory == "/start/x")
     }
 
+    @Test(arguments: [
+        (["hz", "10"], true), (["HZ", "10", "maxmemory", "0"], true), (["slave-priority", "100"], true),
+        (["hz", "11"], false), (["hz", "10", "maxmemory", "1"], false), (["hz", "10", "HZ", "10"], false),
+        (["unknown", ""], false), (["databases", "16"], false), (["dbfilename", "dump.rdb"], false),
+        (["tls-cert-file", ""], false), (["rdb-min-version", "10"], false),
+    ])
+    func `has no effect only for present values that any client may set`(arguments: [String], isUnchanged: Bool) {
+        #expect(Configuration().isUnchanged(by: pairs(arguments)) == isUnchanged)
+    }
+
+    @Test(arguments: 0..<10)
+    func `changes nothing where it is skipped`(seed: UInt64) throws {
+        var random = SeededGenerator(seed: seed)
+        var configuration = Configuration()
+        let samples = ["0", "1", "17", "yes", "no", "1gb", "5%", "100 2", "a b", "always", "KEA", "2 3 4", "99.5", ""]
+        for directive in Directive.all {
+            try? change(&configuration, [directive.name, samples.randomElement(using: &random) ?? ""])
+        }
+        let repetitions = Directive.all.map { [$0.name, shown($0.name, in: configuration) ?? ""] }
+            .filter { configuration.isUnchanged(by: pairs($0)) }
+
+        var repeated = configuration
+        for arguments in repetitions { try change(&repeated, arguments) }
+
+        #expect(repetitions.count > 200)
+        #expect(repeated.rewritten([], everything: true) == configuration.rewritten([], everything: true))
+    }
+
     @Test func `is undone if the server cannot apply a value`() {
         var configuration = Configuration()
         var binds: [[String]] = []

@@ -227,6 +227,16 @@ def test_config_rewrite_keeps_only_a_chosen_format(start):
     assert "rdb-min-version 10" in file.read_text()
 
 
+def test_a_format_stays_if_it_is_set_to_its_present_value(start):
+    node = start("apus")
+    present = node.call("CONFIG", "GET", "rdb-min-version")
+
+    node.call("CONFIG", "SET", *present)
+    node.call("CONFIG", "SET", "compatible-version", "8.8")
+
+    assert node.call("CONFIG", "GET", "rdb-min-version") == present
+
+
 WRITES = """
     HSETEX h FIELDS 3 a 1 b 2 c 3 FNX EXAT 4102444800 | HGETEX h FIELDS 1 a PERSIST
     HEXPIREAT h 4102444801 FIELDS 1 b GT | SET a 1 | SET a 2 IFEQ 1 XX | SET b 1 | SET b 2 PXAT 1 | XADD s 1 a b
