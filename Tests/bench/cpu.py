@@ -159,7 +159,8 @@ class CPU(Benchmark):
             for node in nodes.values():
                 load.fill(node.port, keys, b"xxx")
             sections = ["INFO", "INFO everything", "INFO memory", "INFO replication", "INFO keyspace"]
-            for call in [*sections, "MEMORY STATS", "CONFIG GET hz", "CONFIG SET hz 10"]:
+            settings = ["CONFIG GET hz", "CONFIG SET hz 10", "CONFIG SET slowlog-max-len 1__rand_int__"]
+            for call in [*sections, "MEMORY STATS", *settings]:
                 found = {server: [] for server in nodes}
                 for _ in range(rounds):
                     for server, node in nodes.items():

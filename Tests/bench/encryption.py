@@ -10,7 +10,7 @@ from unittest import mock
 import load
 from certificates import Authority
 from comparison import KEYS, Benchmark, Server, Workload, cpu_nanoseconds, end
-from nodes import free_port
+from nodes import REDIS_8, free_port
 
 LOADS = [Workload(command, size, pipeline, 50) for size, pipeline in ((3, 1), (3, 32), (512, 32)) for command in ("GET", "SET")]
 CONNECTIONS = 100
@@ -28,7 +28,10 @@ class Encryption(Benchmark):
         options, nodes, cpu = authority.tool_options(), {}, {}
         try:
             for server in [*self.single_worker(), DEBIAN_REDIS]:
-                node = nodes[server.name] = self.start(server, options=authority.directives())
+                nodes[server.name] = self.start(server, options=authority.directives())
+            with mock.patch.dict(os.environ, LD_LIBRARY_PATH=str(self.openssl_of_redis())):
+                nodes["Apus with the OpenSSL of Redis"] = self.start(self.servers[0], options=authority.directives())
+            for node in nodes.values():
                 node.tls_port = free_port()
                 node.call("CONFIG", "SET", "tls-port", node.tls_port)
             for workload in LOADS:
@@ -39,6 +42,13 @@ class Encryption(Benchmark):
         finally:
             end(nodes.values())
         self.report.compared("Server CPU per command with TLS, µs", "load", cpu, ".2f")
+
+    def openssl_of_redis(self):
+        """Returns a folder with only the two libraries of OpenSSL that Redis 8.8 brings."""
+        folder = self.new_folder()
+        for name in ("libssl.so.3", "libcrypto.so.3"):
+            (folder / name).symlink_to(REDIS_8.parents[1] / "lib" / name)
+        return folder
 
     def commands(self, nodes, options, workload):
         """Returns the median CPU time per command of each server, in microseconds.
