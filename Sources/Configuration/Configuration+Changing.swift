@@ -71,13 +71,13 @@ extension Configuration {
     /// Returns the value of the directive called `name` as CONFIG GET shows it; nil if there is no such directive.
     public func value(of name: String) -> [UInt8]? { Directive.named(name)?.shown(self) }
 
-    /// Whether any client may set `pairs`, and nothing would follow from it. The answer may be false although that is so,
-    /// for example if a value is not spelled as CONFIG GET shows it.
+    /// Whether `pairs` only repeat the present values, so that CONFIG SET can skip them. False if setting them needs a
+    /// permission, fails, or has another effect.
     public func isUnchanged(by pairs: [(name: [UInt8], value: [UInt8])]) -> Bool {
         guard let directives = try? Self.directives(of: pairs, allowsProtected: false) else { return false }
-        return pairs.indices.allSatisfy {
-            directives[$0].traits.isDisjoint(with: [.reloads, .follows])
-                && directives[$0].shown(self) == pairs[$0].value
+        return zip(pairs, directives).allSatisfy { pair, directive in
+            directive.traits.isDisjoint(with: [.reloads, .follows])
+                && directive.repeats(directive.arguments(in: pair.value), self)
         }
     }
 
@@ -97,12 +97,8 @@ extension Configuration {
         var candidate = self
         for (pair, directive) in zip(pairs, directives) {
             do throws(Refusal) {
-                let arguments =
-                    directive.takesSeveralArguments
-                    ? pair.value.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false).map { Array($0) }
-                    : [pair.value]
                 if directive.addsUp { try directive.set([[]], &candidate) }
-                try directive.set(arguments, &candidate)
+                try directive.set(directive.arguments(in: pair.value), &candidate)
             } catch {
                 throw .refused(name: pair.name, reason: error.reason)
             }
@@ -147,6 +143,14 @@ extension Configuration {
     /// Returns the name of a directive as the client has spelled it.
     private static func name(of name: String, in pairs: [(name: [UInt8], value: [UInt8])]) -> [UInt8] {
         pairs.first { Directive.named(lowercased($0.name))?.name == name }?.name ?? Array(name.utf8)
+    }
+}
+
+extension Directive {
+    /// Splits a value of CONFIG SET.
+    fileprivate func arguments(in value: [UInt8]) -> [[UInt8]] {
+        guard takesSeveralArguments else { return [value] }
+        return value.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false).map { Array($0) }
     }
 }
 

@@ -53,6 +53,9 @@ public struct Directive: Sendable {
     /// Whether further lines in a file add to the value instead of replacing it.
     let addsUp: Bool
     let set: @Sendable (_ arguments: [[UInt8]], _ configuration: inout Configuration) throws(Refusal) -> Void
+    /// Whether the arguments of CONFIG SET are valid, and give the present value. The shown text may be rounded, so it
+    /// cannot tell.
+    let repeats: @Sendable (_ arguments: [[UInt8]], Configuration) -> Bool
     /// Returns the value as CONFIG GET shows it.
     let shown: @Sendable (Configuration) -> [UInt8]
     /// Returns the lines that CONFIG REWRITE writes.
@@ -123,6 +126,10 @@ public struct Directive: Sendable {
         set = { (arguments, configuration) throws(Refusal) in
             guard kind.takesSeveralArguments || arguments.count == 1 else { throw Refusal.wrongNumberOfArguments }
             put(try kind.read(arguments, get(configuration)), &configuration)
+        }
+        repeats = { arguments, configuration in
+            let present = get(configuration)
+            return (try? kind.read(arguments, kind.addsUp ? kind.read([[]], present) : present)) == present
         }
         shown = { kind.show(get($0)) }
         lines = { kind.lines(get($0), standard($0)) }

@@ -75,7 +75,7 @@ enum ConfigCommands {
         }
         // Tools that manage servers set the same values again and again.
         if call.node.configuration.withLock({ $0.isUnchanged(by: pairs) }) {
-            // The change of another client may still be on its way to the other workers, or to this one.
+            // Several workers must still be asked, because they may not have adopted another client's change yet.
             guard call.node.workers.count > 1 else { return call.reply.ok() }
         } else {
             do throws(ChangeError) { try change(pairs, by: call) } catch {

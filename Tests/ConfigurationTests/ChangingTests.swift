@@ -169,10 +169,21 @@ import Testing
         (["hz", "10"], true), (["HZ", "10", "maxmemory", "0"], true), (["slave-priority", "100"], true),
         (["hz", "11"], false), (["hz", "10", "maxmemory", "1"], false), (["hz", "10", "HZ", "10"], false),
         (["unknown", ""], false), (["databases", "16"], false), (["dbfilename", "dump.rdb"], false),
-        (["tls-cert-file", ""], false), (["rdb-min-version", "10"], false),
+        (["tls-cert-file", ""], false), (["rdb-min-version", "10"], false), (["repl-backlog-size", "10mb"], true),
+        (["save", "3600 1 300 100 60 10000"], true), (["save", "3600 1"], false), (["hz", "ten"], false),
+        (["latency-tracking-info-percentiles", "50.0000001 99 99.9"], false),
     ])
-    func `has no effect only for present values that any client may set`(arguments: [String], isUnchanged: Bool) {
+    func `is skipped only if it repeats values and has no other effect`(arguments: [String], isUnchanged: Bool) {
         #expect(Configuration().isUnchanged(by: pairs(arguments)) == isUnchanged)
+    }
+
+    @Test func `replaces a value by the rounded one that CONFIG GET shows`() throws {
+        let name = "latency-tracking-info-percentiles"
+        var configuration = Configuration()
+        try change(&configuration, [name, "99.9999999"])
+
+        #expect(shown(name, in: configuration) == "100")
+        #expect(!configuration.isUnchanged(by: pairs([name, "100"])))
     }
 
     @Test(arguments: 0..<10)
