@@ -39,7 +39,7 @@ struct Branch {
         guard present.has(position) else { return nil }
         let rank = present.rank(of: position)
         guard shift == Self.step else { return branches[rank].withValue(at: index, shift: shift - Self.step, body) }
-        let leaves = leaves.span
+        let leaves = leaves.span  // As in `visit`.
         guard leaves[rank].present.has(Int(index & 63)) else { return nil }
         return leaves[rank].withValue(at: Int(index & 63), body)
     }

@@ -159,7 +159,7 @@ struct MarkedListpack {
             }
         }
 
-        /// The numbers wrap around in a listpack that is too large for marks.
+        /// Offsets and counts wrap around in a listpack that is too large for marks, whose outline is never used.
         @inline(always)
         mutating func noteElement(from offset: Int, to end: Int) {
             marksEnd.noteLast(byteCount: end &- offset)
@@ -168,6 +168,8 @@ struct MarkedListpack {
     }
 
     /// Adds marks to a bare listpack for which `canMark` holds. Takes over its block.
+    ///
+    /// - Parameter outline: must have noted all elements of `bare`.
     init(marking bare: Listpack, by outline: Outline, memory: Memory) {
         precondition(bare.form == .bare && Self.canMark(bare))
         let end = bare.byteCount

@@ -41,7 +41,7 @@ extension OrderedTree {
     private mutating func noteInserted(on path: Path) {
         noteCount(1)
         for level in 0..<height {
-            let (parent, index) = (path.inner(level + 1), path.index(at: level + 1))
+            let (parent, index) = (path.inner(level + 1), path.childIndex(at: level + 1))
             parent.addElements(1, at: index)
             guard path.index == 0 else { continue }
             parent.setSeparator(unsafe separator(of: parent.child(index), level: level), at: index)
@@ -88,7 +88,7 @@ extension OrderedTree {
     private mutating func add(_ leaf: Leaf, rightOf path: Path, memory: Memory) {
         var added = unsafe leaf.base
         for level in 0..<height {
-            let (parent, index) = (path.inner(level + 1), path.index(at: level + 1))
+            let (parent, index) = (path.inner(level + 1), path.childIndex(at: level + 1))
             let addedCount = unsafe elementCount(of: added, level: level)
             parent.addElements(-addedCount, at: index)
             let sibling = unsafe insertChild(
@@ -156,7 +156,7 @@ extension OrderedTree {
     /// elements.
     private func shiftToNeighbour(on path: Path) -> Bool {
         guard height > 0 else { return false }
-        let (parent, index, leaf) = (path.inner(1), path.index(at: 1), path.leaf)
+        let (parent, index, leaf) = (path.inner(1), path.childIndex(at: 1), path.leaf)
         let (roomLeft, roomRight) = (room(in: index - 1, under: parent), room(in: index + 1, under: parent))
         // A neighbour with one free position would be full after the move, but the new element might belong there.
         guard max(roomLeft, roomRight) >= 2 else { return false }
@@ -193,7 +193,7 @@ extension OrderedTree {
     private func rank(of path: Path) -> Int {
         var rank = path.indices[0]
         for level in stride(from: 1, through: height, by: 1) {
-            rank += path.inner(level).elementCount(before: path.index(at: level))
+            rank += path.inner(level).elementCount(before: path.childIndex(at: level))
         }
         return rank
     }
@@ -227,7 +227,7 @@ extension OrderedTree {
     func noteChanged(at path: Path) {
         guard path.index == 0 else { return }
         for level in 0..<height {
-            let (parent, index) = (path.inner(level + 1), path.index(at: level + 1))
+            let (parent, index) = (path.inner(level + 1), path.childIndex(at: level + 1))
             parent.setSeparator(unsafe separator(of: parent.child(index), level: level), at: index)
         }
     }
@@ -245,7 +245,7 @@ extension OrderedTree {
         let removed = min(wanted, leaf.count - path.index)
         leaf.remove(path.index..<path.index + removed)
         noteCount(-removed)
-        for level in 0..<height { path.inner(level + 1).addElements(-removed, at: path.index(at: level + 1)) }
+        for level in 0..<height { path.inner(level + 1).addElements(-removed, at: path.childIndex(at: level + 1)) }
         for level in 0..<height { updateSeparator(on: path, level: level, memory: memory) }
         lowerRoot(memory: memory)
         return removed
@@ -266,7 +266,7 @@ extension OrderedTree {
     /// Updates the parent of the node at `level` after elements below were removed. Removes the node if it is empty, or
     /// joins it with a neighbour if both are small.
     private mutating func updateSeparator(on path: Path, level: Int, memory: Memory) {
-        let (parent, index) = (path.inner(level + 1), path.index(at: level + 1))
+        let (parent, index) = (path.inner(level + 1), path.childIndex(at: level + 1))
         let child = unsafe parent.child(index)
         let (size, capacity) = unsafe size(of: child, level: level)
         if size == 0 {

@@ -36,7 +36,7 @@ extension OrderedTree {
     private mutating func evacuateNodes(on path: inout Path, memory: Memory) {
         // Parents are moved first, so that a child's new address is written into the parent's final block.
         for level in stride(from: height, through: 1, by: -1) {
-            let isFirst = (1...level).allSatisfy { path.indices[$0] == 0 }
+            let isFirst = (1...level).allSatisfy { path.childIndex(at: $0) == 0 }
             guard isFirst, let node = unsafe path.nodes[level] else { continue }
             unsafe memory.evacuate(node, byteCount: Inner.byteCount) { unsafe replaceNode(level, on: &path, with: $0) }
         }
@@ -56,7 +56,7 @@ extension OrderedTree {
         if level == height {
             unsafe root = node
         } else {
-            unsafe path.inner(level + 1).setChild(node, at: path.indices[level + 1])
+            unsafe path.inner(level + 1).setChild(node, at: path.childIndex(at: level + 1))
         }
     }
 }

@@ -187,7 +187,7 @@ struct OrderedTree<Content: TreeContent> {
 
         // These read through spans, because the subscript of an inline array would copy all of it.
         func inner(_ level: Int) -> Inner { unsafe Inner(base: nodes.span[level].unsafelyUnwrapped) }
-        func index(at level: Int) -> Int { indices.span[level] }
+        func childIndex(at level: Int) -> Int { indices.span[level] }
 
         var leaf: Leaf { unsafe Leaf(base: nodes[0].unsafelyUnwrapped) }
         /// The index in the leaf.
