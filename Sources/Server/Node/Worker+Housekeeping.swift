@@ -29,6 +29,10 @@ package struct Housekeeping {
     var awaitingDefragmentation = PartitionSet.none
     /// The second of the last check for idle clients.
     var lastSecond: Int64 = 0
+    /// Whether this second's measurement of the memory is still missing, because a partition was busy.
+    fileprivate var isMeasurementDue = false
+    /// The memory of each partition's keys when it was last free. Only the first worker measures it.
+    fileprivate var keyByteCounts: [Int]
     /// Until this time, the memory of the process is not measured.
     fileprivate var busFloodEnd: Int64 = 0
     var snapshotPace = SnapshotPace()
@@ -39,6 +43,7 @@ package struct Housekeeping {
 
     init(worker: Int, of core: Core) {
         partitions = Array(stride(from: worker, to: core.partitions.count, by: core.workerCount))
+        keyByteCounts = Array(repeating: 0, count: worker == 0 ? core.partitions.count : 0)
     }
 }
 
@@ -91,9 +96,10 @@ extension Worker {
             if !replicaFeeds.isEmpty { checkReplicas() }
             confirmToPrimary()
             checkImports()
-            if index == 0 { measureMemory() }
+            housekeeping.isMeasurementDue = index == 0
             decideDefragmentation()
         }
+        if housekeeping.isMeasurementDue { measureMemory() }
         checkClientMemory()
         updateCensus()
         traffic.updateRates(commandCount: executor.statistics.total, at: executor.now)
@@ -179,16 +185,19 @@ extension Worker {
     /// stays while they are long.
     private func measureMemory() {
         let (log, file) = (node.storage.changeLog.memory, node.storage.appendOnlyFile.bufferedByteCount)
-        var (counted, keys) = (core.memory.clientBytes + log.backlog + log.slowReplicas + file, 0)
+        var (counted, isComplete) = (core.memory.clientBytes + log.backlog + log.slowReplicas + file, true)
         for partition in 0..<core.partitions.count {
             let isFree = executor.tryWithPartitions(.only(partition)) {
                 let keyspace = executor.call.keyspace(ofSlot: partition)
                 counted += keyspace.usedBytes - keyspace.mappedBytes
-                keys += keyspace.usedBytes
+                housekeeping.keyByteCounts[partition] = keyspace.usedBytes
             }
-            guard isFree else { return }
+            if !isFree { isComplete = false }
         }
-        node.storage.keyByteCount.store(keys, ordering: .relaxed)
+        node.storage.keyByteCount.store(housekeeping.keyByteCounts.reduce(0, +), ordering: .relaxed)
+        // The base is a difference, so it needs all figures from the same moment. The next tick tries again.
+        guard isComplete else { return }
+        housekeeping.isMeasurementDue = false
         // The buffers of a loading are freed before keys may be evicted again.
         guard !node.storage.isLoading, !node.storage.isStaging else { return }
         let isQuiet = queuedByteCount < 1 << 20 && !node.isServingVisitors.load(ordering: .relaxed)
