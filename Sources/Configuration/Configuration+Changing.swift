@@ -71,48 +71,46 @@ extension Configuration {
     /// Returns the value of the directive called `name` as CONFIG GET shows it; nil if there is no such directive.
     public func value(of name: String) -> [UInt8]? { Directive.named(name)?.shown(self) }
 
-    /// Whether `pairs` only repeat the present values, so that CONFIG SET can skip them. False if setting them needs a
-    /// permission, fails, or has another effect.
-    public func isUnchanged(by pairs: [(name: [UInt8], value: [UInt8])]) -> Bool {
-        guard let directives = try? Self.directives(of: pairs, allowsProtected: false) else { return false }
-        return zip(pairs, directives).allSatisfy { pair, directive in
-            directive.traits.isDisjoint(with: [.reloads, .follows])
-                && directive.repeats(directive.arguments(in: pair.value), self)
-        }
-    }
-
     /// Changes all of `pairs`, or nothing.
     ///
     /// - Parameter allowsProtected: whether this client may set protected directives: see `protectedConfigsPermission`.
     /// - Parameter apply: puts the new values into effect, and may adjust them (`dir` becomes absolute). It gets the
-    ///   directives whose values have changed, and the given ones with the trait `reloads`. If it throws an error, it
-    ///   is called again with old and new values exchanged, to undo what it has done. An error of this second call is
-    ///   ignored.
+    ///   directives whose values have changed, and the given ones with the trait `reloads` or `follows`. If it throws an
+    ///   error, it is called again with old and new values exchanged, to undo what it has done. An error of this second
+    ///   call is ignored.
+    /// - Returns: false if `pairs` only repeat the present values. `apply` is not called then.
+    @discardableResult
     public mutating func change(
         _ pairs: [(name: [UInt8], value: [UInt8])],
         allowsProtected: Bool,
         apply: (_ old: Configuration, _ new: inout Configuration, _ changed: [Directive]) throws(ApplyError) -> Void
-    ) throws(ChangeError) {
-        let directives = try Self.directives(of: pairs, allowsProtected: allowsProtected)
-        var candidate = self
-        for (pair, directive) in zip(pairs, directives) {
+    ) throws(ChangeError) -> Bool {
+        // Tools that manage servers set the same values again and again, so the copy is made at the first change.
+        var copy: Configuration?
+        var changed: [Directive] = []
+        for (pair, directive) in zip(pairs, try Self.directives(of: pairs, allowsProtected: allowsProtected)) {
             do throws(Refusal) {
-                if directive.addsUp { try directive.set([[]], &candidate) }
-                try directive.set(directive.arguments(in: pair.value), &candidate)
+                let assignment = try directive.read(directive.arguments(in: pair.value), false, self)
+                guard assignment.isNew || !directive.traits.isDisjoint(with: [.reloads, .follows]) else { continue }
+                if changed.isEmpty { copy = self }
+                assignment.put(&self)
+                changed.append(directive)
             } catch {
+                if let copy { self = copy }
                 throw .refused(name: pair.name, reason: error.reason)
             }
         }
+        guard let old = copy.take() else { return false }
 
-        let changed = directives.filter { $0.traits.contains(.reloads) || $0.shown(self) != $0.shown(candidate) }
         do throws(ApplyError) {
-            try apply(self, &candidate, changed)
+            try apply(old, &self, changed)
         } catch let refusal {
-            var restored = self
-            try? apply(candidate, &restored, changed)
+            var restored = old
+            try? apply(self, &restored, changed)
+            self = old
             throw .refused(name: Self.name(of: refusal.directive, in: pairs), reason: refusal.reason)
         }
-        swap(&self, &candidate)
+        return true
     }
 
     /// Returns the directives that `pairs` name. Throws an error if one of them must not be set.
@@ -132,7 +130,7 @@ extension Configuration {
                 throw .refused(name: name, reason: "can't set protected config")
             }
             // This compares the names as given. A directive and its alias may both occur, and the later value counts.
-            guard pairs.count == 1 || names.insert(spelling).inserted else {
+            guard names.insert(spelling).inserted else {
                 throw .refused(name: name, reason: "duplicate parameter")
             }
             directives.append(directive)

@@ -164,13 +164,9 @@ private struct Loader {
         if directive.takesSeveralArguments, arguments.count == 1, !arguments[0].isEmpty {
             arguments = splitArguments(arguments[0]) ?? arguments
         }
-        if seen.insert(directive.name).inserted {
-            // For a cumulative directive such as `save`, the first line replaces the default, and later lines add to
-            // it.
-            if directive.addsUp { try directive.set([[]], &configuration) }
-            if !directive.isEffective { withoutEffect.append(directive.name) }
-        }
-        try directive.set(arguments, &configuration)
+        let isFirstLine = seen.insert(directive.name).inserted
+        if isFirstLine, !directive.isEffective { withoutEffect.append(directive.name) }
+        try directive.read(arguments, !isFirstLine, configuration).put(&configuration)
         if directive.name == "dir" {
             configuration.directory = try environment.enterDirectory(configuration.directory)
         }

@@ -37,6 +37,13 @@ public struct Directive: Sendable {
         let isDefault: Bool
     }
 
+    /// A value that was checked, and can be put into a configuration.
+    struct Assignment {
+        /// Whether it differs from the present value. The shown text may be rounded, so it cannot tell.
+        let isNew: Bool
+        let put: (inout Configuration) -> Void
+    }
+
     public let name: String
     public let aliases: [String]
     public let traits: Traits
@@ -52,10 +59,8 @@ public struct Directive: Sendable {
     let takesSeveralArguments: Bool
     /// Whether further lines in a file add to the value instead of replacing it.
     let addsUp: Bool
-    let set: @Sendable (_ arguments: [[UInt8]], _ configuration: inout Configuration) throws(Refusal) -> Void
-    /// Whether the arguments of CONFIG SET are valid, and give the present value. The shown text may be rounded, so it
-    /// cannot tell.
-    let repeats: @Sendable (_ arguments: [[UInt8]], Configuration) -> Bool
+    /// Checks the arguments of CONFIG SET, or of a line in a file.
+    let read: @Sendable (_ arguments: [[UInt8]], _ isFurtherLine: Bool, Configuration) throws(Refusal) -> Assignment
     /// Returns the value as CONFIG GET shows it.
     let shown: @Sendable (Configuration) -> [UInt8]
     /// Returns the lines that CONFIG REWRITE writes.
@@ -123,13 +128,11 @@ public struct Directive: Sendable {
         takesSeveralArguments = kind.takesSeveralArguments
         addsUp = kind.addsUp
         validValues = kind.validValues
-        set = { (arguments, configuration) throws(Refusal) in
+        read = { (arguments, isFurtherLine, configuration) throws(Refusal) in
             guard kind.takesSeveralArguments || arguments.count == 1 else { throw Refusal.wrongNumberOfArguments }
-            put(try kind.read(arguments, get(configuration)), &configuration)
-        }
-        repeats = { arguments, configuration in
             let present = get(configuration)
-            return (try? kind.read(arguments, kind.addsUp ? kind.read([[]], present) : present)) == present
+            let value = try kind.read(arguments, kind.addsUp && !isFurtherLine ? kind.read([[]], present) : present)
+            return Assignment(isNew: value != present) { put(value, &$0) }
         }
         shown = { kind.show(get($0)) }
         lines = { kind.lines(get($0), standard($0)) }

@@ -73,14 +73,11 @@ enum ConfigCommands {
                 return call.reply.error(Executor.loadingText)
             }
         }
-        // Tools that manage servers set the same values again and again.
-        if call.node.configuration.withLock({ $0.isUnchanged(by: pairs) }) {
-            // Several workers must still be asked, because they may not have adopted another client's change yet.
-            guard call.node.workers.count > 1 else { return call.reply.ok() }
-        } else {
-            do throws(ChangeError) { try change(pairs, by: call) } catch {
-                return call.reply.error("ERR " + error.text.text)
-            }
+        do throws(ChangeError) {
+            // Several workers must be asked in any case, because they may not have adopted another client's change yet.
+            guard try change(pairs, by: call) || call.node.workers.count > 1 else { return call.reply.ok() }
+        } catch {
+            return call.reply.error("ERR " + error.text.text)
         }
         let caller = call.session.id
         let setsPassword = pairs.contains { $0.name.withBytes { $0.isWord("requirepass") } }
@@ -93,11 +90,15 @@ enum ConfigCommands {
         }
     }
 
-    private static func change(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError) {
+    /// Returns false if `pairs` only repeat the present values.
+    private static func change(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError) -> Bool {
         let former = call.clusterConfiguration
-        try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call)
+        guard try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call) else {
+            return false
+        }
         // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
         if call.clusterConfiguration != former { try? call.askCluster(isChange: true) { _, _ in } }
+        return true
     }
 
     static let rewrite = Command(
@@ -152,21 +153,25 @@ enum ConfigCommands {
 
 extension Node {
     /// Changes directives and applies them to all partitions, which must be locked. The caller must notify the workers.
+    ///
+    /// - Returns: false if `pairs` only repeat the present values.
+    @discardableResult
     func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], isLocal: Bool, by call: Call)
-        throws(ChangeError)
+        throws(ChangeError) -> Bool
     {
-        let changed = try configuration.withLock { (configuration) throws(ChangeError) in
+        let isChanged = try configuration.withLock { (configuration) throws(ChangeError) in
             let password = configuration.requirePass
-            try configuration.change(
+            let isChanged = try configuration.change(
                 pairs,
                 allowsProtected: configuration.protectedConfigsPermission.allows(isLocal: isLocal)
             ) { (old, new, directives) throws(ApplyError) in
                 try hold(old, &new, directives.map(\.name), call)
             }
             if case let new = configuration.requirePass, new != password { users.withLock { $0.require(new) } }
-            return configuration
+            return isChanged
         }
-        apply(changed, call.executor)
+        if isChanged { apply(configuration.current, call.executor) }
+        return isChanged
     }
 
     func crossSlotObstacle(after old: Configuration) -> String? {

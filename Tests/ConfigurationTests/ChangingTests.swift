@@ -167,14 +167,39 @@ import Testing
 
     @Test(arguments: [
         (["hz", "10"], true), (["HZ", "10", "maxmemory", "0"], true), (["slave-priority", "100"], true),
-        (["hz", "11"], false), (["hz", "10", "maxmemory", "1"], false), (["hz", "10", "HZ", "10"], false),
-        (["unknown", ""], false), (["databases", "16"], false), (["dbfilename", "dump.rdb"], false),
-        (["tls-cert-file", ""], false), (["rdb-min-version", "10"], false), (["repl-backlog-size", "10mb"], true),
-        (["save", "3600 1 300 100 60 10000"], true), (["save", "3600 1"], false), (["hz", "ten"], false),
+        (["hz", "11"], false), (["hz", "10", "maxmemory", "1"], false), (["repl-backlog-size", "10mb"], true),
+        (["tls-cert-file", ""], false), (["rdb-min-version", "10"], false), (["save", "3600 1"], false),
+        (["save", "3600 1 300 100 60 10000"], true),
         (["latency-tracking-info-percentiles", "50.0000001 99 99.9"], false),
     ])
-    func `is skipped only if it repeats values and has no other effect`(arguments: [String], isUnchanged: Bool) {
-        #expect(Configuration().isUnchanged(by: pairs(arguments)) == isUnchanged)
+    func `is skipped only if it repeats values and has no other effect`(arguments: [String], isSkipped: Bool) throws {
+        var (configuration, isApplied) = (Configuration(), false)
+
+        let isChanged = try configuration.change(pairs(arguments), allowsProtected: false) { _, _, _ in isApplied = true
+        }
+
+        #expect(isChanged == !isSkipped)
+        #expect(isApplied == !isSkipped)
+    }
+
+    @Test(arguments: [
+        ["hz", "10", "HZ", "10"], ["databases", "16"], ["dbfilename", "dump.rdb"], ["hz", "10", "timeout", "x"],
+        ["hz", "11", "maxmemory", "1", "timeout", "x"],
+    ])
+    func `is refused as a whole, whether other values are new or repeated`(arguments: [String]) {
+        var configuration = Configuration()
+
+        #expect(throws: ChangeError.self) { try change(&configuration, arguments) }
+
+        #expect(everything(configuration) == everything(Configuration()))
+    }
+
+    @Test func `lets an alias restore the value that its directive has replaced`() throws {
+        var configuration = Configuration()
+
+        try change(&configuration, ["replica-priority", "1", "slave-priority", "100"])
+
+        #expect(shown("replica-priority", in: configuration) == "100")
     }
 
     @Test func `replaces a value by the rounded one that CONFIG GET shows`() throws {
@@ -183,25 +208,25 @@ import Testing
         try change(&configuration, [name, "99.9999999"])
 
         #expect(shown(name, in: configuration) == "100")
-        #expect(!configuration.isUnchanged(by: pairs([name, "100"])))
+        #expect(try change(&configuration, [name, "100"]))
+        #expect(try !change(&configuration, [name, "100"]))
     }
 
     @Test(arguments: 0..<10)
-    func `changes nothing where it is skipped`(seed: UInt64) throws {
+    func `gives a directive the same value, whatever value it had before`(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
-        var configuration = Configuration()
         let samples = ["0", "1", "17", "yes", "no", "1gb", "5%", "100 2", "a b", "always", "KEA", "2 3 4", "99.5", ""]
-        for directive in Directive.all {
-            try? change(&configuration, [directive.name, samples.randomElement(using: &random) ?? ""])
+        var count = 0
+        for name in Directive.all.map(\.name) {
+            var (fresh, used) = (Configuration(), Configuration())
+            let values = samples.shuffled(using: &random).filter { (try? change(&used, [name, $0])) != nil }
+            guard let last = values.last else { continue }
+            count += 1
+
+            #expect((try? change(&fresh, [name, last])) != nil)
+            #expect(shown(name, in: used) == shown(name, in: fresh), "\(name) after \(values)")
         }
-        let repetitions = Directive.all.map { [$0.name, shown($0.name, in: configuration) ?? ""] }
-            .filter { configuration.isUnchanged(by: pairs($0)) }
-
-        var repeated = configuration
-        for arguments in repetitions { try change(&repeated, arguments) }
-
-        #expect(repetitions.count > 200)
-        #expect(repeated.rewritten([], everything: true) == configuration.rewritten([], everything: true))
+        #expect(count > 200)
     }
 
     @Test func `is undone if the server cannot apply a value`() {
@@ -259,11 +284,12 @@ private func pairs(_ arguments: [String]) -> [(name: [UInt8], value: [UInt8])] {
     stride(from: 0, to: arguments.count, by: 2).map { (bytes(arguments[$0]), bytes(arguments[$0 + 1])) }
 }
 
+@discardableResult
 private func change(
     _ configuration: inout Configuration,
     _ arguments: [String],
     allowsProtected: Bool = false
-) throws(ChangeError) {
+) throws(ChangeError) -> Bool {
     try configuration.change(pairs(arguments), allowsProtected: allowsProtected) { _, _, _ in }
 }
 
