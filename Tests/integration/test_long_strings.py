@@ -2,6 +2,7 @@
 
 import random
 import threading
+import time
 
 import pytest
 
@@ -24,6 +25,35 @@ def test_a_client_that_reads_late_gets_the_values_from_before_its_writes(server)
         assert [wire.read() for _ in lines] == [values[number] for number in numbers] + [300_000, 1]
         sent = int(wire.call("CLIENT", "INFO").split(b"tot-net-out=")[1].split()[0]) - before
         assert 0 < sent - 6 * sum(SIZES) < 2000
+
+
+WRITES_THAT_READ = [("GETDEL", "k"), ("GETSET", "k", "new"), ("GETEX", "k", "EX", 100), ("GETEX", "k", "PXAT", 1)]
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_a_write_returns_the_whole_value_that_it_frees_or_moves(server, size):
+    values = [random.Random(number).randbytes(size) for number in range(3 * len(WRITES_THAT_READ))]
+    writes = [(name, number, *rest) for number, (name, _, *rest) in enumerate(3 * WRITES_THAT_READ)]
+    with server.wire() as wire:
+        wire.pipeline([("SET", number, value) for number, value in enumerate(values)])
+        wire.send(b"".join(command(*write) for write in writes))
+        server.call("PING")
+
+        assert [wire.read() for _ in writes] == values
+        assert wire.call("MGET", 1, 2) == [b"new", values[2]] and wire.call("TTL", 2) > 0
+        assert wire.call("EXISTS", 0, 3) == 0
+
+
+@pytest.mark.parametrize("write", WRITES_THAT_READ)
+def test_the_reply_of_such_a_write_waits_for_the_disk(start, write):
+    node = start("apus", "--appendonly", "yes", "--appendfsync", "always", "--enable-debug-command", "yes")
+    value = b"x" * 40_000
+    with node.wire() as wire:
+        wire.call("SET", "k", value)
+        wire.call("DEBUG", "AOF-FLUSH-SLEEP", 500_000)
+        before = time.monotonic()
+
+        assert wire.call(*write) == value and time.monotonic() - before >= 0.5
 
 
 def test_transactions_scripts_and_silent_clients_get_no_stray_bytes(server):

@@ -24,11 +24,7 @@ public enum StringCommands {
         let key = call.key(1)
         guard let entry = call.read(key) else { return call.reply.null() }
         guard entry.isString else { throw .wrongType }
-        let string = entry.string
-        if case .bytes(let bytes) = string, bytes.count >= 32 << 10 {
-            return call.host.reply(long: bytes, to: call.reply)
-        }
-        call.reply.bulk(string)
+        call.replyAlone(entry.string)
     }
 
     static let set = Command(
@@ -165,7 +161,7 @@ public enum StringCommands {
         let key = call.key(1)
         if let entry = call.read(key) {
             guard entry.isString else { throw .wrongType }
-            call.reply.bulk(entry.string)
+            call.replyAlone(entry.string)
         } else {
             call.reply.null()
         }
@@ -186,7 +182,7 @@ public enum StringCommands {
         let key = call.key(1)
         guard let entry = call.read(key) else { return call.reply.null() }
         guard entry.isString else { throw .wrongType }
-        call.reply.bulk(entry.string)
+        call.replyAlone(entry.string)
         call.keyspace(of: key).remove(key, in: call.database)
         call.didChange(key, .deleted)
         call.propagate("DEL", key)
@@ -212,7 +208,7 @@ public enum StringCommands {
         guard let entry = call.read(key) else { return call.reply.null() }
         guard entry.isString else { throw .wrongType }
         let rule = try options.lifetime.expiryRule(call)
-        call.reply.bulk(entry.string)
+        call.replyAlone(entry.string)
         if case .at(let expiry) = rule {
             call.expire(key, at: expiry)
         } else if case .persistent = options.lifetime, entry.hasExpiry {
@@ -220,6 +216,15 @@ public enum StringCommands {
             call.didChange(key, .generic("persist"))
             call.propagate("PERSIST", key)
         }
+    }
+}
+
+extension Call {
+    /// Makes a string the whole reply. A long one may leave at once, so the command must not fail afterwards.
+    @inline(__always)
+    fileprivate func replyAlone(_ string: StringValue) {
+        if case .bytes(let bytes) = string, bytes.count >= 32 << 10 { return host.reply(long: bytes, to: reply) }
+        reply.bulk(string)
     }
 }
 

@@ -51,7 +51,8 @@ public protocol CallHost: AnyObject {
     var input: InputBuffer? { get }
     /// Writes a line to the log.
     func report(_ text: String)
-    /// Replies with a long string, and may send it at once instead of copying it. The command must do nothing afterwards.
+    /// Replies with a long string, and may send it at once instead of copying it. The command must neither fail nor add
+    /// to the reply afterwards.
     func reply(long string: Bytes, to reply: ReplyBuffer)
 }
 

@@ -16,7 +16,7 @@ extension Executor {
         else { return reply.bulk(string) }
         Array("$\(string.count)\r\n".utf8).withBytes { head in
             let parts = [head, string, head[head.count - 2..<head.count]]
-            var sentCount = host.sendAtOnce(parts, to: session)
+            var sentCount = host.sendAtOnce(parts, to: session, beforeChange: call.command.flags.contains(.write))
             for part in parts {
                 reply.append(part[min(sentCount, part.count)..<part.count])
                 sentCount = max(0, sentCount - part.count)

@@ -73,7 +73,9 @@ public protocol ExecutorHost: AnyObject {
     func serveWhileStalled(includingClients: Bool, sleeps: Bool)
     /// Sends the parts of a reply to a client that has no other output, if that is allowed now and needs no waiting.
     /// Returns the number of bytes that were sent.
-    func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int
+    ///
+    /// - Parameter beforeChange: whether the reply also confirms a change that the command has yet to make.
+    func sendAtOnce(_ parts: [Bytes], to session: Session, beforeChange: Bool) -> Int
 }
 
 extension ExecutorHost {
@@ -81,7 +83,7 @@ extension ExecutorHost {
     public var isBusCongested: Bool { false }
     public var hasEnded: Bool { false }
     public func giveUpImports() -> Bool { false }
-    public func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int { 0 }
+    public func sendAtOnce(_ parts: [Bytes], to session: Session, beforeChange: Bool) -> Int { 0 }
 }
 
 /// Runs commands on one worker.

@@ -58,9 +58,10 @@ extension Worker {
         if client.held == nil { flush(client) }
     }
 
-    package func sendAtOnce(_ parts: [Bytes], to session: Session) -> Int {
+    package func sendAtOnce(_ parts: [Bytes], to session: Session, beforeChange: Bool) -> Int {
         guard let client = session as? Client, client.isPlain, !client.hasOutput, client.held == nil,
-            client.deferredPushes == nil, !client.isReplica, !client.sendsChanges, !mustHoldReplies(usesData: true)
+            client.deferredPushes == nil, !client.isReplica, !client.sendsChanges,
+            !(beforeChange ? replyGate.isOn : mustHoldReplies(usesData: true))
         else { return 0 }
         // After an error, the whole reply takes the usual way, which closes the connection.
         let count = max(0, Socket.send(parts, to: client.file))
