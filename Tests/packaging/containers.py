@@ -138,3 +138,4 @@ class Engine:
     def end(self) -> None:
         for container in self._containers:
             container.kill()
+            print(f"--- log of {container.volume.name} at {container.host.address}\n{container.log()}")

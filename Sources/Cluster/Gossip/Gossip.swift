@@ -47,9 +47,8 @@ enum Gossip {
 
     /// Adopts the address at which another member reaches a node, if this node cannot reach it.
     private static func adoptAddress(of index: NodeIndex, from entry: GossipEntry, _ core: inout ClusterCore) {
-        guard core.nodes[index].isFailed || core.nodes[index].isSuspected, !entry.flags.contains(.withoutAddress),
-            !entry.ip.isEmpty,
-            entry.busPort != 0
+        guard core.nodes[index].isFailed || core.nodes[index].isSuspected || answersOnlyOthers(index, entry, core),
+            !entry.flags.contains(.withoutAddress), !entry.ip.isEmpty, entry.busPort != 0
         else { return }
         let port = core.nodes[index].ports(onTLSBus: core.configuration.usesTLS).first
         guard entry.ip != core.nodes[index].ip || entry.port != port || entry.busPort != core.nodes[index].busPort
@@ -62,6 +61,13 @@ enum Gossip {
             busPort: entry.busPort,
             &core
         )
+    }
+
+    /// Whether a node has never answered this one, but owes the sender of `entry` no PONG. After a restart of both, it has
+    /// probably moved. Members that waited for the node timeout then would declare each other dead.
+    private static func answersOnlyOthers(_ index: NodeIndex, _ entry: GossipEntry, _ core: ClusterCore) -> Bool {
+        guard core.nodes[index].bytesReceived == nil, let asked = core.nodes[index].pingSent else { return false }
+        return core.now - asked > Addresses.answerTime && entry.pingSentSeconds == 0 && entry.pongReceivedSeconds != 0
     }
 
     // MARK: Extensions

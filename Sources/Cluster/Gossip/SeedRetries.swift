@@ -1,19 +1,19 @@
-// Decides when a node that reaches no other node meets its seeds (`cluster-seeds`).
+// Decides when a node that reaches too few others meets its seeds (`cluster-seeds`).
 
 /// The delays between attempts. They double up to half a minute, plus jitter.
 struct SeedRetries: Sendable {
     private static let firstDelay = Duration.seconds(1)
     private static let longestDelay = Duration.seconds(30)
 
-    /// The time since which no other node has been reached.
+    /// The time since which too few nodes have been reached.
     private var aloneSince: Instant?
     private var nextTry: Instant?
     private var delay = firstDelay
 
-    /// Whether no attempt was made yet since this node lost contact with all other nodes.
+    /// Whether no attempt was made yet since this node lost its contact.
     var isFirst: Bool { nextTry == nil }
 
-    /// Whether the seeds must be met now. Called while no other node is reached.
+    /// Whether the seeds must be met now. Called while too few nodes are reached.
     ///
     /// - Parameter answerTime: how long to wait for known nodes before the first attempt; nil if no other node is
     ///   known.

@@ -1,6 +1,9 @@
 // Learns and announces the addresses of nodes.
 
 enum Addresses {
+    /// How long a node that has started waits for members at their saved addresses, before it looks for other ones.
+    static let answerTime = Duration.seconds(2)
+
     /// Updates this node's own entry from the configuration.
     static func applyConfiguration(replacing formerAnnouncedIP: String = "", _ core: inout ClusterCore) {
         let former = core.nodes[.myself]
@@ -79,6 +82,7 @@ enum Addresses {
         core.nodes[index].busPort = busPort
         core.nodes[index].flags.remove(.withoutAddress)
         core.closeOutboundLink(of: index)
+        core.nodes[index].connectedAt = nil  // Failed attempts at the old address must not delay the next one.
         core.log(.notice, "The address of node \(core.nodes[index].id) is now \(ip):\(port)@\(busPort)")
         core.schedule([.save, .slotMap])
     }

@@ -1,4 +1,5 @@
-// `cluster-seeds`: a node that reaches no other node asks its seeds who they are, and repeats that until one answers.
+// `cluster-seeds`: a node that reaches no other node, or no majority of its cluster, asks its seeds who they are. It
+// repeats that until it does.
 //
 // A new node then joins the cluster of one of them, without CLUSTER MEET. A member only learns the new addresses of the
 // members of its own cluster, and gossip spreads the others. So seeds never join two clusters.
@@ -7,6 +8,8 @@ struct Seeds: Sendable {
     private var retries = SeedRetries()
     private var answers = SeedAnswers()
     private var seats = SeedSeats()
+    /// Whether the seeds were last asked while some members were reached. The answers then only locate the others.
+    private var seeksSilentMembers = false
 
     /// Asks the seeds if it is time, or joins those that have answered. Called at every tick.
     mutating func tick(_ core: inout ClusterCore) {
@@ -30,15 +33,16 @@ struct Seeds: Sendable {
             if core.tickCount % 20 == 19 { meetNodesThatLackThisOne(&core) }
             return
         }
-        guard !reachesAnyMember(core) else { return retries = SeedRetries() }
+        guard isIsolated(core) else { return retries = SeedRetries() }
         let isNew = !core.hasOtherMembers
         // If all addresses have changed, the members must find each other before they declare each other dead.
-        let answerTime = min(core.configuration.handshakeTimeout, .seconds(2))
+        let answerTime = min(core.configuration.handshakeTimeout, Addresses.answerTime)
         guard retries.areDue(after: isNew ? nil : answerTime, at: core.now) else { return }
-        core.log(
-            retries.isFirst ? .notice : .verbose,
-            isNew ? "This node knows no other node: meeting the seeds" : "No known node answers: meeting the seeds"
-        )
+        let reason =
+            isNew
+            ? "This node knows no other node"
+            : reachesAnyMember(core) ? "No majority of the known nodes answers" : "No known node answers"
+        core.log(retries.isFirst ? .notice : .verbose, "\(reason): meeting the seeds")
         askSeeds(&core)
         retries.scheduleNext(at: core.now, using: &core.random)
     }
@@ -62,6 +66,7 @@ struct Seeds: Sendable {
     }
 
     private mutating func askSeeds(_ core: inout ClusterCore) {
+        seeksSilentMembers = !core.awaitsFormation && reachesAnyMember(core)
         for seed in core.configuration.seeds {
             if IPAddress.canonical(seed.host) != nil {
                 resolved(seed, [seed.host], &core)
@@ -73,7 +78,7 @@ struct Seeds: Sendable {
 
     /// Asks a seed at the addresses that the effect `resolve` has found. `addresses` is empty if the lookup failed.
     mutating func resolved(_ seed: SeedNode, _ addresses: [String], _ core: inout ClusterCore) {
-        guard !reachesAnyMember(core) || core.awaitsFormation else { return }
+        guard isIsolated(core) || core.awaitsFormation else { return }
         if addresses.isEmpty { core.log(.verbose, "No address was found for the seed \(seed.host)") }
         let ips = addresses.compactMap { IPAddress.canonical($0) }
         if core.awaitsFormation { seats.note(ips, of: seed) }
@@ -115,6 +120,7 @@ struct Seeds: Sendable {
             if known != .myself { Addresses.updateAddress(of: known, from: header, on: id, &core) }
             return
         }
+        guard !seeksSilentMembers else { return }
         var seed = core.gossipEntry(about: index)
         (seed.id, seed.flags) = (header.sender, header.flags.intersection([.primary, .replica]))
         guard !Recognition.wasRemoved(header, core) else {
@@ -133,13 +139,20 @@ struct Seeds: Sendable {
         answers.add(seed, rank: rank, standing, at: core.now)
     }
 
-    /// Whether a member has sent something in the last two node timeouts.
-    private func reachesAnyMember(_ core: ClusterCore) -> Bool {
-        core.nodes.indices.contains { index in
-            guard index != .myself, !core.nodes[index].isInHandshake, let heard = core.nodes[index].bytesReceived else {
-                return false
-            }
-            return core.now - heard <= core.nodeTimeout * 2
+    /// Whether this node needs its seeds. Small groups that have found each other would otherwise stay apart for good.
+    private func isIsolated(_ core: ClusterCore) -> Bool {
+        guard !core.isFree else { return !reachesAnyMember(core) }
+        let memberCount = core.nodes.indices.count { !core.nodes[$0].isInHandshake }
+        return 2 * (1 + core.nodes.indices.count { isReached($0, core) }) <= memberCount
+    }
+
+    private func reachesAnyMember(_ core: ClusterCore) -> Bool { core.nodes.indices.contains { isReached($0, core) } }
+
+    /// Whether the node is another member, and has sent something in the last two node timeouts.
+    private func isReached(_ index: NodeIndex, _ core: ClusterCore) -> Bool {
+        guard index != .myself, !core.nodes[index].isInHandshake, let heard = core.nodes[index].bytesReceived else {
+            return false
         }
+        return core.now - heard <= core.nodeTimeout * 2
     }
 }
