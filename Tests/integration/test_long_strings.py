@@ -56,6 +56,16 @@ def test_the_reply_of_such_a_write_waits_for_the_disk(start, write):
         assert wire.call(*write) == value and time.monotonic() - before >= 0.5
 
 
+def test_the_event_of_such_a_write_comes_before_later_replies(start):
+    node, value = start("apus", "--notify-keyspace-events", "Eg", workers=2), b"x" * 40_000
+    with node.wire() as writer, node.wire() as subscriber:
+        subscriber.call("SUBSCRIBE", "__keyevent@0__:del")
+        for _ in range(3000):
+            assert writer.call("SET", "k", value) == "OK" and writer.call("GETDEL", "k") == value
+
+            assert subscriber.call("PING")[0] == b"message" and subscriber.read()[0] == b"pong"
+
+
 def test_transactions_scripts_and_silent_clients_get_no_stray_bytes(server):
     value = b"-" * 100_000
     server.call("SET", "k", value)

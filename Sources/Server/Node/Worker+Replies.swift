@@ -59,9 +59,10 @@ extension Worker {
     }
 
     package func sendAtOnce(_ parts: [Bytes], to session: Session, beforeChange: Bool) -> Int {
+        // The change may have to reach the disk or replicas first, and its messages the clients of other workers.
+        if beforeChange, replyGate.isOn || node.workers.count > 1 { return 0 }
         guard let client = session as? Client, client.isPlain, !client.hasOutput, client.held == nil,
-            client.deferredPushes == nil, !client.isReplica, !client.sendsChanges,
-            !(beforeChange ? replyGate.isOn : mustHoldReplies(usesData: true))
+            client.deferredPushes == nil, !client.isReplica, !client.sendsChanges, !mustHoldReplies(usesData: true)
         else { return 0 }
         // After an error, the whole reply takes the usual way, which closes the connection.
         let count = max(0, Socket.send(parts, to: client.file))
