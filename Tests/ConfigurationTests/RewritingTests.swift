@@ -114,7 +114,7 @@ import Testing
         ]
         for directive in Directive.all where !directive.traits.contains(.immutable) {
             let value = samples.randomElement(using: &random) ?? ""
-            try? configuration.change([(bytes(directive.name), bytes(value))], allowsProtected: true) { _, _, _ in }
+            _ = try? configuration.change([(bytes(directive.name), bytes(value))], allowsProtected: true) { _, _, _ in }
         }
 
         let rewritten = configuration.rewritten([])
