@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from nodes import free_port, join
+from nodes import free_port, join, wait_for_cluster
 from wire import wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
@@ -18,10 +18,14 @@ def moved(start, workers):
     for node in nodes:
         node.stop()
     for node in nodes:
-        port = free_port()
-        node.options[node.options.index(str(node.port))] = str(port)
-        node.port = port
+        move(node)
     return nodes
+
+
+def move(node):
+    port = free_port()
+    node.options[node.options.index(str(node.port))] = str(port)
+    node.port = port
 
 
 def addresses(nodes):
@@ -80,3 +84,41 @@ def test_a_group_that_looks_for_its_members_takes_in_no_other_node(start, moved)
 
     wait_until_linked(moved[:3])
     assert len(stranger.nodes()) == 1 and all(stranger.id not in node.nodes() for node in group)
+    assert [node.info()["cluster_meet_refusals"] for node in group] == ["0", "0"]
+
+
+def test_the_old_address_that_a_starting_member_names_replaces_no_newer_one(start):
+    nodes = [start("apus", "--cluster-node-timeout", 120_000, cluster=True) for _ in range(3)]
+    join(nodes)
+    informed, outdated, mover = nodes
+    name = mover.id
+    outdated.stop()
+    mover.stop()
+    move(mover)
+    mover.start()
+    wait_until_linked([informed, mover])
+    mover.pause()
+    informed.restart()
+    time.sleep(3)
+
+    outdated.start()
+    time.sleep(2)
+
+    assert informed.nodes()[name][1].startswith(f"127.0.0.1:{mover.port}@")
+    mover.resume()
+    wait_until_linked(nodes)
+
+
+def test_seeds_that_were_reset_stay_without_an_address(start):
+    primary, *others = nodes = [start("apus", "--cluster-node-timeout", 1000, cluster=True) for _ in range(4)]
+    primary.add_slots(0, 16383)
+    for node in others:
+        primary.meet(node)
+    wait_for_cluster(nodes)
+    primary.call("CONFIG", "SET", "cluster-seeds", " ".join(addresses(nodes)))
+
+    assert [node.call("CLUSTER", "RESET", "SOFT") for node in others[:2]] == ["OK", "OK"]
+    primary.wait_for_log("meeting the seeds")
+    time.sleep(2)
+
+    assert primary.log().count("is unknown now") == 2 and "is now 127.0.0.1" not in primary.log()

@@ -46,13 +46,20 @@ enum Gossip {
     }
 
     /// Adopts the address at which another member reaches a node, if this node cannot reach it.
+    ///
+    /// A node that was silent since the start has probably moved. Members that waited for the node timeout then would
+    /// declare each other dead. But the sender may have started with old addresses, too, so this one is tried first.
     private static func adoptAddress(of index: NodeIndex, from entry: GossipEntry, _ core: inout ClusterCore) {
-        guard core.nodes[index].isFailed || core.nodes[index].isSuspected || answersOnlyOthers(index, entry, core),
-            !entry.flags.contains(.withoutAddress), !entry.ip.isEmpty, entry.busPort != 0
+        let isLost = core.nodes[index].isFailed || core.nodes[index].isSuspected
+        guard isLost || core.nodes[index].bytesReceived == nil, !entry.flags.contains(.withoutAddress),
+            !entry.ip.isEmpty, entry.busPort != 0
         else { return }
         let port = core.nodes[index].ports(onTLSBus: core.configuration.usesTLS).first
         guard entry.ip != core.nodes[index].ip || entry.port != port || entry.busPort != core.nodes[index].busPort
         else { return }
+        guard isLost else {
+            return Addresses.locateMember(ip: entry.ip, port: entry.port, busPort: entry.busPort, &core)
+        }
         Addresses.setAddress(
             of: index,
             ip: entry.ip,
@@ -61,13 +68,6 @@ enum Gossip {
             busPort: entry.busPort,
             &core
         )
-    }
-
-    /// Whether a node has never answered this one, but owes the sender of `entry` no PONG. After a restart of both, it has
-    /// probably moved. Members that waited for the node timeout then would declare each other dead.
-    private static func answersOnlyOthers(_ index: NodeIndex, _ entry: GossipEntry, _ core: ClusterCore) -> Bool {
-        guard core.nodes[index].bytesReceived == nil, let asked = core.nodes[index].pingSent else { return false }
-        return core.now - asked > Addresses.answerTime && entry.pingSentSeconds == 0 && entry.pongReceivedSeconds != 0
     }
 
     // MARK: Extensions

@@ -27,6 +27,8 @@ struct Handshake: Equatable, Sendable {
         case meeting(isForced: Bool)
         /// Asks which node has the address of the seed with this position in `cluster-seeds`.
         case seedProbe(rank: Int)
+        /// Asks whether a member has moved to this address. Any other node there is ignored.
+        case locating
         /// Joins the cluster of a seed that has answered.
         case joining(NodeID)
         /// Connects back to a node that has sent a MEET.
@@ -43,7 +45,7 @@ struct Handshake: Equatable, Sendable {
     var expectedNode: NodeID? {
         switch purpose {
         case .joining(let id), .answering(let id): id
-        case .meeting, .seedProbe: nil
+        case .meeting, .seedProbe, .locating: nil
         }
     }
 }

@@ -1,9 +1,6 @@
 // Learns and announces the addresses of nodes.
 
 enum Addresses {
-    /// How long a node that has started waits for members at their saved addresses, before it looks for other ones.
-    static let answerTime = Duration.seconds(2)
-
     /// Updates this node's own entry from the configuration.
     static func applyConfiguration(replacing formerAnnouncedIP: String = "", _ core: inout ClusterCore) {
         let former = core.nodes[.myself]
@@ -66,6 +63,11 @@ enum Addresses {
             busPort: header.busPort,
             &core
         )
+    }
+
+    /// Asks who has an address. If a member answers there, it gets this address.
+    static func locateMember(ip: String, port: UInt16, busPort: UInt16, _ core: inout ClusterCore) {
+        Membership.start(Handshake(purpose: .locating, isProbing: true), ip: ip, port: port, busPort: busPort, &core)
     }
 
     /// Changes the address of a member. The link to the old address is closed, and the next tick opens a new one.

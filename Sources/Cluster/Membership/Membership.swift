@@ -115,7 +115,7 @@ struct Membership: Sendable {
         node.handshake = handshake
         switch handshake.purpose {
         case .meeting, .joining: node.flags.insert(.meet)
-        case .seedProbe, .answering: break
+        case .seedProbe, .locating, .answering: break
         }
         node.setPorts(first: port, second: otherPort, onTLSBus: core.configuration.usesTLS)
         return core.nodes.insert(node)
@@ -127,7 +127,7 @@ struct Membership: Sendable {
         let isProbing =
             switch purpose {
             case .meeting(let isForced): !isForced && core.slots.assignedCount > 0
-            case .seedProbe: true
+            case .seedProbe, .locating: true
             case .joining, .answering: false
             }
         core.nodes[index].handshake?.isProbing = isProbing
@@ -137,7 +137,7 @@ struct Membership: Sendable {
         switch purpose {
         case .meeting(let isForced): core.sendHeartbeat(.meet, on: id, mark: isForced ? .isForced : [])
         case .joining: core.sendHeartbeat(.meet, on: id, mark: .isAutomatic)
-        case .seedProbe, .answering: core.sendHeartbeat(.ping, on: id)
+        case .seedProbe, .locating, .answering: core.sendHeartbeat(.ping, on: id)
         }
     }
 

@@ -8,8 +8,6 @@ struct Seeds: Sendable {
     private var retries = SeedRetries()
     private var answers = SeedAnswers()
     private var seats = SeedSeats()
-    /// Whether the seeds were last asked while some members were reached. The answers then only locate the others.
-    private var seeksSilentMembers = false
 
     /// Asks the seeds if it is time, or joins those that have answered. Called at every tick.
     mutating func tick(_ core: inout ClusterCore) {
@@ -36,7 +34,7 @@ struct Seeds: Sendable {
         guard isIsolated(core) else { return retries = SeedRetries() }
         let isNew = !core.hasOtherMembers
         // If all addresses have changed, the members must find each other before they declare each other dead.
-        let answerTime = min(core.configuration.handshakeTimeout, Addresses.answerTime)
+        let answerTime = min(core.configuration.handshakeTimeout, .seconds(2))
         guard retries.areDue(after: isNew ? nil : answerTime, at: core.now) else { return }
         let reason =
             isNew
@@ -66,7 +64,6 @@ struct Seeds: Sendable {
     }
 
     private mutating func askSeeds(_ core: inout ClusterCore) {
-        seeksSilentMembers = !core.awaitsFormation && reachesAnyMember(core)
         for seed in core.configuration.seeds {
             if IPAddress.canonical(seed.host) != nil {
                 resolved(seed, [seed.host], &core)
@@ -99,6 +96,10 @@ struct Seeds: Sendable {
         guard let rank = core.configuration.seeds.firstIndex(of: seed),
             ip != core.myself.ip || seed.busPort != core.configuration.listeningBusPort
         else { return }
+        // Members that are reached tell about new nodes, so only the addresses of the others are missing.
+        guard core.awaitsFormation || !reachesAnyMember(core) else {
+            return Addresses.locateMember(ip: ip, port: seed.port, busPort: seed.busPort, &core)
+        }
         let handshake = Handshake(purpose: .seedProbe(rank: rank), isProbing: true)
         Membership.start(handshake, ip: ip, port: seed.port, busPort: seed.busPort, &core)
     }
@@ -120,7 +121,6 @@ struct Seeds: Sendable {
             if known != .myself { Addresses.updateAddress(of: known, from: header, on: id, &core) }
             return
         }
-        guard !seeksSilentMembers else { return }
         var seed = core.gossipEntry(about: index)
         (seed.id, seed.flags) = (header.sender, header.flags.intersection([.primary, .replica]))
         guard !Recognition.wasRemoved(header, core) else {

@@ -182,6 +182,9 @@ extension ClusterState {
             if case .seedProbe(let rank) = core.nodes[index].handshake?.purpose {
                 seeds.noteAnswer(ofSeed: index, rank: rank, with: heartbeat, from: header, on: id, &membership, &core)
                 return core.removeNode(index)
+            } else if core.nodes[index].handshake?.purpose == .locating {
+                if let member { Addresses.updateAddress(of: member, from: header, on: id, &core) }
+                return core.removeNode(index)
             } else if core.nodes[index].isInHandshake {
                 guard membership.advanceHandshake(of: index, with: heartbeat, from: header, on: id, &core) else {
                     return
