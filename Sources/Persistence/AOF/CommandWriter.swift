@@ -43,11 +43,15 @@ struct CommandWriter {
         } else {
             bytes.append(argument)
         }
-        bytes += Array("\r\n".utf8)
-        if bytes.count >= Self.pieceByteCount { passOn() }
+        endArgument()
     }
 
-    mutating func write(_ text: String) { Array(text.utf8).withBytes { write($0) } }
+    mutating func write(_ text: String) {
+        bytes.append(headOfBulk: text.utf8.count)
+        bytes += text.utf8
+        endArgument()
+    }
+
     mutating func write(_ value: StringValue) { value.withBytes { write($0) } }
     mutating func write(_ number: Int64) { withIntegerText(number) { write($0) } }
     mutating func write(_ id: StreamID) { id.withText { write($0) } }
@@ -62,6 +66,11 @@ struct CommandWriter {
         passOn()
         if let logOffset { block.end(logOffset: logOffset).withBytes { output($0) } }
         (block, blockByteCount) = (AOFBlock(), nil)
+    }
+
+    private mutating func endArgument() {
+        bytes.endLine()
+        if bytes.count >= Self.pieceByteCount { passOn() }
     }
 
     private mutating func passOn() {
@@ -83,8 +92,17 @@ extension [UInt8] {
     mutating func append(bulk word: Bytes) {
         append(headOfBulk: word.count)
         append(word)
-        self += Array("\r\n".utf8)
+        endLine()
     }
 
-    private mutating func append(_ mark: Character, _ number: Int) { self += Array("\(mark)\(number)\r\n".utf8) }
+    private mutating func append(_ mark: Unicode.Scalar, _ number: Int) {
+        append(UInt8(ascii: mark))
+        withIntegerText(Int64(number)) { append($0) }
+        endLine()
+    }
+
+    fileprivate mutating func endLine() {
+        append(UInt8(ascii: "\r"))
+        append(UInt8(ascii: "\n"))
+    }
 }
