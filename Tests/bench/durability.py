@@ -70,7 +70,9 @@ class Durability(Benchmark):
                     workload = Workload("SET", 100, pipeline, 50)
                     for node in nodes.values():
                         workload.prepare(node)
-                    figures = measure_workload(workload, nodes, 3 if self.quick else 5, 30_000 * pipeline)
+                    # Without a pipeline, a round takes only a second, and varies by a third.
+                    rounds = 15 if pipeline == 1 else 3 if self.quick else 5
+                    figures = measure_workload(workload, nodes, rounds, 30_000 * pipeline)
                     title = f"{workload.title}, {policy}"
                     cpu[title] = {name: figure.cpu for name, figure in figures.items()}
                     rate[title] = {name: figure.rate for name, figure in figures.items()}
