@@ -122,3 +122,29 @@ def test_seeds_that_were_reset_stay_without_an_address(start):
     time.sleep(2)
 
     assert primary.log().count("is unknown now") == 2 and "is now 127.0.0.1" not in primary.log()
+
+
+def test_a_member_that_is_reached_keeps_its_address_if_a_seed_is_another_one_of_it(moved):
+    group = asking, other = moved[:2]
+    for node in group:
+        start_with_seeds(node, group)
+    wait_until_linked(group)
+    time.sleep(0.5)
+
+    asking.call("CONFIG", "SET", "cluster-seeds", f"127.0.0.2:{other.port} 127.0.0.1:{moved[2].port}")
+    moved[2].start()
+
+    wait_until_linked(moved[:3])
+    assert "is now 127.0.0.2" not in asking.log()
+
+
+def test_seeds_that_are_dead_members_get_no_second_entry(start):
+    survivor, *others = nodes = [start("apus", "--cluster-node-timeout", 1000, cluster=True) for _ in range(4)]
+    join(nodes)
+    survivor.call("CONFIG", "SET", "cluster-seeds", " ".join(addresses(nodes)))
+
+    for node in others[:2]:
+        node.kill()
+    survivor.wait_for_log("meeting the seeds")
+
+    assert len(survivor.nodes()) == 4

@@ -81,7 +81,7 @@ public struct ClusterConfiguration: Equatable, Sendable {
     /// replaced it (`cluster-primary-lease`).
     public var needsLease = true
     public var preferredEndpoint: EndpointType = .ip
-    /// The nodes to meet when no other node is known, or none answers (`cluster-seeds`).
+    /// The nodes to meet when no other node is known, or too few answer (`cluster-seeds`).
     public var seeds: [SeedNode] = []
     /// Whether only nodes with the `cluster-secret` or a trusted certificate can use the bus.
     public var isBusAuthenticated = false

@@ -1,4 +1,4 @@
-// The entries of `cluster-seeds`: nodes that a node meets while it reaches no other node.
+// The entries of `cluster-seeds`: nodes that a node meets while it reaches too few others.
 
 /// One seed: `host:port` or `host:port@bus-port`, with an IPv6 address in brackets (`[::1]:7000`).
 public struct SeedNode: Hashable, Sendable {

@@ -2,6 +2,8 @@
 
 extension ClusterCore {
     package var hasOtherMembers: Bool { nodes.indices.contains { $0 != .myself && !nodes[$0].isInHandshake } }
+    /// The number of nodes, with this one, and without those in a handshake.
+    var memberCount: Int { nodes.indices.count { !nodes[$0].isInHandshake } }
     /// Whether this node may join a cluster without an administrator.
     var isFree: Bool { slots.assignedCount == 0 || !hasOtherMembers }
 

@@ -48,7 +48,7 @@ enum Gossip {
     /// Adopts the address at which another member reaches a node, if this node cannot reach it.
     ///
     /// A node that was silent since the start has probably moved. Members that waited for the node timeout then would
-    /// declare each other dead. But the sender may have started with old addresses, too, so this one is tried first.
+    /// declare each other dead. But the sender may know only an old address, too, so the node must answer there first.
     private static func adoptAddress(of index: NodeIndex, from entry: GossipEntry, _ core: inout ClusterCore) {
         let isLost = core.nodes[index].isFailed || core.nodes[index].isSuspected
         guard isLost || core.nodes[index].bytesReceived == nil, !entry.flags.contains(.withoutAddress),

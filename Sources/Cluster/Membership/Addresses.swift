@@ -65,9 +65,19 @@ enum Addresses {
         )
     }
 
-    /// Asks who has an address. If a member answers there, it gets this address.
+    /// Asks who has an address, unless the link to a member tries it anyway. The answer goes to `noteLocation`.
     static func locateMember(ip: String, port: UInt16, busPort: UInt16, _ core: inout ClusterCore) {
+        let isTried = core.nodes.indices.contains {
+            core.nodes[$0].ip == ip && core.nodes[$0].busPort == busPort && !core.nodes[$0].isInHandshake
+        }
+        guard !isTried else { return }
         Membership.start(Handshake(purpose: .locating, isProbing: true), ip: ip, port: port, busPort: busPort, &core)
+    }
+
+    /// Gives a member the address at which it has answered, unless its link works. A member can have several addresses.
+    static func noteLocation(of index: NodeIndex, from header: BusHeader, on id: LinkID, _ core: inout ClusterCore) {
+        if let link = core.nodes[index].outbound, core.links[link].hasAnswered { return }
+        updateAddress(of: index, from: header, on: id, &core)
     }
 
     /// Changes the address of a member. The link to the old address is closed, and the next tick opens a new one.

@@ -1,5 +1,5 @@
-// `cluster-seeds`: a node that reaches no other node, or no majority of its cluster, asks its seeds who they are. It
-// repeats that until it does.
+// `cluster-seeds`: a node that reaches no other node, or no majority of its cluster, asks its seeds who they are, again and
+// again.
 //
 // A new node then joins the cluster of one of them, without CLUSTER MEET. A member only learns the new addresses of the
 // members of its own cluster, and gossip spreads the others. So seeds never join two clusters.
@@ -96,7 +96,7 @@ struct Seeds: Sendable {
         guard let rank = core.configuration.seeds.firstIndex(of: seed),
             ip != core.myself.ip || seed.busPort != core.configuration.listeningBusPort
         else { return }
-        // Members that are reached tell about new nodes, so only the addresses of the others are missing.
+        // A part of a cluster looks only for the members that it knows. It must not take in a node that the others have removed.
         guard core.awaitsFormation || !reachesAnyMember(core) else {
             return Addresses.locateMember(ip: ip, port: seed.port, busPort: seed.busPort, &core)
         }
@@ -142,8 +142,7 @@ struct Seeds: Sendable {
     /// Whether this node needs its seeds. Small groups that have found each other would otherwise stay apart for good.
     private func isIsolated(_ core: ClusterCore) -> Bool {
         guard !core.isFree else { return !reachesAnyMember(core) }
-        let memberCount = core.nodes.indices.count { !core.nodes[$0].isInHandshake }
-        return 2 * (1 + core.nodes.indices.count { isReached($0, core) }) <= memberCount
+        return 2 * (1 + core.nodes.indices.count { isReached($0, core) }) <= core.memberCount
     }
 
     private func reachesAnyMember(_ core: ClusterCore) -> Bool { core.nodes.indices.contains { isReached($0, core) } }

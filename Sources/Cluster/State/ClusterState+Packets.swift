@@ -183,7 +183,7 @@ extension ClusterState {
                 seeds.noteAnswer(ofSeed: index, rank: rank, with: heartbeat, from: header, on: id, &membership, &core)
                 return core.removeNode(index)
             } else if core.nodes[index].handshake?.purpose == .locating {
-                if let member { Addresses.updateAddress(of: member, from: header, on: id, &core) }
+                if let member { Addresses.noteLocation(of: member, from: header, on: id, &core) }
                 return core.removeNode(index)
             } else if core.nodes[index].isInHandshake {
                 guard membership.advanceHandshake(of: index, with: heartbeat, from: header, on: id, &core) else {

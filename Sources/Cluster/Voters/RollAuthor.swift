@@ -8,7 +8,7 @@ enum RollAuthor {
     static func obstacle(_ core: ClusterCore) -> String? {
         if !core.configuration.isBusAuthenticated { return "It needs cluster-secret or tls-cluster" }
         if !core.decidesByMajority { return "It needs members that are all Apus" }
-        if core.nodes.count > VoterRoll.nodeLimit { return "The cluster has more than \(VoterRoll.nodeLimit) nodes" }
+        if core.memberCount > VoterRoll.nodeLimit { return "The cluster has more than \(VoterRoll.nodeLimit) nodes" }
         // Until then, the nodes may take different primaries for the voters.
         if !core.nodes.roll.namesVoters, core.slots.assignedCount < slotCount { return "Some slots have no owner" }
         let objector = owners(core).first { !(wantsToVote($0, core) ?? core.nodes.roll.namesVoters) }

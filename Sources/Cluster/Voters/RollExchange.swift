@@ -13,7 +13,7 @@ enum RollExchange {
             send(RollMessage(roll: core.nodes.roll, isQuestion: true), on: link, &core)
         }
         // With a contact from each future voter, the lease outlasts a change of the roll.
-        guard core.myself.isPrimary, core.configuration.hasLeases, core.nodes.count <= VoterRoll.nodeLimit else {
+        guard core.myself.isPrimary, core.configuration.hasLeases, core.memberCount <= VoterRoll.nodeLimit else {
             return
         }
         let others = core.nodes.indices.filter { $0 != .myself && core.nodes[$0].wantsToVote == true }
