@@ -198,6 +198,12 @@ class Node:
         self.stop(sign)
         return self.start(**arguments)
 
+    def move(self, port=None):
+        """Gives a stopped server another port."""
+        port = port or free_port()
+        self.options[self.options.index(str(self.port))] = str(port)
+        self.port = port
+
     # Logs
 
     @property

@@ -53,8 +53,7 @@ class TestSeeds:
         for node in nodes:
             node.stop()
         for node, port in zip(nodes, after):
-            node.options[node.options.index(str(node.port))] = str(port)
-            node.port = port
+            node.move(port)
             node.start()
 
         wait_for_cluster(nodes, seconds=60)

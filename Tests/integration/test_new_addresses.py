@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from nodes import free_port, join, wait_for_cluster
+from nodes import join, wait_for_cluster
 from wire import wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
@@ -18,14 +18,8 @@ def moved(start, workers):
     for node in nodes:
         node.stop()
     for node in nodes:
-        move(node)
+        node.move()
     return nodes
-
-
-def move(node):
-    port = free_port()
-    node.options[node.options.index(str(node.port))] = str(port)
-    node.port = port
 
 
 def addresses(nodes):
@@ -94,7 +88,7 @@ def test_the_old_address_that_a_starting_member_names_replaces_no_newer_one(star
     name = mover.id
     outdated.stop()
     mover.stop()
-    move(mover)
+    mover.move()
     mover.start()
     wait_until_linked([informed, mover])
     mover.pause()
