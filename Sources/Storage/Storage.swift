@@ -60,8 +60,6 @@ package final class Storage: @unchecked Sendable {
     package let loading = Mutex(LoadingStatus())
     /// Whether checksums of payloads and files are ignored (DEBUG SET-SKIP-CHECKSUM-VALIDATION).
     package let skipsChecksums = Atomic<Bool>(false)
-    /// The memory of all keys. The first worker measures it every second. A busy partition counts with its last figure.
-    package let keyByteCount = Atomic<Int>(0)
 
     package init(
         _ core: Core,

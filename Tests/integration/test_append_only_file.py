@@ -328,13 +328,12 @@ def parts(folder):
 
 
 def test_a_rewrite_does_not_start_without_enough_disk_space(start, small_disk, workers):
-    """The rewrite would fill the disk, and then no write could be logged."""
+    """The rewrite would fill the disk, and then no write could be logged. The keys count as they are at its start."""
     node = start("apus", *ALWAYS, "--auto-aof-rewrite-percentage", 0, "--dir", small_disk, workers=workers)
     folder = small_disk / "appendonlydir"
     with node.wire() as wire:
         for number in range(14):
             wire.call("SET", f"key{number}", random.randbytes(1 << 20))
-        time.sleep(1.5)  # The size of the keys is measured every second.
         wire.call("BGREWRITEAOF")
         wait_for(lambda: persistence(node)["aof_last_bgrewrite_status"] == "err", what="the rewrite is refused")
         assert "only" in node.log() and "free on the disk" in node.log()
@@ -343,29 +342,10 @@ def test_a_rewrite_does_not_start_without_enough_disk_space(start, small_disk, w
         assert files == named
 
         wire.call("DEL", *(f"key{number}" for number in range(4, 14)))
-        time.sleep(1.5)
         wire.call("BGREWRITEAOF")
         wait_for_rewrite(node)
         files, named = parts(folder)
         assert files == named and len(files) == 2
-
-
-def test_the_size_of_the_keys_is_measured_beside_a_busy_partition(start, small_disk):
-    options = "--auto-aof-rewrite-percentage", 0, "--dir", small_disk, "--concurrent-scripts", "yes"
-    node = start("apus", *ALWAYS, *options, "--busy-reply-threshold", 0, workers=2)
-    keys = [f"{{a}}{number}" for number in range(14)]
-    with node.wire() as one, node.wire() as another:
-        # Workers take turns with new clients. The first one measures, so the other one must run the script.
-        writer, spinner = sorted([one, another], key=lambda wire: wire.call("CLIENT", "ID") % 2)
-        writer.pipeline([("SET", key, random.randbytes(1 << 20)) for key in keys])
-        time.sleep(1.5)
-        script = "redis.log(3, 'begun') local start = os.clock() repeat until os.clock() - start > 3 return 1"
-        spinner.send(command("EVAL", script, 1, "b") + command("BGREWRITEAOF"))
-        node.wait_for_log("begun")
-        writer.call("DEL", *keys[4:])
-
-        assert spinner.read() == 1 and "started" in spinner.read()
-    wait_for_rewrite(node)
 
 
 def test_a_full_disk_loses_and_repeats_nothing(start, small_disk):

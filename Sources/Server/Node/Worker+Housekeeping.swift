@@ -31,8 +31,6 @@ package struct Housekeeping {
     var lastSecond: Int64 = 0
     /// Whether this second's measurement of the memory is still missing, because a partition was busy.
     fileprivate var isMeasurementDue = false
-    /// The memory of each partition's keys when it was last free. Only the first worker measures it.
-    fileprivate var keyByteCounts: [Int]
     /// Until this time, the memory of the process is not measured.
     fileprivate var busFloodEnd: Int64 = 0
     var snapshotPace = SnapshotPace()
@@ -43,7 +41,6 @@ package struct Housekeeping {
 
     init(worker: Int, of core: Core) {
         partitions = Array(stride(from: worker, to: core.partitions.count, by: core.workerCount))
-        keyByteCounts = Array(repeating: 0, count: worker == 0 ? core.partitions.count : 0)
     }
 }
 
@@ -185,18 +182,15 @@ extension Worker {
     /// stays while they are long.
     private func measureMemory() {
         let (log, file) = (node.storage.changeLog.memory, node.storage.appendOnlyFile.bufferedByteCount)
-        var (counted, isComplete) = (core.memory.clientBytes + log.backlog + log.slowReplicas + file, true)
+        var counted = core.memory.clientBytes + log.backlog + log.slowReplicas + file
         for partition in 0..<core.partitions.count {
             let isFree = executor.tryWithPartitions(.only(partition)) {
                 let keyspace = executor.call.keyspace(ofSlot: partition)
                 counted += keyspace.usedBytes - keyspace.mappedBytes
-                housekeeping.keyByteCounts[partition] = keyspace.usedBytes
             }
-            if !isFree { isComplete = false }
+            // The base is a difference, so it needs all figures from the same moment. The next tick tries again.
+            guard isFree else { return }
         }
-        node.storage.keyByteCount.store(housekeeping.keyByteCounts.reduce(0, +), ordering: .relaxed)
-        // The base is a difference, so it needs all figures from the same moment. The next tick tries again.
-        guard isComplete else { return }
         housekeeping.isMeasurementDue = false
         // The buffers of a loading are freed before keys may be evicted again.
         guard !node.storage.isLoading, !node.storage.isStaging else { return }

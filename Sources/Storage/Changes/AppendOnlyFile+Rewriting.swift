@@ -1,7 +1,9 @@
 // Rewrites the append-only file: a snapshot becomes its new base, and the older parts are deleted.
 
+internal import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
+internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusSystem
 internal import Glibc
@@ -34,14 +36,13 @@ extension AppendOnlyFile {
         let thread = SnapshotThread(storage, configuration, isBase: true) { [files = storage.incompleteFiles] in
             ReplacementFile(path, temporaryName: "temp-rewriteaof-bg-\(getpid()).aof", listedIn: files)
         }
-        guard hasRoom else {
-            storage.releaseSnapshot()
-            add(.endRewrite(base, .failure(SystemError("free space", code: ENOSPC))))
-            return true
-        }
+        let freeByteCount = Files.freeByteCount(in: folder)  // A slow disk must not delay the moment of the snapshot.
         rewriteThread.withLock { $0 = thread }
         thread.start(
             atStart: { [self] executor in
+                if let freeByteCount, !hasRoom(for: executor.call.keyspaces, in: freeByteCount) {
+                    return thread.fail(SystemError("free space", code: ENOSPC))
+                }
                 guard status.withLock({ $0.isOn }) else { return }
                 if startsLog { storage.changeLog.recordToFile(true, executor) }
                 startPart(isFirst: startsLog)
@@ -60,11 +61,11 @@ extension AppendOnlyFile {
     ///
     /// The size of the base is estimated as the memory of the keys or the size of the present files, whichever is
     /// smaller. A tenth is added for the changes during the rewrite.
-    private var hasRoom: Bool {
+    private func hasRoom(for keyspaces: [Keyspace], in free: Int) -> Bool {
         let size = status.withLock { $0.size }
-        let keys = storage.keyByteCount.load(ordering: .relaxed)
+        let keys = keyspaces.reduce(0) { $0 + $1.usedBytes }
         let needed = size > 0 ? min(size, keys) : keys
-        guard let free = Files.freeByteCount(in: folder), free < needed + needed / 10 else { return true }
+        guard free < needed + needed / 10 else { return true }
         storage.log.warning("A rewrite may need \(human(needed)), but only \(human(free)) are free on the disk")
         return false
     }

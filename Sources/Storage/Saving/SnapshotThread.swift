@@ -44,6 +44,8 @@ package final class SnapshotThread: Sendable {
     /// The slots to write as commands for another node. Nil: all keys are written.
     private let slots: SlotSet?
     private let isCancelled = Atomic<Bool>(false)
+    /// The reason that `fail` has given.
+    private let failure = Mutex<SystemError?>(nil)
     private let header = Mutex<DumpHeader?>(nil)
     /// The snapshot of the present attempt.
     private let current = Mutex<Snapshot?>(nil)
@@ -84,7 +86,7 @@ package final class SnapshotThread: Sendable {
                 usleep(1000)
             }
             let code = isCancelled.load(ordering: .relaxed) || !isBase ? ECANCELED : EAGAIN
-            atEnd(.failure(SystemError("snapshot", code: code)))
+            atEnd(.failure(failure.withLock { $0 } ?? SystemError("snapshot", code: code)))
         }
         if !isStarted { atEnd(.failure(SystemError("snapshot", code: EAGAIN))) }
     }
@@ -106,6 +108,12 @@ package final class SnapshotThread: Sendable {
     @Sendable package func cancel() {
         isCancelled.store(true, ordering: .relaxed)
         current.withLock { $0 }?.cancel()
+    }
+
+    /// Like `cancel`, but the snapshot ends with this error.
+    package func fail(_ error: SystemError) {
+        failure.withLock { $0 = error }
+        cancel()
     }
 
     /// Begins the snapshot on a worker. If long commands have borrowed the values of some keys, tries again soon.
