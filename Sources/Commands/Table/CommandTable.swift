@@ -21,12 +21,15 @@ public final class CommandTable: @unchecked Sendable {
     /// The modules of Redis that the features replace.
     public let modules: [Feature.Module]
     public let stateTypes: [any FeatureState.Type]
+    /// An empty slot, and then one for each name.
     private let slots: UnsafeMutablePointer<Slot>
+    /// The hash table of the slots' numbers. It is mostly empty, so that few names collide.
+    private let places: UnsafeMutablePointer<UInt32>
     private let mask: Int
-    /// The lowercase names in the slots that are not exact.
+    /// The lowercase names that are not exact, by their place.
     private let spellings: [Int: [UInt8]]
 
-    /// A slot of the hash table. It holds a name as two 64-bit words and a length, so that a comparison is quick.
+    /// A command and its name. It holds the name as two 64-bit words and a length, so that a comparison is quick.
     @safe
     private struct Slot {
         var name = FoldedName()
@@ -58,21 +61,23 @@ public final class CommandTable: @unchecked Sendable {
         valueTypes = features.flatMap { $0.valueTypes }
         (modules, stateTypes) = (features.compactMap(\.module), features.compactMap { $0.state })
 
-        // The table has many slots, so that few names collide.
         var capacity = 64
         while capacity < named.count * 16 { capacity *= 2 }
-        unsafe slots = .allocate(capacity: capacity)
-        unsafe slots.initialize(repeating: Slot(), count: capacity)
+        unsafe places = .allocate(capacity: capacity)
+        unsafe places.initialize(repeating: 0, count: capacity)
+        unsafe slots = .allocate(capacity: named.count + 1)
+        unsafe slots.initialize(repeating: Slot(), count: named.count + 1)
         self.named = named
         mask = capacity - 1
         var spellings: [Int: [UInt8]] = [:]
-        for (name, command) in named {
+        for (number, (name, command)) in zip(1..., named) {
             let spelling = name.utf8.map(ApusCommands.folded)
             let folded = spelling.withBytes { FoldedName($0) }
             let isExact = spelling.count <= 16 && spelling.allSatisfy { $0 &- 0x61 < 26 }
             var index = folded.place & mask
-            while unsafe slots[index].command != nil { index = (index + 1) & mask }
-            unsafe slots[index] = Slot(
+            while unsafe places[index] != 0 { index = (index + 1) & mask }
+            unsafe places[index] = UInt32(number)
+            unsafe slots[number] = Slot(
                 name: folded,
                 command: Unmanaged.passUnretained(command),
                 isExact: isExact,
@@ -83,7 +88,13 @@ public final class CommandTable: @unchecked Sendable {
         self.spellings = spellings
     }
 
-    deinit { unsafe slots.deallocate() }
+    deinit {
+        unsafe places.deallocate()
+        unsafe slots.deallocate()
+    }
+
+    @inline(__always)
+    private func slot(at place: Int) -> UnsafeMutablePointer<Slot> { unsafe slots + Int(places[place & mask]) }
 
     /// Numbers the commands that no table has had yet. Returns the highest number of `commands`, plus one.
     private static func number(_ commands: [Command]) -> Int {
@@ -99,11 +110,11 @@ public final class CommandTable: @unchecked Sendable {
     /// The ACL categories. Takes O(*n*).
     public var categories: [String] { Command.categories(of: all) }
 
-    /// The names that are not in their first slot, and so take longer to find.
+    /// The names that are not in their first place, and so take longer to find.
     package var displacedNames: [String] {
         named.keys.filter { name in
             let folded = Array(name.utf8).withBytes { FoldedName($0) }
-            return unsafe slots[folded.place & mask].name != folded
+            return unsafe slot(at: folded.place).pointee.name != folded
         }
     }
 
@@ -115,9 +126,9 @@ public final class CommandTable: @unchecked Sendable {
     /// Like `command(for:)`, but faster: the command is not retained, since it lives as long as the table.
     @unsafe @inline(__always)
     public func find(_ arguments: Arguments) -> Unmanaged<Command>? {
-        // The first slot is nearly always the right one.
+        // The first place is nearly always the right one.
         let folded = FoldedName(arguments[0])
-        let slot = unsafe slots + (folded.place & mask)
+        let slot = unsafe slot(at: folded.place)
         if unsafe slot.pointee.plainName == folded { return unsafe slot.pointee.command }
         return unsafe findOnSlowPath(arguments)
     }
@@ -128,9 +139,9 @@ public final class CommandTable: @unchecked Sendable {
         let name = arguments[0]
         let folded = FoldedName(name)
         var index = folded.place & mask
-        while let command = unsafe slots[index].command {
-            if unsafe slots[index].name == folded, unsafe slots[index].isExact || isSpelled(name, asIn: index) {
-                guard unsafe !slots[index].isPlain, arguments.count > 1 else { return unsafe command }
+        while case let slot = unsafe slot(at: index).pointee, let command = unsafe slot.command {
+            if slot.name == folded, slot.isExact || isSpelled(name, asAt: index) {
+                guard !slot.isPlain, arguments.count > 1 else { return unsafe command }
                 return unsafe subcommand(of: command, arguments[1])
             }
             index = (index &+ 1) & mask
@@ -147,8 +158,8 @@ public final class CommandTable: @unchecked Sendable {
 
     /// Compares names that `FoldedName` does not identify: names longer than 16 bytes, or with characters other than
     /// letters.
-    private func isSpelled(_ name: Bytes, asIn slot: Int) -> Bool {
-        guard let spelling = spellings[slot], spelling.count == name.count else { return false }
+    private func isSpelled(_ name: Bytes, asAt place: Int) -> Bool {
+        guard let spelling = spellings[place], spelling.count == name.count else { return false }
         return spelling.indices.allSatisfy { spelling[$0] == folded(name[$0]) }
     }
 
