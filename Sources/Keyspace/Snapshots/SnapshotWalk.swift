@@ -22,9 +22,9 @@ struct SnapshotWalk {
         private var count = 0
         var isEmpty: Bool { count == 0 }
 
-        /// The index of the set for `mark`. It comes from high bits of the hash, because the keys of one bucket share
-        /// their low bits and are often preserved together.
-        private static func index(of mark: Mark) -> Int { Int(mark.hash >> 32 & 1023) }
+        /// The index of the set for `mark`. The keys of a bucket share the low bits of their hashes, and the walk changes
+        /// these bits last. So it finds the set in the processor's cache.
+        private static func index(of mark: Mark) -> Int { Int(mark.hash & 1023) }
 
         func contains(_ mark: Mark) -> Bool { sets[Self.index(of: mark)].contains(mark) }
         mutating func insert(_ mark: Mark) {
