@@ -337,6 +337,7 @@ def test_a_rewrite_does_not_start_without_enough_disk_space(start, small_disk, w
         wire.call("BGREWRITEAOF")
         wait_for(lambda: persistence(node)["aof_last_bgrewrite_status"] == "err", what="the rewrite is refused")
         assert "only" in node.log() and "free on the disk" in node.log()
+        assert persistence(node)["current_save_keys_total"] == 0
         assert wire.call("SET", "small", 1) == "OK"
         files, named = parts(folder)
         assert files == named
@@ -346,6 +347,16 @@ def test_a_rewrite_does_not_start_without_enough_disk_space(start, small_disk, w
         wait_for_rewrite(node)
         files, named = parts(folder)
         assert files == named and len(files) == 2
+
+
+def test_flushed_keys_need_no_disk_space_while_they_wait_to_be_freed(start, small_disk, workers):
+    node = start("apus", *ALWAYS, "--auto-aof-rewrite-percentage", 0, "--dir", small_disk, workers=workers)
+    with node.wire() as wire:
+        for first in range(0, 200_000, 10_000):
+            wire.call("MSET", *(word for key in range(first, first + 10_000) for word in (f"key:{key}", "v" * 70)))
+        wire.pipeline([("FLUSHALL", "ASYNC"), ("BGREWRITEAOF",)])
+    wait_for_rewrite(node)
+    assert persistence(node)["aof_current_size"] < 1000
 
 
 def test_a_full_disk_loses_and_repeats_nothing(start, small_disk):

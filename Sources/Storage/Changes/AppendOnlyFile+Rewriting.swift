@@ -1,9 +1,7 @@
 // Rewrites the append-only file: a snapshot becomes its new base, and the older parts are deleted.
 
-internal import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
-internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusSystem
 internal import Glibc
@@ -36,38 +34,25 @@ extension AppendOnlyFile {
         let thread = SnapshotThread(storage, configuration, isBase: true) { [files = storage.incompleteFiles] in
             ReplacementFile(path, temporaryName: "temp-rewriteaof-bg-\(getpid()).aof", listedIn: files)
         }
-        let freeByteCount = Files.freeByteCount(in: folder)  // A slow disk must not delay the moment of the snapshot.
+        let end: @Sendable (Result<Int, SystemError>) -> Void = { [self] result in
+            rewriteThread.withLock { $0 = nil }
+            storage.releaseSnapshot()
+            add(.endRewrite(base, result))
+        }
         rewriteThread.withLock { $0 = thread }
-        thread.start(
-            atStart: { [self] executor in
-                if let freeByteCount, !hasRoom(for: executor.call.keyspaces, in: freeByteCount) {
-                    return thread.fail(SystemError("free space", code: ENOSPC))
-                }
-                guard status.withLock({ $0.isOn }) else { return }
-                if startsLog { storage.changeLog.recordToFile(true, executor) }
-                startPart(isFirst: startsLog)
-                storage.host.markReceivedPosition(executor)  // The base has no position.
-            },
-            atEnd: { [self] result in
-                rewriteThread.withLock { $0 = nil }
-                storage.releaseSnapshot()
-                add(.endRewrite(base, result))
-            }
-        )
+        checkFreeSpace(for: thread) { [self] hasRoom in
+            guard hasRoom else { return end(.failure(SystemError("free space", code: ENOSPC))) }
+            thread.start(atStart: { [self] in beginRewrite(startsLog: startsLog, $0) }, atEnd: end)
+        }
         return true
     }
 
-    /// Whether the disk has room for a new base. A rewrite that fills the disk would stop all writes.
-    ///
-    /// The size of the base is estimated as the memory of the keys or the size of the present files, whichever is
-    /// smaller. A tenth is added for the changes during the rewrite.
-    private func hasRoom(for keyspaces: [Keyspace], in free: Int) -> Bool {
-        let size = status.withLock { $0.size }
-        let keys = keyspaces.reduce(0) { $0 + $1.usedBytes }
-        let needed = size > 0 ? min(size, keys) : keys
-        guard free < needed + needed / 10 else { return true }
-        storage.log.warning("A rewrite may need \(human(needed)), but only \(human(free)) are free on the disk")
-        return false
+    /// Runs at the moment of the snapshot. Later changes go to a new part.
+    private func beginRewrite(startsLog: Bool, _ executor: Executor) {
+        guard status.withLock({ $0.isOn }) else { return }
+        if startsLog { storage.changeLog.recordToFile(true, executor) }
+        startPart(isFirst: startsLog)
+        storage.host.markReceivedPosition(executor)  // The base has no position.
     }
 
     /// Adopts a changed configuration. All partitions must be locked.

@@ -44,8 +44,6 @@ package final class SnapshotThread: Sendable {
     /// The slots to write as commands for another node. Nil: all keys are written.
     private let slots: SlotSet?
     private let isCancelled = Atomic<Bool>(false)
-    /// The reason that `fail` has given.
-    private let failure = Mutex<SystemError?>(nil)
     private let header = Mutex<DumpHeader?>(nil)
     /// The snapshot of the present attempt.
     private let current = Mutex<Snapshot?>(nil)
@@ -81,12 +79,12 @@ package final class SnapshotThread: Sendable {
         let isStarted = storage.lifecycle.start("snapshot", interrupt: cancel) { [self] in
             Thread.yieldToWorkers()
             Thread.bind(to: isBase ? configuration.rewriteProcessors : configuration.saveProcessors, storage.log)
-            for _ in 0..<attemptLimit where !isCancelled.load(ordering: .relaxed) {
+            for _ in 0..<attemptLimit where !wasCancelled {
                 if let result = write(atStart) { return atEnd(result) }
                 usleep(1000)
             }
-            let code = isCancelled.load(ordering: .relaxed) || !isBase ? ECANCELED : EAGAIN
-            atEnd(.failure(failure.withLock { $0 } ?? SystemError("snapshot", code: code)))
+            let code = wasCancelled || !isBase ? ECANCELED : EAGAIN
+            atEnd(.failure(SystemError("snapshot", code: code)))
         }
         if !isStarted { atEnd(.failure(SystemError("snapshot", code: EAGAIN))) }
     }
@@ -96,13 +94,13 @@ package final class SnapshotThread: Sendable {
     private func pause(_ snapshot: Snapshot, microseconds: () -> Int) {
         let delay = microseconds()
         var left = delay
-        while left > 0, !snapshot.wasAbandoned, !isCancelled.load(ordering: .relaxed),
-            microseconds() == delay
-        {
+        while left > 0, !snapshot.wasAbandoned, !wasCancelled, microseconds() == delay {
             usleep(UInt32(min(left, 10_000)))
             left -= 10_000
         }
     }
+
+    var wasCancelled: Bool { isCancelled.load(ordering: .relaxed) }
 
     /// Ends the snapshot soon, without a file.
     @Sendable package func cancel() {
@@ -110,22 +108,17 @@ package final class SnapshotThread: Sendable {
         current.withLock { $0 }?.cancel()
     }
 
-    /// Like `cancel`, but the snapshot ends with this error.
-    package func fail(_ error: SystemError) {
-        failure.withLock { $0 = error }
-        cancel()
-    }
-
     /// Begins the snapshot on a worker. If long commands have borrowed the values of some keys, tries again soon.
     private func begin(_ snapshot: Snapshot, _ executor: Executor, _ atStart: @escaping @Sendable (Executor) -> Void) {
-        guard !isCancelled.load(ordering: .relaxed) else { return snapshot.parts.post(.aborted) }
+        guard !wasCancelled else { return snapshot.parts.post(.aborted) }
         let hasBegun = executor.begin(snapshot, whileLoading: endsLoading) {
             atStart(executor)  // This may create the replication ID for the header.
             let facts = DumpHeader(executor.call, storage, configuration, for: reader, isBase: isBase)
             header.withLock { $0 = facts }
-            if slots == nil {
-                storage.saveProgress.withLock { $0.keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount } }
-            }
+            guard slots == nil else { return }
+            let keyCount = facts.sizes.reduce(0) { $0 + $1.keyCount }
+            // If the snapshot was just cancelled, its thread may have reset the progress already.
+            storage.saveProgress.withLock { if snapshot.isOpen { $0.keyCount = keyCount } }
         }
         if !hasBegun { executor.afterNextTick { [self] in begin(snapshot, $0, atStart) } }
     }
@@ -174,7 +167,7 @@ package final class SnapshotThread: Sendable {
                         try file.complete()
                         return .success(file.byteCount)
                     } catch {
-                        return isCancelled.load(ordering: .relaxed) ? nil : .failure(error)
+                        return wasCancelled ? nil : .failure(error)
                     }
                 default: write(part, of: snapshot, with: &writer, to: file)
                 }
