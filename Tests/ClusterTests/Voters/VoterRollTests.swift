@@ -83,6 +83,15 @@ import Testing
         #expect(cluster.running.map { cluster[$0].voterCount } == [3, 3, 3])
     }
 
+    @Test func `does not count handshakes towards its limit of nodes`() {
+        var core = cluster(of: 3)[0].core
+        for port in 1...UInt16(VoterRoll.nodeLimit) {
+            Addresses.locateMember(ip: "192.0.2.1", port: port, busPort: port, &core)
+        }
+
+        #expect(core.nodes.count > VoterRoll.nodeLimit && RollAuthor.obstacle(core) == nil)
+    }
+
     @Test func `lets no lease lapse while it grows and ends`() {
         var cluster = cluster(of: 5)
         for allNodesVote in [false, true] {
