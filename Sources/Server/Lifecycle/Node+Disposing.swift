@@ -18,6 +18,7 @@ extension Node {
         for worker in workers { worker.handleMessages() }
         migrationThread.dispose()
         replication.dispose()
+        storage.appendOnlyFile.dispose()
         storage.confirmationWaits.removeAll()
         workers[0].executor.disposeOfCore()
         var requests: [ClusterRequest] = []

@@ -15,9 +15,10 @@ extension AppendOnlyFile {
     func checkFreeSpace(for thread: SnapshotThread, _ proceed: @escaping @Sendable (_ hasRoom: Bool) -> Void) {
         let deadline = Clock.steadyMilliseconds() + Self.longestWaitForFreeing
         @Sendable func check(_ executor: Executor) {
-            guard !thread.wasCancelled, let free = Files.freeByteCount(in: folder) else { return proceed(true) }
+            guard let free = Files.freeByteCount(in: folder) else { return proceed(true) }
             let (needed, mayShrink) = estimateBase(executor)
-            guard free < needed + needed / 10 else { return proceed(true) }  // A tenth is for the changes meanwhile.
+            // A tenth is for the changes during the rewrite. A cancelled thread ends without writing.
+            guard free < needed + needed / 10, !thread.wasCancelled else { return proceed(true) }
             if mayShrink, executor.now < deadline { return executor.afterNextTick(check) }
             storage.log.warning("A rewrite may need \(human(needed)), but only \(human(free)) are free on the disk")
             proceed(false)
@@ -25,12 +26,15 @@ extension AppendOnlyFile {
         storage.core.post(.perform(check), to: 0)
     }
 
-    /// Returns the memory of the keys or the size of the present files, whichever is smaller.
+    /// Returns the memory of the keys or the size of the present files, whichever is smaller. Files of other data may be
+    /// too small, but memory alone is often several times too large, and would refuse a first base that fits.
     private func estimateBase(_ executor: Executor) -> (byteCount: Int, mayShrink: Bool) {
         var (keys, hasGarbage) = (0, false)
         executor.withPartitions(storage.core.partitions.all) {
-            let keyspaces = executor.call.keyspaces
-            (keys, hasGarbage) = (keyspaces.reduce(0) { $0 + $1.usedBytes }, keyspaces.contains { $0.hasGarbage })
+            for keyspace in executor.call.keyspaces {
+                keys += keyspace.usedBytes
+                if keyspace.hasGarbage || keyspace.hasRetiredKeys { hasGarbage = true }
+            }
         }
         let size = status.withLock { $0.size }
         return (size > 0 ? min(size, keys) : keys, hasGarbage)

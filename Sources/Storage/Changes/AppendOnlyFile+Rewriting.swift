@@ -55,6 +55,9 @@ extension AppendOnlyFile {
         storage.host.markReceivedPosition(executor)  // The base has no position.
     }
 
+    /// Releases a rewrite that still waited to begin when the node ended. Its thread refers to the storage.
+    package func dispose() { rewriteThread.withLock { $0 = nil } }
+
     /// Adopts a changed configuration. All partitions must be locked.
     func adopt(_ configuration: Configuration, _ executor: Executor) {
         policy.withLock { $0 = configuration.appendSync }
