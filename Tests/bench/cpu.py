@@ -173,11 +173,11 @@ class CPU(Benchmark):
     def start_up(self):
         """Measures the time from the start of the process to the first PONG."""
         found = {}
-        for _ in range(3 if self.quick else 7):
+        for _ in range(31):
             for server in self.servers:
                 found.setdefault(server.name, []).append(server.time_start(self.new_folder()))
         medians = {name: statistics.median(times) for name, times in found.items()}
-        self.report.compared("Start-up, ms", "from", {"start of the process to the first reply": medians}, ".0f")
+        self.report.compared("Start-up, ms", "from", {"start of the process to the first reply": medians}, ".1f")
 
     def instructions(self):
         """Counts the instructions per command of Apus and Redis with callgrind."""
