@@ -140,6 +140,26 @@ def test_the_tool_removes_a_node_by_draining_it(start):
     assert len(primary.nodes()) == 1 and tool.strings(fleet.nodes) == values
 
 
+@pytest.mark.parametrize("has_coordinator", [True, False])
+def test_a_drained_node_that_crashes_before_its_farewell_is_forgotten(start, has_coordinator):
+    fleet = Fleet(start, 4, "--cluster-node-timeout", 60_000, seed_count=1)
+    fleet.add(4)
+    fleet.wait_for_shape(2, 2)
+    drained = next(node for node in fleet.nodes if not tool.is_primary(node))
+    others = [node for node in fleet.nodes if node is not drained]
+    if not has_coordinator:
+        coordinator = min(filter(tool.is_primary, others), key=lambda node: node.id)
+        others.remove(coordinator)
+        coordinator.kill()
+
+    drained.kill()
+    with (drained.folder / "nodes.conf").open("a") as file:
+        file.write("vars autopilotFlags draining,left\n")
+    drained.start()
+
+    wait_for(lambda: len(drained.nodes()) == 1 and all(len(node.nodes()) == 3 for node in others), 30)
+
+
 def test_lasting_imbalance_of_memory_is_evened_out_once(start, workers):
     fleet = Fleet(
         start,

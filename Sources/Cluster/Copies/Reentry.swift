@@ -75,7 +75,7 @@ struct Reentry: Sendable {
         }
         guard isForgottenNow != isForgotten else { return }
         core.log(
-            isForgottenNow ? .warning : .notice,
+            core.autopilotRecord.hasLeft ? .verbose : isForgottenNow ? .warning : .notice,
             isForgottenNow
                 ? "The cluster has forgotten this node. It serves no client until it has joined again"
                 : "The members know this node again"

@@ -19,6 +19,9 @@ struct Autopilot: ClusterService {
     /// CLUSTER PLAN.
     func status(at now: Instant, _ core: ClusterCore) -> AutopilotStatus {
         if let obstacle = core.autopilotObstacle { return AutopilotStatus(state: .off, reason: obstacle) }
+        if core.autopilotRecord.hasLeft, core.autopilotRecord.isDraining {
+            return AutopilotStatus(state: .off, reason: "This node is drained, and waits to be forgotten.")
+        }
         if core.autopilotRecord.hasLeft {
             return AutopilotStatus(
                 state: .off,

@@ -11,8 +11,9 @@ struct Orders: Sendable {
         case measuring(for: NodeID, Shedding, since: Instant)
         /// This node measures the memory of its slots, to move some that fit into their target.
         case sizing(SlotSet, for: NodeID, room: Int, since: Instant)
-        /// This node has said farewell, and resets itself when the message has left.
-        case leaving(since: Instant)
+        /// This node says farewell until the members have forgotten it, and then resets itself. It gives up on silent
+        /// members after a number of ticks, which unlike time do not pass while the process is suspended.
+        case leaving(ticksLeft: Int)
     }
 
     private var usage = NodeUsage()
@@ -110,10 +111,15 @@ struct Orders: Sendable {
         switch task {
         case nil:
             if state.core.autopilotRecord.hasLeft, state.core.autopilotRecord.isDraining {
-                task = .leaving(since: state.core.now)
+                let patience = max(.seconds(5), state.core.nodeTimeout * 2)
+                task = .leaving(ticksLeft: Int(patience / .milliseconds(100)))
             }
-        case .leaving(let start):
-            guard state.core.now - start >= .milliseconds(200) else { break }
+        case .leaving(let ticksLeft) where ticksLeft > 0 && !state.isForgotten:
+            task = .leaving(ticksLeft: ticksLeft - 1)
+            // The first farewell is lost if its link breaks, or if this node or the coordinator crashes. Any member can act.
+            let members = state.core.workingMembers.filter { $0 != .myself }
+            if let member = members.randomElement(using: &state.core.random) { state.core.send(.farewell, to: member) }
+        case .leaving:
             state.core.log(.notice, "This node is drained, and leaves the cluster")
             let hasKeys = state.core.holdsKeys || !state.myself.slots.isEmpty
             let hasReset = (try? state.reset(hard: true, hasKeys: hasKeys, at: state.core.now)) != nil
