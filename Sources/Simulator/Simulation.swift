@@ -261,7 +261,7 @@ public struct Simulation {
         if configurations[number].usesClassicMembership { meetAgainAsValkeyDoes(on: number) }
         handle(.tick, on: number)
         if keepsHistory { checkAtTick(of: number) }
-        queue.insert(event, at: now + nodes[number].clock.trueTime(of: .milliseconds(100)))
+        queue.insert(event, at: now + nodes[number].clock.trueTime(of: ClusterState.tickInterval))
     }
 
     private mutating func checkAtTick(of number: Int) {
@@ -271,7 +271,7 @@ public struct Simulation {
         var watch = watch
         // Two nodes need time to resolve conflicting slot claims: half a node timeout can pass before the next PING,
         // and as long again before a broken link is replaced. The limit adds a margin.
-        let tickLimit = Int((configurations[number].nodeTimeout * 2 + .seconds(5)) / .milliseconds(100))
+        let tickLimit = Int((configurations[number].nodeTimeout * 2 + .seconds(5)) / ClusterState.tickInterval)
         watch.checkContests(of: number, tickLimit: tickLimit, at: now) { one, other in
             // Nodes of different clusters have no contest.
             canReachEachOther(one, other) && self[one].clusterID == self[other].clusterID

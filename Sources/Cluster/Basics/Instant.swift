@@ -31,7 +31,7 @@ public struct Instant: Hashable, Comparable, Sendable {
 
 extension Duration {
     /// Rounded towards zero.
-    var wholeMilliseconds: Int64 {
+    package var wholeMilliseconds: Int64 {
         let (seconds, attoseconds) = components
         return seconds * 1000 + attoseconds / 1_000_000_000_000_000
     }

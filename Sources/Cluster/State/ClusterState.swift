@@ -8,6 +8,9 @@
 // that concern several of them, such as a new role.
 
 public struct ClusterState: Sendable {
+    /// The time between two ticks, which the caller must keep.
+    package static var tickInterval: Duration { .milliseconds(100) }
+
     package var core: ClusterCore
 
     var membership = Membership()
@@ -122,7 +125,7 @@ public struct ClusterState: Sendable {
         precondition(isStandingCurrent, "a protocol has changed without publishing it")
     }
 
-    /// The periodic work, every 100 ms.
+    /// The periodic work.
     private mutating func tick() {
         core.tickCount += 1
         core.outbox.syncIfDue()

@@ -112,7 +112,7 @@ struct Orders: Sendable {
         case nil:
             if state.core.autopilotRecord.hasLeft, state.core.autopilotRecord.isDraining {
                 let patience = max(.seconds(5), state.core.nodeTimeout * 2)
-                task = .leaving(ticksLeft: Int(patience / .milliseconds(100)))
+                task = .leaving(ticksLeft: Int(patience / ClusterState.tickInterval))
             }
         case .leaving(let ticksLeft) where ticksLeft > 0 && !state.isForgotten:
             task = .leaving(ticksLeft: ticksLeft - 1)
@@ -208,7 +208,7 @@ struct Orders: Sendable {
             if let link = state.nodes[index].outbound { state.core.sendShortPing(on: link) }
         }
         // The limit has reached the server by the first tick, and the offset that it has confirmed by the second.
-        guard state.core.now - start >= .milliseconds(100) else { return }
+        guard state.core.now - start >= ClusterState.tickInterval else { return }
         let offset = known ?? state.core.replicationOffset
         task = .departing(to: target, since: start, offset: offset)
         func hasAnswered(_ index: NodeIndex) -> Bool { state.nodes[index].bytesReceived.isAfter(start) }

@@ -121,7 +121,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     }
 
     private func tick(_ monotonic: Int64) {
-        nextTick = max(nextTick + 100, monotonic)
+        nextTick = max(nextTick + ClusterState.tickInterval.wholeMilliseconds, monotonic)
         let limit = configuration.watchdogMilliseconds
         if let change = watchdog.check(at: monotonic, limit: limit) {
             if !change.isAlive {
