@@ -116,6 +116,9 @@ extension Keyspace {
 
     public var hasGarbage: Bool { !lazyFreeList.isEmpty }
 
+    /// Whether `usedBytes` includes keys or values that are removed, and will be freed later.
+    public var holdsRemovedData: Bool { hasGarbage || hasRetiredKeys }
+
     /// The number of removed keys and values that wait for `collectGarbage`.
     public var garbageCount: Int { lazyFreeList.count }
 

@@ -51,7 +51,7 @@ extension Executor {
                 core.memory.keysDidGrow(by: change)
             }
             // This comes last. Otherwise, another worker could evict keys for memory that is already free.
-            let hasGarbage = keyspace.hasGarbage || keyspace.hasRetiredKeys
+            let hasGarbage = keyspace.holdsRemovedData
             if hasGarbage != core.observers[partition].publishedGarbage {
                 core.observers[partition].publishedGarbage = hasGarbage
                 core.memory.setHasGarbage(hasGarbage, partition: partition)
@@ -164,7 +164,7 @@ extension Executor {
                 guard mustReclaim else { return }
                 // Another worker may have freed this partition's removed values meanwhile, but not those of others.
                 let keyspace = call.hold.keyspace(ofSlot: partition)
-                if !wasBusy, !keyspace.hasGarbage, !keyspace.hasRetiredKeys, core.memory.partitionToFree != nil {
+                if !wasBusy, !keyspace.holdsRemovedData, core.memory.partitionToFree != nil {
                     hasFreed = true
                     steps += 1
                     return publishMemory()

@@ -29,14 +29,13 @@ extension AppendOnlyFile {
     /// Returns the memory of the keys or the size of the present files, whichever is smaller. Files of other data may be
     /// too small, but memory alone is often several times too large, and would refuse a first base that fits.
     private func estimateBase(_ executor: Executor) -> (byteCount: Int, mayShrink: Bool) {
-        var (keys, hasGarbage) = (0, false)
+        var (keys, mayShrink) = (0, false)
         executor.withPartitions(storage.core.partitions.all) {
-            for keyspace in executor.call.keyspaces {
-                keys += keyspace.usedBytes
-                if keyspace.hasGarbage || keyspace.hasRetiredKeys { hasGarbage = true }
-            }
+            (keys, mayShrink) = (
+                executor.call.hold.usedBytes, executor.call.keyspaces.contains(where: \.holdsRemovedData)
+            )
         }
         let size = status.withLock { $0.size }
-        return (size > 0 ? min(size, keys) : keys, hasGarbage)
+        return (size > 0 ? min(size, keys) : keys, mayShrink)
     }
 }
