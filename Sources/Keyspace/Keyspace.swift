@@ -192,6 +192,9 @@ public final class Keyspace {
         memory.releasePages(budget: budget, keepsSome: keepsSome)
     }
 
+    /// Lets `releaseMemory` also return the free memory that it keeps, as far as none was needed since the last call.
+    public func noteIdleMemory() { memory.endPeriod() }
+
     /// Makes up to `limit` blocks usable again that were freed by other partitions.
     ///
     /// - Returns: whether more such blocks may be left.

@@ -113,6 +113,7 @@ private struct Blocks {
                 #expect(blocks.blocks[index].isWhole())
                 if number(below: 4) == 0 { blocks.resize(index, to: size()) } else { blocks.free(index) }
             }
+            if step % 150 == 0 { blocks.memory.endPeriod() }
             if step % 500 == 0 { _ = blocks.memory.releasePages(budget: 3, keepsSome: number(below: 2) == 0) }
             #expect(blocks.memory.usedBytes == blocks.classBytes)
             #expect(blocks.memory.unusedChunkBytes >= 0)
@@ -144,6 +145,47 @@ private struct Blocks {
 
         for _ in 0..<1000 { blocks.allocate(10_000, 8) }
         #expect(blocks.areWhole)
+        blocks.end()
+    }
+
+    @Test func `keeps free chunks only while they are needed again in each period`() {
+        var blocks = Blocks()
+        func use(_ count: Int) {
+            for _ in 0..<count { blocks.allocate(1000, 7) }
+            while !blocks.blocks.isEmpty { blocks.free(blocks.blocks.count - 1) }
+        }
+        func endPeriod() {
+            _ = blocks.memory.releasePages(budget: 1)  // This frees the last chunk of the size class.
+            blocks.memory.endPeriod()
+            while blocks.memory.releasePages(budget: 1) {}
+        }
+
+        for _ in 0..<3 {
+            use(3000)
+            endPeriod()
+            #expect(blocks.memory.freeChunkBytes >= 3_000_000)
+        }
+        use(1000)
+        endPeriod()
+        #expect((1_000_000..<1_200_000).contains(blocks.memory.freeChunkBytes))
+        endPeriod()
+        #expect(blocks.memory.freeChunkBytes == 0)
+        blocks.end()
+    }
+
+    @Test(arguments: [300, 2500])
+    func `releases idle chunks beside those that a recurring load needs`(count: Int) {
+        var blocks = Blocks()
+        for _ in 0..<1200 { blocks.allocate(400, 7) }
+        for _ in 0..<count + 500 { blocks.allocate(1000, 7) }
+        for _ in 0..<12 {
+            while !blocks.blocks.isEmpty { blocks.free(blocks.blocks.count - 1) }
+            blocks.memory.endPeriod()
+            while blocks.memory.releasePages(budget: 1) {}
+            for _ in 0..<count { blocks.allocate(1000, 7) }
+        }
+
+        #expect(blocks.memory.freeChunkBytes == 0)
         blocks.end()
     }
 

@@ -110,6 +110,18 @@ def stats(node):
     return {name: count for name, count in node.client().info("stats").items() if "active_defrag" in name}
 
 
+def test_empty_chunks_return_to_the_kernel_without_defragmentation(start, workers):
+    """The deleted values take less than the eighth of its memory that a busy partition keeps for later requests."""
+    node = start("apus", workers=workers)
+    with node.wire() as wire:
+        send(wire, [["SET", f"lasting:{number}", b"x" * 4000] for number in range(20_000)])
+        send(wire, [["SET", f"passing:{number}", b"x" * 400] for number in range(20_000)])
+        full = memory(node)["used_memory_rss"]
+        send(wire, [["DEL", f"passing:{number}"] for number in range(20_000)])
+
+    wait_for(lambda: memory(node)["used_memory_rss"] < full - (5 << 20), 30, what="pages were returned")
+
+
 @pytest.mark.slow
 def test_values_are_moved_while_clients_read_them(node, workers):
     fill(node)

@@ -58,6 +58,15 @@ extension Executor {
         return result
     }
 
+    /// Lets maintenance return free memory to the kernel, as far as none was needed since the last call. The first worker
+    /// also does this for the partitions of long commands.
+    public func noteIdleMemory(of partitions: [Int]) {
+        for partition in partitions {
+            _ = tryWithPartitions(.only(partition)) { call.keyspace(ofSlot: partition).noteIdleMemory() }
+        }
+        if index == 0 { core.forEachIdleWorkspace { $0.noteIdleMemory() } }
+    }
+
     /// Updates `Core.occupancy` at once. All partitions must be locked.
     public func updateOccupancy() {
         for partition in 0..<core.partitions.count {

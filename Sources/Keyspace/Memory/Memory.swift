@@ -33,8 +33,7 @@ struct Memory {
     /// One bin for each size class.
     let bins: UnsafeMutablePointer<Bin>
 
-    /// - Parameter leastKept: `releasePages` with `keepsSome` releases nothing while at most this many bytes are in
-    ///   free chunks.
+    /// - Parameter leastKept: so many bytes of free chunks may be kept until `endPeriod` finds them idle.
     init(hugePages: Bool = false, leastKept: Int = 4 << 20) {
         unsafe parts = .allocate(capacity: 1)
         unsafe parts.initialize(to: Parts(pool: RegionPool(hugePages: hugePages, leastKept: leastKept)))
@@ -62,9 +61,14 @@ struct Memory {
     /// - Returns: whether there are more pages to release.
     func releasePages(budget: Int, keepsSome: Bool = true) -> Bool {
         if !keepsSome { _ = collectReturnedBlocks(atMost: .max) }
-        for index in 0..<SizeClass.count { returnFreeBlocks(index) }
+        for index in 0..<SizeClass.count where unsafe bins[index].recent != nil || bins[index].first != nil {
+            returnFreeBlocks(index)
+        }
         return unsafe parts.pointee.pool.releasePages(atMost: budget, keepsSome: keepsSome)
     }
+
+    /// Lets `releasePages` return the free chunks that were not needed since the last call.
+    func endPeriod() { unsafe parts.pointee.pool.endPeriod() }
 
     /// The bytes in use, counted in whole blocks and pages.
     var usedBytes: Int { unsafe parts.pointee.usedBytes }

@@ -87,6 +87,9 @@ struct RegionPool {
     private(set) var chunkBytes = 0
     /// The number of bytes in free chunks whose pages may be resident.
     private(set) var touchedBytes = 0
+    /// The part of `touchedBytes` that no request has needed in the present period, and the part that none has needed
+    /// since the last period began.
+    private var idleBytes = (present: 0, longer: 0)
     /// The number of the region at which `releasePages` continues.
     private var nextRegionToRelease = 0
 
@@ -94,7 +97,7 @@ struct RegionPool {
     let hugePages: Bool
     /// If `hugePages` is true, new regions ask for huge pages once this many bytes are in use.
     private static let hugeFrom = 64 << 20
-    /// `releasePages` with `keepsSome` releases nothing while `touchedBytes` is at most this.
+    /// `releasePages` with `keepsSome` keeps at least so many bytes of free chunks, unless they are idle.
     private let leastKept: Int
 
     init(hugePages: Bool, leastKept: Int) { (self.hugePages, self.leastKept) = (hugePages, leastKept) }
@@ -102,11 +105,12 @@ struct RegionPool {
     /// Allocates a chunk and returns it with the number of its region. Its pages may hold old data.
     mutating func takeChunk(_ size: ChunkSize) -> (base: UnsafeMutableRawPointer, region: Int) {
         let number = withRoom[size.rawValue].last ?? makeRegion(size)
-        guard var region = regions[number], let index = region.free.first else {
+        guard var region = regions[number], let index = region.touched.first ?? region.free.first else {
             preconditionFailure("a full region is listed as having free chunks")
         }
         region.free.remove(index)
         if region.touched.contains(index) { touchedBytes -= size.byteCount }
+        idleBytes = (min(idleBytes.present, touchedBytes), min(idleBytes.longer, touchedBytes))
         region.touched.remove(index)
         regions[number] = region
         if region.free.isEmpty { unlist(number) }
@@ -143,7 +147,7 @@ struct RegionPool {
     /// - Parameter keepsSome: whether to keep some free pages for later requests.
     /// - Returns: whether there are more pages to release.
     mutating func releasePages(atMost limit: Int, keepsSome: Bool) -> Bool {
-        let kept = keepsSome ? max(leastKept, chunkBytes / 8) : 0
+        let kept = keepsSome ? min(max(leastKept, chunkBytes / 8), touchedBytes - idleBytes.longer) : 0
         var left = limit
         while touchedBytes > kept, left > 0 {
             if regions[nextRegionToRelease]?.touched.isEmpty == false {
@@ -156,13 +160,23 @@ struct RegionPool {
         return touchedBytes > kept
     }
 
+    /// Begins the next period. Huge pages stay whole, so their chunks never count as idle.
+    mutating func endPeriod() {
+        guard !hugePages, !regions.isEmpty else { return }
+        idleBytes = (touchedBytes, idleBytes.present)
+        // The counts do not say which chunks are idle. Staying in a region could release its busy ones again and again.
+        nextRegionToRelease = (nextRegionToRelease + 1) % regions.count
+    }
+
     /// Also unmaps the region if nothing is left in it.
     private mutating func releasePiece(ofRegion number: Int) {
         guard var region = regions[number] else { preconditionFailure("the region does not exist") }
-        touchedBytes -= region.touchedBytes
+        let before = region.touchedBytes
         // A huge page is freed quickly, but splitting it is slow.
         if hugePages, region.isUnused { region.touched = ChunkSet() } else { region.releasePiece() }
-        touchedBytes += region.touchedBytes
+        let released = before - region.touchedBytes
+        touchedBytes -= released
+        idleBytes = (max(0, idleBytes.present - released), max(0, idleBytes.longer - released))
         regions[number] = region
         guard region.isUnused, region.touched.isEmpty else { return }
         unlist(number)

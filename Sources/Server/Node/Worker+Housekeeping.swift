@@ -94,6 +94,7 @@ extension Worker {
             confirmToPrimary()
             checkImports()
             housekeeping.isMeasurementDue = index == 0
+            executor.noteIdleMemory(of: housekeeping.partitions)
             decideDefragmentation()
         }
         if housekeeping.isMeasurementDue { measureMemory() }
