@@ -3,8 +3,7 @@
 //
 //     offset   bytes
 //     0        9       the tags of the positions 0 … 8; 0 if a position has no entry
-//     9        1       control: bit 0 chained, bit 1 may hold an entry with expiry, bits 2–7 the same for groups of
-//                      buckets, see `BucketArray+Volatile`
+//     9        1       control: bit 0 chained, bit 1 may hold an entry with expiry
 //     10       9 × 6   the addresses of the entries. In a chained bucket, the last one is that of the next bucket
 //
 // Six bytes suffice for an address, because Linux maps memory above 2⁴⁸ only on request.
@@ -137,16 +136,9 @@ struct Bucket {
     /// Whether the chain may contain an entry with an expiry. If false, it contains none. Only the first bucket of a
     /// chain has this flag.
     var mayContainVolatile: Bool {
-        get { self[volatileMark: 0] }
-        nonmutating set { self[volatileMark: 0] = newValue }
-    }
-
-    /// The like of `mayContainVolatile` for the group of `level` 1 … 6 that begins with this bucket. Level 0 is its chain.
-    subscript(volatileMark level: Int) -> Bool {
-        get { control & Bucket.mayContainVolatile << level != 0 }
+        get { control & Bucket.mayContainVolatile != 0 }
         nonmutating set {
-            let mark = Bucket.mayContainVolatile << level
-            if newValue { control |= mark } else { control &= ~mark }
+            if newValue { control |= Bucket.mayContainVolatile } else { control &= ~Bucket.mayContainVolatile }
         }
     }
 

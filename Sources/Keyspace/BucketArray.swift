@@ -25,9 +25,10 @@ struct BucketArray {
     init(count: Int, memory: Memory) {
         precondition(count > 0 && count & (count - 1) == 0, "the number of buckets must be a power of two")
         mask = count - 1
+        unsafe words = nil
         let byteCount = count * Bucket.byteCount
         if byteCount >= BucketArray.pagedFrom {
-            unsafe words = memory.mapPages(byteCount: byteCount).assumingMemoryBound(to: UInt64.self)
+            unsafe words = memory.mapPages(byteCount: mappedByteCount).assumingMemoryBound(to: UInt64.self)
         } else {
             let block = unsafe memory.allocate(byteCount)
             unsafe block.initializeMemory(as: UInt8.self, repeating: 0, count: byteCount)
@@ -40,6 +41,19 @@ struct BucketArray {
     /// The number of entries at which the table grows.
     var capacity: Int { count * Self.greatestLoad }
     var isPaged: Bool { count * Bucket.byteCount >= BucketArray.pagedFrom }
+
+    /// The bytes of an array with its own pages, which also hold `volatileIndex`.
+    private var mappedByteCount: Int {
+        Pages.roundedUp((mask + 1) * Bucket.byteCount + VolatileIndex.byteCount(chainCount: mask + 1))
+    }
+
+    /// The chains that may be marked as volatile. Nil if the array is so small that reading all buckets is quick.
+    ///
+    /// Invariant: in a table's newer array, it contains each marked chain.
+    var volatileIndex: VolatileIndex? {
+        guard isPaged, let words = unsafe words else { return nil }
+        return unsafe VolatileIndex(at: words + count * (Bucket.byteCount / 8), chainCount: count)
+    }
 
     /// The bucket with the number `index`, modulo `count`. The array must not be empty.
     @inline(__always)
@@ -54,8 +68,7 @@ struct BucketArray {
     /// The bytes of the partition's memory that the array uses when the buckets before `index` have been moved.
     func usedBytes(passed index: Int) -> Int {
         guard !isEmpty else { return 0 }
-        let byteCount = count * Bucket.byteCount
-        return isPaged ? byteCount - releasedBytes(passed: index) : SizeClass.byteCount(byteCount)
+        return isPaged ? mappedByteCount - releasedBytes(passed: index) : SizeClass.byteCount(count * Bucket.byteCount)
     }
 
     private func releasedBytes(passed index: Int) -> Int {
@@ -88,10 +101,8 @@ struct BucketArray {
     /// Frees the array, except for the pages before the bucket `index` that `release` has already unmapped.
     func free(passed index: Int, memory: Memory) {
         guard let words = unsafe words else { return }
-        let byteCount = count * Bucket.byteCount
-        guard isPaged else { return unsafe memory.free(words, byteCount: byteCount) }
+        guard isPaged else { return unsafe memory.free(words, byteCount: count * Bucket.byteCount) }
         let released = releasedBytes(passed: index)
-        guard released < byteCount else { return }
-        unsafe memory.unmapPages(UnsafeMutableRawPointer(words) + released, byteCount: byteCount - released)
+        unsafe memory.unmapPages(UnsafeMutableRawPointer(words) + released, byteCount: mappedByteCount - released)
     }
 }

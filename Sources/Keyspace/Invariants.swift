@@ -103,8 +103,11 @@ extension Table {
         var tally = Tally()
         precondition(old.isEmpty || !buckets.isEmpty, "a resize has no new buckets")
         precondition(old.isEmpty ? movedCount == 0 : movedCount < old.count, "a resize has passed its last bucket")
+        var nextVolatile = 0
         for index in 0..<buckets.count {
             check(buckets[index], at: index, mask: buckets.mask, in: environment, &tally)
+            precondition(index == nextVolatile || !buckets[index].mayContainVolatile, "a marked chain is not indexed")
+            if index == nextVolatile { nextVolatile = volatileChain(after: index) }
         }
         for index in movedCount..<old.count { check(old[index], at: index, mask: old.mask, in: environment, &tally) }
         precondition(tally.entries == count, "the number of entries of a table is wrong")
@@ -134,11 +137,6 @@ extension Table {
                 precondition(
                     !entry.hasExpiry || head.mayContainVolatile,
                     "a bucket with a volatile entry is not marked"
-                )
-                precondition(
-                    unsafe !entry.hasExpiry || buckets[index].words != head.words
-                        || buckets.areGroupsMarked(around: index),
-                    "a group of buckets with a volatile entry is not marked"
                 )
                 tally.entries += 1
                 if entry.hasExpiry { tally.volatile += 1 }

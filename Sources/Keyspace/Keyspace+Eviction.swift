@@ -153,10 +153,9 @@ extension Keyspace {
     /// Advances `evictionPosition` from a chain without volatile keys to the next one that may have some.
     private func skipPermanentKeys(in table: Table, _ sampling: inout Sampling) {
         let start = evictionPosition.bucket
-        // The older array of a table that is being resized has no marks for groups.
-        evictionPosition.bucket =
-            start < table.buckets.count ? table.buckets.firstVolatileChain(from: start) : start + 1
-        // A long skip reads only a few dozen buckets, but hardly any of them is in the processor's cache.
+        table.noteUnmarked(chain: start)
+        evictionPosition.bucket = table.volatileChain(after: start)
+        // A long skip reads little, but hardly any of it is in the processor's cache.
         sampling.bucketsLeft -= min(evictionPosition.bucket - start, Keyspace.mostBuckets / 2)
     }
 

@@ -118,9 +118,10 @@ struct ExpiryTally {
 }
 
 extension Keyspace {
-    /// The costs of the steps of active expiry. A slice spends most of its time reading entries.
+    /// The costs of the steps of active expiry. A slice spends most of its time reading entries. Passing one
+    /// bucket costs 1.
     private enum Cost {
-        static let skippedBucket = 1
+        static let longSkip = 8
         static let table = 8
         static let examinedBucket = 64
     }
@@ -191,10 +192,17 @@ extension Keyspace {
         let table = self[database][slot]  // This copy stays valid: the arrays do not change before `finishPass`.
         var index = self[database].expiryBucket
         while budget > 0, index < table.chainCount, self[database][slot].volatileCount > 0 {
-            let chain = table.chain(index)
-            budget -= chain.mayContainVolatile ? Cost.examinedBucket : Cost.skippedBucket
-            if chain.mayContainVolatile { tally.add(removeExpired(in: chain, slot: slot, of: database)) }
-            index += 1
+            let (chain, next) = (table.chain(index), table.volatileChain(after: index))
+            if next < table.chainCount { table.chain(next).prefetch() }
+            if chain.mayContainVolatile {
+                budget -= Cost.examinedBucket
+                chain.prefetchEntries(chain.occupied)
+                tally.add(removeExpired(in: chain, slot: slot, of: database))
+            } else {
+                budget -= min(next - index, Cost.longSkip)
+            }
+            if !chain.mayContainVolatile { table.noteUnmarked(chain: index) }
+            index = next
         }
         let isDone = index >= table.chainCount || self[database][slot].volatileCount == 0
         self[database].expiryBucket = isDone ? 0 : index

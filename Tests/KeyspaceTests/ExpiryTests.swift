@@ -151,6 +151,20 @@ import Testing
         #expect(!requests.suffix(100).contains(true))
     }
 
+    @Test func `needs slices for the keys with an expiry, and not for the others`() {
+        let keyspace = Keyspace.standalone(databases: 1)
+        for number in 0..<100_000 {
+            keyspace.set("key:\(number)", "x", expiry: number % 5000 == 0 ? .at(1_000_001) : .discard)
+        }
+        keyspace.settle()
+        keyspace.now = 1_000_002
+
+        for _ in 0..<20 { _ = keyspace.expireSlice(budget: 2) }
+
+        #expect(keyspace.expiredCount == 20)
+        keyspace.checkInvariants()
+    }
+
     @Test func `is not held up by a large database without expired keys`() {
         let keyspace = Keyspace.standalone()
         for number in 0..<20_000 { keyspace.set("key:\(number)", "x", expiry: .at(9_000_000)) }

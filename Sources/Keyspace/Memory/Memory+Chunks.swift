@@ -87,7 +87,8 @@ extension Memory {
     /// - Returns: whether more such blocks may be left.
     func collectReturnedBlocks(atMost limit: Int) -> Bool {
         var left = limit
-        for index in 0..<SizeClass.count {
+        let lists = unsafe parts.pointee.returnedBlocks
+        for index in 0..<SizeClass.count where unsafe bins[index].returned != nil || !lists.isEmpty(index) {
             let blockByteCount = SizeClass.byteCount(ofIndex: index)
             while left > 0, let block = unsafe takeReturnedBlock(index) {
                 unsafe giveBack(block, blockByteCount)

@@ -12,6 +12,12 @@ enum Pages {
     /// An array of at least this size asks for huge pages, if they are enabled.
     static let hugeFrom = 8 << 20
 
+    /// Rounds up to whole pages of this machine.
+    static func roundedUp(_ byteCount: Int) -> Int {
+        let page = Int(getpagesize())
+        return (byteCount + page - 1) & -page
+    }
+
     /// Maps zeroed pages. They use no memory until they are touched.
     ///
     /// - Parameter preferredAddress: the preferred address. The kernel uses another one if this range is not free.
