@@ -40,6 +40,7 @@ from writes_while_saving import writes_while_saving
 PARTS = {
     "throughput": lambda *setting: CPU(*setting).throughput(cluster=False),
     "cluster": lambda *setting: CPU(*setting).throughput(cluster=True),
+    "single": lambda *setting: CPU(*setting).single_client(),
     "workers": lambda *setting: CPU(*setting).workers(),
     "large": lambda *setting: CPU(*setting).large(),
     "floor": lambda *setting: CPU(*setting).floor(),

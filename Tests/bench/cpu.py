@@ -45,6 +45,19 @@ class CPU(Benchmark):
         self.report.compared(f"Of which user time, µs ({mode})", "load", user, ".2f")
         self.report.compared(f"Commands per second ({mode})", "load", rate, ",.0f", lower_is_better=False)
 
+    def single_client(self):
+        """Measures SET by a client that waits for each reply, so that the server sleeps between two requests."""
+        workload, nodes = Workload("SET", 3, 1, 1), self.start_all(self.single_worker())
+        try:
+            figures = measure_workload(workload, nodes, 15 if self.quick else 45, 15_000)
+        finally:
+            end(nodes.values())
+        rows = {
+            "CPU": {name: figure.cpu for name, figure in figures.items()},
+            "round trip": {name: 1e6 / figure.rate for name, figure in figures.items()},
+        }
+        self.report.compared("SET by a single client, µs", "what", rows, ".1f")
+
     def workers(self):
         """Compares two workers with one, and with Valkey. The same comparison for the `Floor` shows how much of the
         difference the kernel causes. The speed of the machine drifts, so each figure is the median of the ratios of many
