@@ -165,7 +165,7 @@ extension Node {
                 pairs,
                 allowsProtected: configuration.protectedConfigsPermission.allows(isLocal: isLocal)
             ) { (old, new, directives) throws(ApplyError) in
-                try hold(old, &new, directives.map(\.name), call)
+                try hold(old, &new, directives, call)
             }
             if case let new = configuration.requirePass, new != password { users.withLock { $0.require(new) } }
             return isChanged
@@ -184,11 +184,14 @@ extension Node {
     private func hold(
         _ old: Configuration,
         _ new: inout Configuration,
-        _ changed: [String],
+        _ changed: [Directive],
         _ call: Call
     ) throws(ApplyError) {
-        try new.checkClusterFeatures(crossSlotObstacle: crossSlotObstacle(after: old))
-        for name in changed {
+        try new.checkClusterFeatures(
+            crossSlotObstacle: new.singleShard.allowsCrossSlot ? crossSlotObstacle(after: old) : nil
+        )
+        for directive in changed {
+            let name = directive.name
             switch name {
             case "appendonly":
                 guard !new.isAppendOnly || storage.appendOnlyFile.startDiskThread() else {
@@ -239,7 +242,7 @@ extension Node {
                 do throws(Refusal) { try host.apply(name, of: new) } catch {
                     throw ApplyError(directive: name, reason: error.reason)
                 }
-                if Directive.named(name)?.isEffective == false { log.warning(Directive.warning(withoutEffect: name)) }
+                if !directive.isEffective { log.warning(Directive.warning(withoutEffect: name)) }
             }
         }
         if new.isAppendOnly, !old.isAppendOnly {
@@ -248,9 +251,10 @@ extension Node {
                 throw ApplyError(directive: "appendonly", reason: "Unable to turn on AOF. Check server logs.")
             }
         }
-        for doubt in new.doubts(aboutSecrets: changed) { log.warning(doubt) }
-        if changed.contains("cluster-secret-file") { warnOfSecretFile(new) }
-        if let name = changed.first(where: { $0.hasPrefix("tls-") || $0 == "gateway-tls-port" }),
+        let secrets = changed.filter { $0.traits.contains(.sensitive) }.map(\.name)
+        for doubt in new.doubts(aboutSecrets: secrets) { log.warning(doubt) }
+        if changed.contains(where: { $0.name == "cluster-secret-file" }) { warnOfSecretFile(new) }
+        if let name = changed.first(where: { $0.name.hasPrefix("tls-") || $0.name == "gateway-tls-port" })?.name,
             (try? encryption.configure(new.tls)) == nil
         {
             throw ApplyError(directive: name, reason: "Unable to update TLS configuration. Check server logs.")

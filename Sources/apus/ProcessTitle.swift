@@ -48,7 +48,7 @@ struct TitleSource: Equatable {
     private let unixSocket: String
     private let isCluster: Bool
 
-    init(_ configuration: Configuration) {
+    init(_ configuration: borrowing Configuration) {
         (template, isCluster) = (configuration.processTitleTemplate, configuration.isClusterEnabled)
         (port, tlsPort, shownPort) = (configuration.port, configuration.tls.port, configuration.shownPort)
         (address, unixSocket) = (configuration.binds.first, configuration.unixSocket)

@@ -66,7 +66,7 @@ public struct ExecutionSettings {
     let scriptByteLimit: Int
     let redisVersion: String
 
-    public init(_ configuration: Configuration, _ ticks: Ticks) {
+    public init(_ configuration: borrowing Configuration, _ ticks: Ticks) {
         bulkByteCount = configuration.protoMaxBulkLength
         queryBufferByteCount = configuration.clientQueryBufferLimit
         let limit = configuration.clientOutputBufferLimits[.normal].hardBytes

@@ -30,7 +30,7 @@ struct DefragmentationPolicy: Equatable {
 }
 
 extension DefragmentationPolicy {
-    init(_ configuration: Configuration, workerCount: Int) {
+    init(_ configuration: borrowing Configuration, workerCount: Int) {
         isOn = configuration.isActiveDefragmentationOn
         ignoredBytes = configuration.defragmentationIgnoreBytes / workerCount
         let (lower, least) = (configuration.defragmentationThresholdLower, configuration.defragmentationCycleMin)

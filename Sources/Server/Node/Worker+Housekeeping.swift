@@ -280,14 +280,15 @@ extension Worker {
     // MARK: Configuration
 
     /// Adopts another configuration.
-    package func configurationDidChange(_ configuration: Configuration) {
-        let permission = self.configuration.debugCommandPermission
-        self.configuration = configuration
-        executor.settings = ExecutionSettings(configuration, core.ticks)
-        executor.readingRules = node.storage.readingRules(configuration)
+    package func configurationDidChange(_ new: consuming Configuration) {
+        let permission = configuration.debugCommandPermission
+        // A call that gets the stored property would copy it.
+        executor.settings = ExecutionSettings(new, core.ticks)
+        executor.readingRules = node.storage.readingRules(new)
+        housekeeping.defragmenter.policy = DefragmentationPolicy(new, workerCount: core.workerCount)
+        replyGate.adopt(new)
+        configuration = new
         executor.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
-        housekeeping.defragmenter.policy = DefragmentationPolicy(configuration, workerCount: core.workerCount)
-        replyGate.adopt(configuration)
         gateway?.settings = configuration.gateway
         if configuration.debugCommandPermission != permission {
             for client in clients.all {

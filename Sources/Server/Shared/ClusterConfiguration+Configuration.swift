@@ -5,7 +5,7 @@ package import ApusConfiguration
 internal import ApusSystem
 
 extension ClusterConfiguration {
-    package init(_ configuration: Configuration) {
+    package init(_ configuration: borrowing Configuration) {
         self.init(port: UInt16(clamping: configuration.port))
         serverVersion = Product.version
         tlsPort = UInt16(clamping: configuration.tls.port)
