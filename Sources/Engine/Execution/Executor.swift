@@ -381,7 +381,7 @@ public final class Executor {
     @inline(never)
     private func settleUntimed() {
         let ticks = meter.countUntimedCalls()
-        if meter.mayBeSlow(ticks), let session {
+        if ticks >= settings.slowTicks, let session {
             noteSlow(call.command, call.arguments, ticks, session)
             readCounter()
         }
