@@ -6,7 +6,7 @@ import time
 import pytest
 
 import tool
-from gateways import Repeater, SharedCluster, fields
+from gateways import TAGS, Repeater, SharedCluster, fields
 from open_transactions import KEYS, NEW, OLD, Bank, OpenTransaction, states
 from wire import wait_for
 
@@ -34,6 +34,16 @@ def rewrite(node, preamble):
     assert fields(node.call("INFO", "persistence"))["aof_last_bgrewrite_status"] == "ok"
 
 
+def wait_for_disk(cluster, shard):
+    """CLUSTER TRANSACTIONS can show a record that another worker has not logged yet.
+
+    A write to the same slot waits for that worker, and its reply for the disk.
+    """
+    key = f"{TAGS[shard]}later"
+    with cluster.primaries[shard].wire() as wire:
+        assert wire.pipeline([("SET", key, 1), ("DEL", key)]) == ["OK", 1]
+
+
 @pytest.mark.parametrize(
     "step, form, preamble",
     [
@@ -46,6 +56,7 @@ def rewrite(node, preamble):
 def test_all_nodes_lose_power(cluster, step, form, preamble):
     """With `preamble`, the files are rewritten while the records are open."""
     transaction = OpenTransaction(cluster, form).stop(step)
+    wait_for_disk(cluster, 1 if step == "reserved" else 0)
     for node in cluster.nodes if preamble else ():
         rewrite(node, preamble)
 
