@@ -7,14 +7,12 @@ import Testing
 
 @Suite struct `A command meter` {
     /// Its counter stands at 600, and a tick is a microsecond.
-    private func meter(slowMicroseconds: Int = 10_000) -> CommandMeter {
-        var configuration = Configuration()
-        configuration.slowlogLogSlowerThanMicroseconds = slowMicroseconds
+    private func meter() -> CommandMeter {
         let counter = Ticks(perMicrosecond: 1) { 600 }
         return CommandMeter(
             commandCount: 2,
             counter: counter,
-            settings: ExecutionSettings(configuration, counter),
+            settings: ExecutionSettings(Configuration(), counter),
             seed: 1
         )
     }
@@ -28,17 +26,6 @@ import Testing
         let (counts, hasUntimedCalls) = (meter.statistics[1], meter.hasUntimedCalls)
         #expect(ticks == 600 && counts.calls == 3 && counts.ticks == 600)
         #expect(!hasUntimedCalls)
-    }
-
-    @Test(arguments: [(100, 99, false), (100, 100, true), (10_000, 999, false), (10_000, 1000, true)])
-    func `suspects a command from the threshold on, or from a millisecond`(
-        threshold: Int,
-        ticks: UInt64,
-        isSuspect: Bool
-    ) {
-        let mayBeSlow = meter(slowMicroseconds: threshold).mayBeSlow(ticks)
-
-        #expect(mayBeSlow == isSuspect)
     }
 
     @Test func `keeps the counts of slots when they are switched on again`() {

@@ -159,8 +159,6 @@ def run(line, folder, commands, command):
     valgrind += ["--dump-instr=yes", "--dump-line=no", "--compress-pos=no"]
     # The periodic work in Apus's `Worker.tick` is not counted, because it grows with the duration of the run.
     valgrind += ["--toggle-collect=*6WorkerC4tick*", "--collect-atstart=yes"]
-    # Nor is `noteSlow`, which a batch of commands reaches only because valgrind slows it down.
-    valgrind.insert(-1, "--toggle-collect=*8ExecutorC8noteSlow*")
     log = folder / "server.log"
     with log.open("w") as output:
         process = subprocess.Popen(valgrind + line + options, stdout=output, stderr=subprocess.DEVNULL)

@@ -412,7 +412,7 @@ public final class Executor {
         }
         session.commandCount &+= 1
         meter.countCall(of: command.index, ticks: elapsed)
-        if reply.hasNewError || meter.mayBeSlow(elapsed) { noteOutcome(session, ticks: elapsed, since: mark) }
+        if reply.hasNewError || elapsed >= settings.slowTicks { noteOutcome(session, ticks: elapsed, since: mark) }
         if session.suspension != nil { return .suspended }
         if reply.mark &- mark > settings.largeReplyByteCount {
             noteReply(call.command, call.arguments, session, byteCount: reply.mark &- mark)
@@ -428,7 +428,7 @@ public final class Executor {
     @inline(never)
     private func noteOutcome(_ session: Session, ticks: UInt64, since mark: Int) {
         if reply.hasNewError { countFailure(of: call.command, since: mark) }
-        if meter.mayBeSlow(ticks) { noteSlow(call.command, call.arguments, ticks, session) }
+        if ticks >= settings.slowTicks { noteSlow(call.command, call.arguments, ticks, session) }
         readCounter()
     }
 

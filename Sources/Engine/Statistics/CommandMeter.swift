@@ -16,7 +16,6 @@ struct CommandMeter: ~Copyable {
     private let counter: Ticks
     /// The calls of one quick command since `lastReading`.
     private var untimed = UntimedCalls()
-    private var slowTicks = UInt64.max
     private var tracksLatency = false
     /// Chooses the accesses that HOTKEYS counts.
     private var sampler: SeededGenerator
@@ -28,10 +27,7 @@ struct CommandMeter: ~Copyable {
         adopt(settings)
     }
 
-    mutating func adopt(_ settings: ExecutionSettings) {
-        slowTicks = min(settings.slowTicks, counter.ticks(microseconds: 1000))
-        tracksLatency = settings.tracksLatency
-    }
+    mutating func adopt(_ settings: ExecutionSettings) { tracksLatency = settings.tracksLatency }
 
     /// Resets the counters of INFO.
     mutating func reset() {
@@ -43,10 +39,6 @@ struct CommandMeter: ~Copyable {
 
     @inline(__always)
     mutating func readCounter() { lastReading = counter.now() }
-
-    /// Whether `Executor.noteSlow` must decide if a command of this duration is reported.
-    @inline(__always)
-    func mayBeSlow(_ ticks: UInt64) -> Bool { ticks >= slowTicks }
 
     var hasUntimedCalls: Bool { untimed.count > 0 }
 
