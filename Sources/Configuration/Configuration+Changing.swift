@@ -38,7 +38,7 @@ extension Configuration {
     /// directive, and is returned as the client has spelled it.
     public func values(matching patterns: [[UInt8]]) -> [(name: [UInt8], value: [UInt8])] {
         if patterns.count == 1, let directive = Directive.named(lowercased(patterns[0])) {
-            return [(patterns[0], directive.shown(self))]
+            return [(patterns[0], directive.syntax.shown(self))]
         }
         var spelling: [String: [UInt8]] = [:]
         var globs: [[UInt8]] = []
@@ -54,9 +54,9 @@ extension Configuration {
         for directive in Directive.all {
             for name in [directive.name] + directive.aliases {
                 if let asked = spelling[name] {
-                    found.append((asked, directive.shown(self)))
+                    found.append((asked, directive.syntax.shown(self)))
                 } else if isListed(name, of: directive), globs.contains(where: { matches(Array(name.utf8), $0) }) {
-                    found.append((Array(name.utf8), directive.shown(self)))
+                    found.append((Array(name.utf8), directive.syntax.shown(self)))
                 }
             }
         }
@@ -69,7 +69,7 @@ extension Configuration {
     }
 
     /// Returns the value of the directive called `name` as CONFIG GET shows it; nil if there is no such directive.
-    public func value(of name: String) -> [UInt8]? { Directive.named(name)?.shown(self) }
+    public func value(of name: String) -> [UInt8]? { Directive.named(name)?.syntax.shown(self) }
 
     /// Changes all of `pairs`, or nothing.
     ///
@@ -90,7 +90,7 @@ extension Configuration {
         var changed: [Directive] = []
         for (pair, directive) in zip(pairs, try Self.directives(of: pairs, allowsProtected: allowsProtected)) {
             do throws(Refusal) {
-                let assignment = try directive.read(directive.arguments(in: pair.value), false, self)
+                let assignment = try directive.syntax.read(directive.arguments(in: pair.value), false, self)
                 guard assignment.isNew || !directive.traits.isDisjoint(with: [.reloads, .follows]) else { continue }
                 if changed.isEmpty { copy = self }
                 assignment.put(&self)
@@ -130,7 +130,7 @@ extension Configuration {
                 throw .refused(name: name, reason: "can't set protected config")
             }
             // This compares the names as given. A directive and its alias may both occur, and the later value counts.
-            guard names.insert(spelling).inserted else {
+            guard pairs.count == 1 || names.insert(spelling).inserted else {
                 throw .refused(name: name, reason: "duplicate parameter")
             }
             directives.append(directive)
@@ -147,7 +147,7 @@ extension Configuration {
 extension Directive {
     /// Splits a value of CONFIG SET.
     fileprivate func arguments(in value: [UInt8]) -> [[UInt8]] {
-        guard takesSeveralArguments else { return [value] }
+        guard syntax.takesSeveralArguments else { return [value] }
         return value.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false).map { Array($0) }
     }
 }

@@ -104,7 +104,7 @@ private struct Loader {
         if secrets.contains(where: SavedText.hasCurlyQuotes) { return "The secret \(SavedText.curlyQuotesText)." }
         guard let directive = Directive.named(name), !directive.traits.contains(.sensitive),
             let value = arguments.first, value.first.map({ $0 > UInt8(ascii: "9") }) == true, memorySize(value) == 0,
-            directive.shown(.standard).first.map({ $0 <= UInt8(ascii: "9") }) == true
+            directive.syntax.shown(.standard).first.map({ $0 <= UInt8(ascii: "9") }) == true
         else { return nil }
         return "The size has a unit but no number, so it is 0."
     }
@@ -161,12 +161,12 @@ private struct Loader {
 
     private mutating func apply(_ directive: Directive, _ arguments: [[UInt8]]) throws(Refusal) {
         var arguments = arguments
-        if directive.takesSeveralArguments, arguments.count == 1, !arguments[0].isEmpty {
+        if directive.syntax.takesSeveralArguments, arguments.count == 1, !arguments[0].isEmpty {
             arguments = splitArguments(arguments[0]) ?? arguments
         }
         let isFirstLine = seen.insert(directive.name).inserted
         if isFirstLine, !directive.isEffective { withoutEffect.append(directive.name) }
-        try directive.read(arguments, !isFirstLine, configuration).put(&configuration)
+        try directive.syntax.read(arguments, !isFirstLine, configuration).put(&configuration)
         if directive.name == "dir" {
             configuration.directory = try environment.enterDirectory(configuration.directory)
         }

@@ -19,13 +19,13 @@ extension Configuration {
     public func rewritten(_ file: [UInt8], users: [[UInt8]]? = nil, everything: Bool = false) -> [UInt8] {
         var rewriter = Rewriter(file)
         for directive in Directive.all {
-            var lines = directive.lines(self)
+            var lines = directive.syntax.lines(self)
             // A relative path of an include depends on the `dir` lines before it.
             let isPinned = directive.name == "dir" && rewriter.keepBeforeRelativeInclude(directive.name)
             let isIncluded = isPinned || included.directives.contains(directive.name)
             if isIncluded { rewriter.removeBeforeLastInclude(directive.name) }
             // An empty value removes what the included file has added.
-            if isIncluded, directive.addsUp, !directive.shown(self).isEmpty {
+            if isIncluded, directive.syntax.addsUp, !directive.syntax.shown(self).isEmpty {
                 lines.insert(Directive.Line(text: quoted([]), isDefault: false), at: 0)
             }
             if isIncluded, lines.isEmpty {

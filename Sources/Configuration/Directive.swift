@@ -1,5 +1,7 @@
 // A directive of redis.conf: its name, its valid arguments, and the value of the configuration that it sets.
 
+internal import Synchronization
+
 /// The reason why a value was refused, in the words of Redis if it has the same error.
 public struct Refusal: Error, Equatable {
     public let reason: String
@@ -37,13 +39,6 @@ public struct Directive: Sendable {
         let isDefault: Bool
     }
 
-    /// A value that was checked, and can be put into a configuration.
-    struct Assignment {
-        /// Whether it differs from the present value. The shown text may be rounded, so it cannot tell.
-        let isNew: Bool
-        let put: (inout Configuration) -> Void
-    }
-
     public let name: String
     public let aliases: [String]
     public let traits: Traits
@@ -52,90 +47,71 @@ public struct Directive: Sendable {
     public let isEffective: Bool
     /// One sentence for the reference. Directives without an effect have a reason instead.
     package private(set) var summary: String?
-    /// The valid values, for the reference; nil if the summary tells them.
-    package let validValues: String?
+    private let lazySyntax: LazySyntax
 
-    /// Whether the number of arguments may differ from one. A single argument is then split at its spaces.
-    let takesSeveralArguments: Bool
-    /// Whether further lines in a file add to the value instead of replacing it.
-    let addsUp: Bool
-    /// Checks the arguments of CONFIG SET, or of a line in a file.
-    let read: @Sendable (_ arguments: [[UInt8]], _ isFurtherLine: Bool, Configuration) throws(Refusal) -> Assignment
-    /// Returns the value as CONFIG GET shows it.
-    let shown: @Sendable (Configuration) -> [UInt8]
-    /// Returns the lines that CONFIG REWRITE writes.
-    let lines: @Sendable (Configuration) -> [Line]
+    var syntax: DirectiveSyntax { lazySyntax.value }
+    /// The valid values, for the reference; nil if the summary tells them.
+    package var validValues: String? { syntax.validValues }
 
     /// Declares a directive whose value is a field of the configuration. The initial value of the field is the default.
     ///
     /// - Parameters:
-    ///   - field: is evaluated at its first use, because creating all key paths would delay the start.
+    ///   - field: is evaluated at its first use, like `kind`, because creating all of them would delay the start.
     ///   - standard: returns the default, if that depends on other directives.
     init<Value>(
         _ name: String,
         _ field: @autoclosure @escaping @Sendable () -> any WritableKeyPath<Configuration, Value> & Sendable,
-        _ kind: Kind<Value>,
+        _ kind: @autoclosure @escaping @Sendable () -> Kind<Value>,
         aliases: [String] = [],
         _ traits: Traits = [],
         standard: (@Sendable (Configuration) -> Value)? = nil
     ) {
         self.init(
             name,
-            kind,
-            standard: { standard?($0) ?? Configuration.standard[keyPath: field()] },
-            aliases: aliases,
+            aliases,
             standard == nil ? traits : traits.union(.follows),
-            isEffective: !traits.contains(.inert),
-            get: { $0.value(at: field()) },
-            put: { $1[keyPath: field()] = $0 }
-        )
+            isEffective: !traits.contains(.inert)
+        ) {
+            let field = field()
+            return DirectiveSyntax(
+                kind(),
+                standard: { standard?($0) ?? Configuration.standard[keyPath: field] },
+                get: { $0.value(at: field) },
+                put: { $1[keyPath: field] = $0 }
+            )
+        }
     }
 
     /// Declares a directive whose value is checked and stored, but has no effect.
     static func ignored<Value>(
         _ name: String,
-        _ kind: Kind<Value>,
+        _ kind: @autoclosure @escaping @Sendable () -> Kind<Value>,
         _ standard: Value,
         aliases: [String] = [],
         _ traits: Traits = []
     ) -> Directive {
-        Directive(
-            name,
-            kind,
-            standard: { _ in standard },
-            aliases: aliases,
-            traits,
-            isEffective: false,
-            get: { $0.kept[name] as? Value ?? standard },
-            put: { $1.kept[name] = $0 }
-        )
+        Directive(name, aliases, traits, isEffective: false) {
+            DirectiveSyntax(
+                kind(),
+                standard: { _ in standard },
+                get: { $0.kept[name] as? Value ?? standard },
+                put: { $1.kept[name] = $0 }
+            )
+        }
     }
 
-    private init<Value>(
+    private init(
         _ name: String,
-        _ kind: Kind<Value>,
-        standard: @escaping @Sendable (Configuration) -> Value,
-        aliases: [String],
+        _ aliases: [String],
         _ traits: Traits,
         isEffective: Bool,
-        get: @escaping @Sendable (Configuration) -> Value,
-        put: @escaping @Sendable (Value, inout Configuration) -> Void
+        syntax: @escaping @Sendable () -> DirectiveSyntax
     ) {
         self.name = name
         self.aliases = aliases
         self.traits = traits
         self.isEffective = isEffective
-        takesSeveralArguments = kind.takesSeveralArguments
-        addsUp = kind.addsUp
-        validValues = kind.validValues
-        read = { (arguments, isFurtherLine, configuration) throws(Refusal) in
-            guard kind.takesSeveralArguments || arguments.count == 1 else { throw Refusal.wrongNumberOfArguments }
-            let present = get(configuration)
-            let value = try kind.read(arguments, kind.addsUp && !isFurtherLine ? kind.read([[]], present) : present)
-            return Assignment(isNew: value != present) { put(value, &$0) }
-        }
-        shown = { kind.show(get($0)) }
-        lines = { kind.lines(get($0), standard($0)) }
+        lazySyntax = LazySyntax(syntax)
     }
 
     /// Adds the sentence that docs/configuration.md and the sample file show.
@@ -146,7 +122,22 @@ public struct Directive: Sendable {
     }
 
     /// The arguments of each line that sets the default; none if the default is to leave the directive out.
-    package var defaultLines: [String] { lines(.standard).map { String(decoding: $0.text, as: UTF8.self) } }
+    package var defaultLines: [String] { syntax.lines(.standard).map { String(decoding: $0.text, as: UTF8.self) } }
+}
+
+private final class LazySyntax: Sendable {
+    private let make: @Sendable () -> DirectiveSyntax
+    private let made = Mutex<DirectiveSyntax?>(nil)
+
+    init(_ make: @escaping @Sendable () -> DirectiveSyntax) { self.make = make }
+
+    var value: DirectiveSyntax {
+        made.withLock { made in
+            let syntax = made ?? make()
+            made = syntax
+            return syntax
+        }
+    }
 }
 
 extension Configuration {

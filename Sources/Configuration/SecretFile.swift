@@ -31,9 +31,9 @@ public struct SecretFile: Equatable, Sendable {
 
 extension Configuration {
     /// Returns a warning for each of these directives whose value is a secret in curly quotes.
-    public func doubts(aboutSecrets names: [String]) -> [String] {
-        names.compactMap(Directive.named)
-            .filter { $0.traits.contains(.sensitive) && SavedText.hasCurlyQuotes(around: $0.shown(self)) }
+    public func doubts(aboutSecrets directives: [Directive]) -> [String] {
+        directives
+            .filter { $0.traits.contains(.sensitive) && SavedText.hasCurlyQuotes(around: $0.syntax.shown(self)) }
             .map { "The value of '\($0.name)' \(SavedText.curlyQuotesText)." }
     }
 }

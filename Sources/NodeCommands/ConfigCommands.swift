@@ -65,22 +65,25 @@ enum ConfigCommands {
         secrets: .values(from: 2) { Directive.named($0.text.lowercased())?.traits.contains(.sensitive) ?? false }
     ) { call throws(CommandError) in
         guard call.arguments.count % 2 == 0 else { throw .syntax }
-        let words = call.arguments.from(2).arrays
-        let pairs = stride(from: 0, to: words.count, by: 2).map { (name: words[$0], value: words[$0 + 1]) }
+        let pairs = stride(from: 2, to: call.arguments.count, by: 2).map {
+            (name: call.arguments[$0].array, value: call.arguments[$0 + 1].array)
+        }
         if call.node.storage.isLoading || call.node.storage.isStaging {
             let directives = pairs.compactMap { Directive.named($0.name.text.lowercased()) }
             guard !directives.contains(where: { $0.traits.contains(.fixedWhileLoading) }) else {
                 return call.reply.error(Executor.loadingText)
             }
         }
+        let setsPassword = pairs.contains { $0.name.withBytes { $0.isWord("requirepass") } }
+        // Several workers must be asked in any case, because they may not have adopted another client's change yet.
+        let asksWorkers = setsPassword || call.node.workers.count > 1
         do throws(ChangeError) {
-            // Several workers must be asked in any case, because they may not have adopted another client's change yet.
-            guard try change(pairs, by: call) || call.node.workers.count > 1 else { return call.reply.ok() }
+            if let new = try change(pairs, by: call), !asksWorkers { call.worker.configurationDidChange(new) }
         } catch {
             return call.reply.error("ERR " + error.text.text)
         }
+        guard asksWorkers else { return call.reply.ok() }
         let caller = call.session.id
-        let setsPassword = pairs.contains { $0.name.withBytes { $0.isWord("requirepass") } }
         // Each worker reads the node's current configuration, which may already include a later CONFIG SET.
         call.askWorkers { worker in
             worker.configurationDidChange(worker.node.configuration.current)
@@ -90,15 +93,15 @@ enum ConfigCommands {
         }
     }
 
-    /// Returns false if `pairs` only repeat the present values.
-    private static func change(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError) -> Bool {
+    /// Returns the new configuration; nil if `pairs` only repeat the present values.
+    private static func change(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError)
+        -> Configuration?
+    {
         let former = call.clusterConfiguration
-        guard try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call) else {
-            return false
-        }
+        let new = try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call)
         // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
         if call.clusterConfiguration != former { try? call.askCluster(isChange: true) { _, _ in } }
-        return true
+        return new
     }
 
     static let rewrite = Command(
@@ -154,24 +157,49 @@ enum ConfigCommands {
 extension Node {
     /// Changes directives and applies them to all partitions, which must be locked. The caller must notify the workers.
     ///
-    /// - Returns: false if `pairs` only repeat the present values.
+    /// - Returns: the new configuration; nil if `pairs` only repeat the present values.
     @discardableResult
     func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], isLocal: Bool, by call: Call)
-        throws(ChangeError) -> Bool
+        throws(ChangeError) -> Configuration?
     {
-        let isChanged = try configuration.withLock { (configuration) throws(ChangeError) in
+        let changed = try configuration.withLock { (configuration) throws(ChangeError) in
             let password = configuration.requirePass
-            let isChanged = try configuration.change(
+            var changed: [Directive] = []
+            try configuration.change(
                 pairs,
                 allowsProtected: configuration.protectedConfigsPermission.allows(isLocal: isLocal)
             ) { (old, new, directives) throws(ApplyError) in
-                try hold(old, &new, directives, call)
+                try hold(old, &new, directives)
+                changed = directives
             }
             if case let new = configuration.requirePass, new != password { users.withLock { $0.require(new) } }
-            return isChanged
+            return changed
         }
-        if isChanged { apply(configuration.current, call.executor) }
-        return isChanged
+        guard !changed.isEmpty else { return nil }
+        let new = configuration.current
+        warn(of: changed, in: new, call)
+        apply(new, call.executor)
+        return new
+    }
+
+    /// Logs the likely mistakes in a change that was accepted.
+    private func warn(of changed: [Directive], in new: Configuration, _ call: Call) {
+        for directive in changed {
+            if !directive.isEffective { log.warning(Directive.warning(withoutEffect: directive.name)) }
+            if directive.name == "cluster-secret-file" { warnOfSecretFile(new) }
+            if directive.name == "maxmemory" { warnIfExceeded(maxMemory: new.maxMemory, call) }
+        }
+        for doubt in new.doubts(aboutSecrets: changed) { log.warning(doubt) }
+    }
+
+    private func warnIfExceeded(maxMemory: Int, _ call: Call) {
+        let used = call.hold.usedBytes + core.memory.baseBytes + core.memory.clientBytes
+        guard maxMemory > 0, used > maxMemory else { return }
+        log.warning(
+            "WARNING: the new maxmemory value set via CONFIG SET (\(maxMemory)) is smaller than the current memory "
+                + "usage (\(used)). This will result in key eviction and/or the inability to accept new write "
+                + "commands depending on the maxmemory-policy."
+        )
     }
 
     func crossSlotObstacle(after old: Configuration) -> String? {
@@ -184,14 +212,10 @@ extension Node {
     private func hold(
         _ old: Configuration,
         _ new: inout Configuration,
-        _ changed: [Directive],
-        _ call: Call
+        _ changed: [Directive]
     ) throws(ApplyError) {
-        try new.checkClusterFeatures(
-            crossSlotObstacle: new.singleShard.allowsCrossSlot ? crossSlotObstacle(after: old) : nil
-        )
-        for directive in changed {
-            let name = directive.name
+        try new.checkClusterFeatures(crossSlotObstacle: crossSlotObstacle(after: old))
+        for name in changed.lazy.map(\.name) {
             switch name {
             case "appendonly":
                 guard !new.isAppendOnly || storage.appendOnlyFile.startDiskThread() else {
@@ -230,19 +254,10 @@ extension Node {
                             + "\(mostClients)"
                     )
                 }
-            case "maxmemory" where new.maxMemory > 0:
-                let used = call.hold.usedBytes + core.memory.baseBytes + core.memory.clientBytes
-                guard used > new.maxMemory else { break }
-                log.warning(
-                    "WARNING: the new maxmemory value set via CONFIG SET (\(new.maxMemory)) is smaller than the current memory "
-                        + "usage (\(used)). This will result in key eviction and/or the inability to accept new write "
-                        + "commands depending on the maxmemory-policy."
-                )
             default:
                 do throws(Refusal) { try host.apply(name, of: new) } catch {
                     throw ApplyError(directive: name, reason: error.reason)
                 }
-                if !directive.isEffective { log.warning(Directive.warning(withoutEffect: name)) }
             }
         }
         if new.isAppendOnly, !old.isAppendOnly {
@@ -251,9 +266,6 @@ extension Node {
                 throw ApplyError(directive: "appendonly", reason: "Unable to turn on AOF. Check server logs.")
             }
         }
-        let secrets = changed.filter { $0.traits.contains(.sensitive) }.map(\.name)
-        for doubt in new.doubts(aboutSecrets: secrets) { log.warning(doubt) }
-        if changed.contains(where: { $0.name == "cluster-secret-file" }) { warnOfSecretFile(new) }
         if let name = changed.first(where: { $0.name.hasPrefix("tls-") || $0.name == "gateway-tls-port" })?.name,
             (try? encryption.configure(new.tls)) == nil
         {

@@ -73,6 +73,18 @@ def test_a_directive_without_effect_is_explained(start):
     assert re.findall(r"'(.*)' has no effect: \w", node.log()) == ["rdma-port", "dynamic-hz"]
 
 
+def test_a_change_is_only_warned_of_if_it_is_accepted(start):
+    node = start("apus")
+    doubtful = ["dynamic-hz", "no", "maxmemory", "1", "masterauth", "“secret”"]
+    warnings = ["has no effect", "the new maxmemory value", "has curly quotes"]
+
+    assert "Unable to update TLS" in str(node.call("CONFIG", "SET", *doubtful, "tls-replication", "yes"))
+    assert [node.log().count(warning) for warning in warnings] == [0, 0, 0]
+
+    node.call("CONFIG", "SET", *doubtful)
+    assert [node.log().count(warning) for warning in warnings] == [1, 1, 1]
+
+
 @pytest.mark.parametrize("sign, reports", [(signal.SIGSEGV, "yes"), (signal.SIGILL, "yes"), (signal.SIGABRT, "no")])
 def test_a_crash_is_reported(start, sign, reports):
     node = start("apus")

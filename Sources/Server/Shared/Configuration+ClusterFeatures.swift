@@ -10,7 +10,7 @@ extension Configuration {
     /// rules it out.
     ///
     /// - Parameter crossSlotObstacle: the reason why the present cluster rules `cluster-allow-cross-slot` out, if any.
-    package func checkClusterFeatures(crossSlotObstacle: String? = nil) throws(ApplyError) {
+    package func checkClusterFeatures(crossSlotObstacle: @autoclosure () -> String? = nil) throws(ApplyError) {
         if autopilot.isOn {
             let lacksReplicas = autopilot.replicaCount < replicaWriteQuorum
             try require(
@@ -29,7 +29,7 @@ extension Configuration {
             try require(
                 "cluster-allow-cross-slot",
                 because: "other nodes decide where its clients go",
-                obstacle: crossSlotObstacle
+                obstacle: crossSlotObstacle()
             )
         }
     }
