@@ -14,16 +14,17 @@ package enum Files {
     }
 
     package static func readAll(_ file: Int32) -> [UInt8]? {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 64 * 1024)
-        while true {
-            let count = unsafe chunk.withUnsafeMutableBytes { unsafe Glibc.read(file, $0.baseAddress, $0.count) }
-            if count == 0 { return bytes }
-            if count < 0 {
-                if errno == EINTR { continue }
-                return nil
+        unsafe withUnsafeTemporaryAllocation(byteCount: 64 * 1024, alignment: 1) { chunk in
+            var bytes: [UInt8] = []
+            while true {
+                let count = unsafe Glibc.read(file, chunk.baseAddress, chunk.count)
+                if count == 0 { return bytes }
+                if count < 0 {
+                    if errno == EINTR { continue }
+                    return nil
+                }
+                unsafe bytes += UnsafeRawBufferPointer(rebasing: chunk[..<count])
             }
-            bytes += chunk[..<count]
         }
     }
 

@@ -100,7 +100,8 @@ public final class CommandTable: @unchecked Sendable {
     private static func number(_ commands: [Command]) -> Int {
         nextIndex.withLock { next in
             for command in commands where command.index < 0 {
-                for each in [command] + command.subcommands.filter(\.isHidden) { each.index = next }
+                command.index = next
+                for subcommand in command.subcommands where subcommand.isHidden { subcommand.index = next }
                 next += 1
             }
             return commands.reduce(0) { max($0, $1.index + 1) }

@@ -66,13 +66,14 @@ final class WorkQueue: Sendable {
 
     /// Without a host, as in a simulation, the jobs run at once.
     func startThreads(_ executor: Executor) {
-        let (host, limit) = (executor.featureHost, max(2, executor.core.workerCount))
+        let limit = max(2, executor.core.workerCount)
         let count = state.withLock { state in
             let count = min(state.jobs.count, limit - state.threadCount)
             state.threadCount += count
             return count
         }
         for _ in 0..<count {
+            let host = executor.featureHost
             if host == nil { work() }
             // After a refusal, the next tick tries again.
             if host?.startThread(named: name, work) == false { state.withLock { $0.threadCount -= 1 } }
