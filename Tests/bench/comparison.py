@@ -53,6 +53,8 @@ def answers(node):
 
 
 SERVERS = [Server("Apus", "apus", 1), Server("Apus, 2 workers", "apus", 2), Server("Redis", "redis8"), Server("Valkey", "valkey")]
+#: It uses the same OpenSSL and jemalloc as Apus. The peers bring their own.
+DEBIAN_REDIS = Server("Debian's Redis", "redis")
 
 
 @dataclasses.dataclass(frozen=True)

@@ -8,7 +8,7 @@ import subprocess
 import instructions
 import load
 import values
-from comparison import PEERS, SERVERS, Benchmark, Workload, end, measure_once, measure_workload, memory
+from comparison import DEBIAN_REDIS, PEERS, SERVERS, Benchmark, Workload, end, measure_once, measure_workload, memory
 from nodes import Node, commands_of, free_port
 from wire import wait_for
 
@@ -187,7 +187,7 @@ class CPU(Benchmark):
         """Measures the time from the start of the process to the first PONG."""
         found = {}
         for _ in range(31):
-            for server in self.servers:
+            for server in [*self.servers, DEBIAN_REDIS]:
                 found.setdefault(server.name, []).append(server.time_start(self.new_folder()))
         medians = {name: statistics.median(times) for name, times in found.items()}
         self.report.compared("Start-up, ms", "from", {"start of the process to the first reply": medians}, ".1f")

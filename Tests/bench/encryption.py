@@ -9,13 +9,11 @@ from unittest import mock
 
 import load
 from certificates import Authority
-from comparison import KEYS, Benchmark, Server, Workload, cpu_nanoseconds, end
+from comparison import DEBIAN_REDIS, KEYS, Benchmark, Workload, cpu_nanoseconds, end
 from nodes import REDIS_8, free_port
 
 LOADS = [Workload(command, size, pipeline, 50) for size, pipeline in ((3, 1), (3, 32), (512, 32)) for command in ("GET", "SET")]
 CONNECTIONS = 100
-#: It uses the same OpenSSL as Apus. The peers bring their own.
-DEBIAN_REDIS = Server("Debian's Redis", "redis")
 
 
 class Encryption(Benchmark):
