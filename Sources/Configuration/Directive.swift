@@ -25,8 +25,6 @@ public struct Directive: Sendable {
         public static let sensitive = Traits(rawValue: 4)
         /// CONFIG GET shows the directive only when asked for its exact name, not for a glob pattern.
         public static let hidden = Traits(rawValue: 8)
-        /// The value has a field of its own, but nothing reads this field yet.
-        public static let inert = Traits(rawValue: 16)
         /// CONFIG SET is refused while data are being loaded.
         public static let fixedWhileLoading = Traits(rawValue: 32)
         /// The value follows other directives until it is set, even if it is set to the value that it has.
@@ -66,12 +64,7 @@ public struct Directive: Sendable {
         _ traits: Traits = [],
         standard: (@Sendable (Configuration) -> Value)? = nil
     ) {
-        self.init(
-            name,
-            aliases,
-            standard == nil ? traits : traits.union(.follows),
-            isEffective: !traits.contains(.inert)
-        ) {
+        self.init(name, aliases, standard == nil ? traits : traits.union(.follows), isEffective: true) {
             let field = field()
             return DirectiveSyntax(
                 kind(),
@@ -125,6 +118,7 @@ public struct Directive: Sendable {
     package var defaultLines: [String] { syntax.lines(.standard).map { String(decoding: $0.text, as: UTF8.self) } }
 }
 
+/// Thread: any. `make` runs under the lock, so it must not use its own directive.
 private final class LazySyntax: Sendable {
     private let make: @Sendable () -> DirectiveSyntax
     private let made = Mutex<DirectiveSyntax?>(nil)

@@ -36,10 +36,8 @@ final class EmbeddedHost: NodeHost {
 
     func enterDirectory(_ path: String) throws(Refusal) -> String { try folder.enter(path) }
     func raiseFileLimit(to count: Int) {}
-
-    func apply(_ directive: String, of configuration: Configuration) {
-        if let warning = Self.warning(about: directive) { log.warning(warning) }
-    }
+    func apply(_ directive: String, of configuration: Configuration) {}
+    func warning(about directive: String) -> String? { Self.warning(about: directive) }
 
     func configurationDidChange(_ configuration: Configuration) {}
     func roleDidChange(isReplica: Bool) {}

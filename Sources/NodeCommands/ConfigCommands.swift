@@ -162,10 +162,10 @@ extension Node {
     func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], isLocal: Bool, by call: Call)
         throws(ChangeError) -> Configuration?
     {
-        let changed = try configuration.withLock { (configuration) throws(ChangeError) in
+        var changed: [Directive] = []
+        let isChanged = try configuration.withLock { (configuration) throws(ChangeError) in
             let password = configuration.requirePass
-            var changed: [Directive] = []
-            try configuration.change(
+            let isChanged = try configuration.change(
                 pairs,
                 allowsProtected: configuration.protectedConfigsPermission.allows(isLocal: isLocal)
             ) { (old, new, directives) throws(ApplyError) in
@@ -173,9 +173,9 @@ extension Node {
                 changed = directives
             }
             if case let new = configuration.requirePass, new != password { users.withLock { $0.require(new) } }
-            return changed
+            return isChanged
         }
-        guard !changed.isEmpty else { return nil }
+        guard isChanged else { return nil }
         let new = configuration.current
         warn(of: changed, in: new, call)
         apply(new, call.executor)
@@ -186,6 +186,7 @@ extension Node {
     private func warn(of changed: [Directive], in new: Configuration, _ call: Call) {
         for directive in changed {
             if !directive.isEffective { log.warning(Directive.warning(withoutEffect: directive.name)) }
+            if let warning = host.warning(about: directive.name) { log.warning(warning) }
             if directive.name == "cluster-secret-file" { warnOfSecretFile(new) }
             if directive.name == "maxmemory" { warnIfExceeded(maxMemory: new.maxMemory, call) }
         }

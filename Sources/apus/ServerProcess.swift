@@ -162,6 +162,8 @@ extension ServerProcess: NodeHost {
         }
     }
 
+    func warning(about directive: String) -> String? { nil }
+
     func configurationDidChange(_ configuration: Configuration) {
         apus_report_crashes(configuration.reportsCrashes)
         guard let title else { return }

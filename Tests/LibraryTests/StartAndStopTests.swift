@@ -89,6 +89,19 @@ import Testing
         #expect(log.contains("Ready to accept connections") && log.contains("'daemonize' has no effect"))
     }
 
+    @Test func `warns of a change without effect only if it is accepted`() async throws {
+        let log = LogLines()
+
+        try await withServer(.init(log: log.add)) { server in
+            await #expect(throws: ApusError.self) {
+                try await server.call("CONFIG", "SET", "watchdog-period", 500, "tls-replication", "yes")
+            }
+            try await server.call("CONFIG", "SET", "crash-log-enabled", "no")
+        }
+
+        #expect(log.contains("'crash-log-enabled' has no effect") && !log.contains("'watchdog-period'"))
+    }
+
     @Test func `stops at the command SHUTDOWN, and fails the calls that wait`() async throws {
         try await withServer { server in
             let blocked = Task { try await server.call("BLPOP", "queue", 0) }

@@ -12,6 +12,7 @@ struct IdleHost: NodeHost {
     func enterDirectory(_ path: String) -> String { path }
     func raiseFileLimit(to count: Int) {}
     func apply(_ directive: String, of configuration: Configuration) {}
+    func warning(about directive: String) -> String? { nil }
     func configurationDidChange(_ configuration: Configuration) {}
     func roleDidChange(isReplica: Bool) {}
     func workerDidStart(_ pulse: Pulse) {}

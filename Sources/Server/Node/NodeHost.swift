@@ -19,6 +19,8 @@ package protocol NodeHost: Sendable {
     func raiseFileLimit(to count: Int)
     /// Applies a directive that CONFIG SET is about to change, if it concerns the process.
     func apply(_ directive: String, of configuration: Configuration) throws(Refusal)
+    /// Returns a line for the log if this host ignores the directive.
+    func warning(about directive: String) -> String?
 
     func configurationDidChange(_ configuration: Configuration)
     func roleDidChange(isReplica: Bool)

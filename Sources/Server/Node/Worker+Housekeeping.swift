@@ -282,12 +282,12 @@ extension Worker {
     /// Adopts another configuration.
     package func configurationDidChange(_ new: consuming Configuration) {
         let permission = configuration.debugCommandPermission
-        // A call that gets the stored property would copy it, and so would an assignment in place of the swap.
+        // A call that gets the stored property would copy it.
         executor.settings = ExecutionSettings(new, core.ticks)
         executor.readingRules = node.storage.readingRules(new)
         housekeeping.defragmenter.policy = DefragmentationPolicy(new, workerCount: core.workerCount)
         replyGate.adopt(new)
-        swap(&configuration, &new)
+        swap(&configuration, &new)  // An assignment would copy `new`.
         executor.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
         gateway?.settings = configuration.gateway
         if configuration.debugCommandPermission != permission {
