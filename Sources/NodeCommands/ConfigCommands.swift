@@ -75,14 +75,16 @@ enum ConfigCommands {
             }
         }
         let setsPassword = pairs.contains { $0.name.withBytes { $0.isWord("requirepass") } }
-        // Several workers must be asked in any case, because they may not have adopted another client's change yet.
-        let asksWorkers = setsPassword || call.node.workers.count > 1
         do throws(ChangeError) {
-            if let new = try change(pairs, by: call), !asksWorkers { call.worker.configurationDidChange(new) }
+            let new = try change(pairs, by: call)
+            // Several workers must be asked in any case, because they may not have adopted another client's change yet.
+            if call.node.workers.count == 1, new == nil || !setsPassword {
+                if let new { call.worker.configurationDidChange(new) }
+                return call.reply.ok()
+            }
         } catch {
             return call.reply.error("ERR " + error.text.text)
         }
-        guard asksWorkers else { return call.reply.ok() }
         let caller = call.session.id
         // Each worker reads the node's current configuration, which may already include a later CONFIG SET.
         call.askWorkers { worker in
@@ -98,7 +100,8 @@ enum ConfigCommands {
         -> Configuration?
     {
         let former = call.clusterConfiguration
-        let new = try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call)
+        let isLocal = call.client?.isLocal ?? false
+        guard let new = try call.node.changeConfiguration(pairs, isLocal: isLocal, by: call) else { return nil }
         // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
         if call.clusterConfiguration != former { try? call.askCluster(isChange: true) { _, _ in } }
         return new
