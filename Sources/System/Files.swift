@@ -14,16 +14,17 @@ package enum Files {
     }
 
     package static func readAll(_ file: Int32) -> [UInt8]? {
-        unsafe withUnsafeTemporaryAllocation(byteCount: 64 * 1024, alignment: 1) { chunk in
+        let capacity = 64 * 1024
+        return unsafe withScratch(byteCount: capacity) { chunk in
             var bytes: [UInt8] = []
             while true {
-                let count = unsafe Glibc.read(file, chunk.baseAddress, chunk.count)
+                let count = unsafe Glibc.read(file, chunk, capacity)
                 if count == 0 { return bytes }
                 if count < 0 {
                     if errno == EINTR { continue }
                     return nil
                 }
-                unsafe bytes += UnsafeRawBufferPointer(rebasing: chunk[..<count])
+                unsafe bytes += UnsafeRawBufferPointer(start: chunk, count: count)
             }
         }
     }
