@@ -158,6 +158,8 @@ class TestOpenSlots:
     def test_they_survive_a_failover_on_either_side(self, start, workers, kinds, is_late):
         primary, replica, other, third = [start(k, cluster=True, workers=workers) for k in (*kinds, "apus", "apus")]
         form([primary, other, third], [] if is_late else [replica])
+        # Valkey sends SETSLOT only to replicas that it counts as online, which can be after their link is up.
+        wait_for(lambda: is_late or b"state=online" in primary.call("INFO", "replication"))
         for tag, slot, source, target in ("b", 3300, primary, other), ("c", 7365, other, primary):
             fill(source, tag)
             assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id) == "OK"
