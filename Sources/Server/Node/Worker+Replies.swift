@@ -76,14 +76,14 @@ extension Worker {
 
     /// Whether the replies should leave at the end of this turn.
     ///
-    /// With scripts or TLS, a run takes so long that an application with many connections falls asleep between two
-    /// replies. The worker then pays for waking it each time. Replies that leave together wake it only once.
+    /// With TLS and some commands, a run takes so long that an application with many connections falls asleep between
+    /// two replies. The worker then pays for waking it each time. Replies that leave together wake it only once.
     ///
     /// A client that caches keys must get the invalidations for its own changes together with their replies. Otherwise
     /// it could read the old value from its cache after the reply.
     @inline(__always)
     private func gainsFromWaiting(_ client: Client) -> Bool {
-        (client.isEncrypted || client.cachesKeys || client.lastCommand?.flags.contains(.runsScript) == true)
+        (client.isEncrypted || client.cachesKeys || client.lastCommand?.flags.suggestLongRun == true)
             && client.pending == nil && client.gateway.role != .guest
             && executor.reply.count <= Self.longestWaitingReply && !client.isReplica && !client.sendsChanges
     }
@@ -207,4 +207,9 @@ extension Worker {
         bytes.withBytes { client.keep($0) }
         flush(client)
     }
+}
+
+extension CommandFlags {
+    /// Whether these are the flags of a script, of EXEC, or of a command about the server, such as INFO.
+    fileprivate var suggestLongRun: Bool { contains(.runsScript) || intersection([.stale, .fast]) == .stale }
 }
