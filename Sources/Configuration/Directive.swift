@@ -10,7 +10,7 @@ public struct Refusal: Error, Equatable {
 }
 
 /// The declaration of a directive. Reading files and CONFIG GET, SET and REWRITE all use it.
-public struct Directive: Sendable {
+public final class Directive: Sendable {
     public struct Traits: OptionSet, Sendable {
         public let rawValue: Int
         public init(rawValue: Int) { self.rawValue = rawValue }
@@ -44,10 +44,19 @@ public struct Directive: Sendable {
     /// warning if it is set at the start or changed later.
     public let isEffective: Bool
     /// One sentence for the reference. Directives without an effect have a reason instead.
-    package private(set) var summary: String?
-    private let lazySyntax: LazySyntax
+    package let summary: String?
+    /// Runs under the lock of `madeSyntax`, so it must not use its own directive.
+    private let makeSyntax: @Sendable () -> DirectiveSyntax
+    private let madeSyntax = Mutex<DirectiveSyntax?>(nil)
 
-    var syntax: DirectiveSyntax { lazySyntax.value }
+    var syntax: DirectiveSyntax {
+        madeSyntax.withLock { made in
+            let syntax = made ?? makeSyntax()
+            made = syntax
+            return syntax
+        }
+    }
+
     /// The valid values, for the reference; nil if the summary tells them.
     package var validValues: String? { syntax.validValues }
 
@@ -56,7 +65,7 @@ public struct Directive: Sendable {
     /// - Parameters:
     ///   - field: is evaluated at its first use, like `kind`, because creating all of them would delay the start.
     ///   - standard: returns the default, if that depends on other directives.
-    init<Value>(
+    convenience init<Value>(
         _ name: String,
         _ field: @autoclosure @escaping @Sendable () -> any WritableKeyPath<Configuration, Value> & Sendable,
         _ kind: @autoclosure @escaping @Sendable () -> Kind<Value>,
@@ -98,40 +107,24 @@ public struct Directive: Sendable {
         _ aliases: [String],
         _ traits: Traits,
         isEffective: Bool,
+        summary: String? = nil,
         syntax: @escaping @Sendable () -> DirectiveSyntax
     ) {
         self.name = name
         self.aliases = aliases
         self.traits = traits
         self.isEffective = isEffective
-        lazySyntax = LazySyntax(syntax)
+        self.summary = summary
+        makeSyntax = syntax
     }
 
     /// Adds the sentence that docs/configuration.md and the sample file show.
     func meaning(_ summary: String) -> Directive {
-        var directive = self
-        directive.summary = summary
-        return directive
+        Directive(name, aliases, traits, isEffective: isEffective, summary: summary, syntax: makeSyntax)
     }
 
     /// The arguments of each line that sets the default; none if the default is to leave the directive out.
     package var defaultLines: [String] { syntax.lines(.standard).map { String(decoding: $0.text, as: UTF8.self) } }
-}
-
-/// Thread: any. `make` runs under the lock, so it must not use its own directive.
-private final class LazySyntax: Sendable {
-    private let make: @Sendable () -> DirectiveSyntax
-    private let made = Mutex<DirectiveSyntax?>(nil)
-
-    init(_ make: @escaping @Sendable () -> DirectiveSyntax) { self.make = make }
-
-    var value: DirectiveSyntax {
-        made.withLock { made in
-            let syntax = made ?? make()
-            made = syntax
-            return syntax
-        }
-    }
 }
 
 extension Configuration {
@@ -162,15 +155,15 @@ extension Directive {
     public static let all: [Directive] = groups.flatMap(\.directives)
 
     /// Returns the directive with this lowercase name or alias.
-    public static func named(_ name: String) -> Directive? { positions[name].map { all[$0] } }
+    public static func named(_ name: String) -> Directive? { byName[name] }
 
-    private static let positions: [String: Int] = {
-        var positions = [String: Int](minimumCapacity: 2 * all.count)
-        for position in all.indices {
-            for name in [all[position].name] + all[position].aliases {
-                precondition(positions.updateValue(position, forKey: name) == nil, "two directives are called \(name)")
+    private static let byName: [String: Directive] = {
+        var byName = [String: Directive](minimumCapacity: 2 * all.count)
+        for directive in all {
+            for name in [directive.name] + directive.aliases {
+                precondition(byName.updateValue(directive, forKey: name) == nil, "two directives are called \(name)")
             }
         }
-        return positions
+        return byName
     }()
 }

@@ -63,9 +63,7 @@ func spelledMemorySize(_ size: Int) -> String {
 
 /// Parses a decimal integer in its canonical spelling: no plus sign, no leading zeros and no white space.
 func canonicalInteger(_ text: [UInt8]) -> Int? {
-    let text = String(decoding: text, as: UTF8.self)
-    guard let number = Int(text), String(number) == text else { return nil }
-    return number
+    text.withBytes { parseInteger($0) }.map { Int($0) }
 }
 
 /// Returns `bytes` as text with lowercase ASCII letters. Invalid UTF-8 is replaced, so it matches no name.

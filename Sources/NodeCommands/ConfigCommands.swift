@@ -65,8 +65,8 @@ enum ConfigCommands {
         secrets: .values(from: 2) { Directive.named($0.text.lowercased())?.traits.contains(.sensitive) ?? false }
     ) { call throws(CommandError) in
         guard call.arguments.count % 2 == 0 else { throw .syntax }
-        let pairs = stride(from: 2, to: call.arguments.count, by: 2).map {
-            (name: call.arguments[$0].array, value: call.arguments[$0 + 1].array)
+        let pairs = (1..<call.arguments.count / 2).map {
+            (name: call.arguments[2 * $0].array, value: call.arguments[2 * $0 + 1].array)
         }
         if call.node.storage.isLoading || call.node.storage.isStaging {
             let directives = pairs.compactMap { Directive.named($0.name.text.lowercased()) }
@@ -76,12 +76,9 @@ enum ConfigCommands {
         }
         let setsPassword = pairs.contains { $0.name.withBytes { $0.isWord("requirepass") } }
         do throws(ChangeError) {
-            let new = try change(pairs, by: call)
+            let isChanged = try change(pairs, by: call)
             // Several workers must be asked in any case, because they may not have adopted another client's change yet.
-            if call.node.workers.count == 1, new == nil || !setsPassword {
-                if let new { call.worker.configurationDidChange(new) }
-                return call.reply.ok()
-            }
+            if call.node.workers.count == 1, !isChanged || !setsPassword { return call.reply.ok() }
         } catch {
             return call.reply.error("ERR " + error.text.text)
         }
@@ -95,16 +92,14 @@ enum ConfigCommands {
         }
     }
 
-    /// Returns the new configuration; nil if `pairs` only repeat the present values.
-    private static func change(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError)
-        -> Configuration?
-    {
+    /// Returns false if `pairs` only repeat the present values.
+    private static func change(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError) -> Bool {
         let former = call.clusterConfiguration
         let isLocal = call.client?.isLocal ?? false
-        guard let new = try call.node.changeConfiguration(pairs, isLocal: isLocal, by: call) else { return nil }
+        guard try call.node.changeConfiguration(pairs, isLocal: isLocal, by: call) else { return false }
         // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
         if call.clusterConfiguration != former { try? call.askCluster(isChange: true) { _, _ in } }
-        return new
+        return true
     }
 
     static let rewrite = Command(
@@ -158,12 +153,13 @@ enum ConfigCommands {
 }
 
 extension Node {
-    /// Changes directives and applies them to all partitions, which must be locked. The caller must notify the workers.
+    /// Changes directives and applies them to all partitions, which must be locked. If there are several workers, the
+    /// caller must notify them.
     ///
-    /// - Returns: the new configuration; nil if `pairs` only repeat the present values.
+    /// - Returns: false if `pairs` only repeat the present values.
     @discardableResult
     func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], isLocal: Bool, by call: Call)
-        throws(ChangeError) -> Configuration?
+        throws(ChangeError) -> Bool
     {
         var changed: [Directive] = []
         let isChanged = try configuration.withLock { (configuration) throws(ChangeError) in
@@ -178,11 +174,12 @@ extension Node {
             if case let new = configuration.requirePass, new != password { users.withLock { $0.require(new) } }
             return isChanged
         }
-        guard isChanged else { return nil }
+        guard isChanged else { return false }
         let new = configuration.current
         warn(of: changed, in: new, call)
         apply(new, call.executor)
-        return new
+        if workers.count == 1 { call.worker.configurationDidChange(new) }
+        return true
     }
 
     /// Logs the likely mistakes in a change that was accepted.
