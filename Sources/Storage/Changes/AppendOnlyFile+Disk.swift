@@ -22,8 +22,7 @@ struct DiskState {
     var writtenOffset: Int64 = 0
     /// The time of the last sync, in monotonic nanoseconds.
     var lastSync: Int64 = 0
-    /// How long a sync usually takes, in nanoseconds. A single slow one hardly changes it.
-    var usualDuration: Int64 = 0
+    var gathering = SyncGathering()
     /// How long to wait for more changes before the next sync, in nanoseconds. See `gatherChanges`.
     var gatheringTime: Int64 = 0
     /// The number of changes in the last result of `takeSteps`.
@@ -44,8 +43,6 @@ struct DiskState {
 
 extension AppendOnlyFile {
     private static let second: Int64 = 1_000_000_000
-    /// About the time that fifty clients need to send their next commands, in nanoseconds.
-    private static let returnTime: Int64 = 1_000_000
 
     /// The loop of the disk thread.
     func run() {
@@ -76,6 +73,7 @@ extension AppendOnlyFile {
             if disk.gatheringTime > 0 {
                 sleep(nanoseconds: disk.gatheringTime)
                 disk.gatheringTime = 0
+                disk.gathering.noteWait(isComplete: hasAwaitedChanges)
             } else {
                 sleep(nanoseconds: hasFailed || isUnsynced ? Self.second / 10 : nil)
                 // With `everysec`, one write for all changes of a millisecond saves much time.
@@ -155,7 +153,7 @@ extension AppendOnlyFile {
         // for the whole rewrite.
         if disk.owesSync, policy != .always { return }
         if policy != .never, !disk.owesSync, !syncData(since: now) { return }
-        disk.usualDuration = min(Clock.monotonicNanoseconds() - now, disk.usualDuration * 9 / 8 + 1000)
+        disk.gathering.noteSync(duration: Clock.monotonicNanoseconds() - now)
         // Without a base, the manifest does not list the part yet.
         guard disk.unreliableSequence == nil, !disk.waitsForBase else { return }
         // This comes first, because `noteSynced` releases the replies.
@@ -173,11 +171,11 @@ extension AppendOnlyFile {
         return hasSucceeded
     }
 
-    /// Delays the next sync until the clients that get their replies now have sent their next commands. With a slow disk,
-    /// one sync for all clients takes less time than one for each half of them.
+    /// Delays the next sync until the clients that get their replies now have sent their next commands.
     private func gatherChanges() {
-        disk.gatheringTime = disk.usualDuration - Self.returnTime
-        if disk.gatheringTime > 0 { expectChanges(disk.changeCount) }
+        let time = disk.gathering.waitingTime
+        // A single change ends any sleep, so it needs no timer.
+        if time > 0, expectChanges(disk.changeCount) > 1 { disk.gatheringTime = time }
     }
 
     private func noteFailedSync() {

@@ -264,8 +264,15 @@ package final class AppendOnlyFile: @unchecked Sendable {
         }
     }
 
-    /// Makes the next `sleep` wait for `count` more changes.
-    func expectChanges(_ count: Int) { pending.withLock { $0.awaitedCount = $0.changeCount + count } }
+    /// Makes the next `sleep` wait for `count` more changes. Returns their number with those that wait already.
+    func expectChanges(_ count: Int) -> Int {
+        pending.withLock { pending in
+            pending.awaitedCount = pending.changeCount + count
+            return pending.awaitedCount
+        }
+    }
+
+    var hasAwaitedChanges: Bool { pending.withLock { $0.hasAwaitedChanges } }
 
     /// Writes and syncs everything before the process ends. Returns the reason if the file is incomplete; nil if all is
     /// well, or the log is off.
