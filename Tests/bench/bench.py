@@ -52,6 +52,7 @@ PARTS = {
     "bgsave": writes_while_saving,
     "memory": lambda *setting: Space(*setting).memory(),
     "sizes": lambda *setting: Space(*setting).memory_by_size(),
+    "collections": lambda *setting: Space(*setting).memory_of_collections(),
     "types": lambda *setting: CPU(*setting).types(),
     "commands": commands,
     "vectors": vectors,

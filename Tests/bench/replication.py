@@ -101,34 +101,40 @@ class Replication(Benchmark):
 
     def planned_failover(self):
         """Measures the time from CLUSTER FAILOVER to the first write that the replica accepts."""
-        found = {}
-        for server in self.single_worker():
-            # Redis gives no second vote for a shard within two node timeouts.
-            times = self.time_planned_failovers(server, pause=4.2 if server.name == "Redis" else 0.3)
-            for title, choose in (("median", statistics.median), ("worst", max)):
-                found.setdefault(title, {})[server.name] = choose(times)
-        self.report.compared("Planned failover, ms until the next write", "failover", found, ",.1f")
+        times = {server.name: [] for server in self.single_worker()}
+        with contextlib.ExitStack() as stack:
+            clusters = [stack.enter_context(contextlib.closing(self.time_planned_failovers(server))) for server in self.single_worker()]
+            # The clusters take turns, because the speed of the disk varies.
+            for _ in range(21 if self.quick else 41):
+                for found, cluster in zip(times.values(), clusters):
+                    found.append(next(cluster))
+        rows = {
+            title: {name: choose(found) for name, found in times.items()}
+            for title, choose in (("median", statistics.median), ("worst", max))
+        }
+        self.report.compared("Planned failover, ms until the next write", "failover", rows, ",.1f")
 
-    def time_planned_failovers(self, server, pause):
+    def time_planned_failovers(self, server):
+        """Yields the milliseconds of one failover after the other."""
         nodes = self.start_cluster_nodes(server, 4)
         *primaries, replica = nodes
-        primary, times = primaries[2], []
+        primary = primaries[2]
         try:
             join(primaries)
             primaries[0].meet(replica)
             wait_for_cluster(nodes)
             replica.call("CLUSTER", "REPLICATE", primary.id)
-            for _ in range(9 if self.quick else 21):
+            while True:
                 replica.wait_for_link()
                 wait_for(lambda: all("slave" in node.flags(replica.id) for node in nodes), 30, what="all know the replica")
-                time.sleep(pause)
+                # Redis gives no second vote for a shard within two node timeouts, so a round must take that long.
+                time.sleep(4.2 / len(self.single_worker()))
                 with replica.wire() as wire:
                     started = time.perf_counter()
                     wire.call("CLUSTER", "FAILOVER")
                     wait_for(lambda: wire.call("SET", "a", 1) == "OK", 60, 0.0002, "the replica accepts a write")
-                    times.append((time.perf_counter() - started) * 1000)
+                    yield (time.perf_counter() - started) * 1000
                 primary, replica = replica, primary
-            return times
         finally:
             end(nodes)
 

@@ -5,6 +5,7 @@ import time
 
 import eviction
 import load
+import values
 from comparison import Benchmark, end, memory
 
 
@@ -45,6 +46,23 @@ class Space(Benchmark):
                 finally:
                     end([node])
         self.report.compared("Resident bytes per key (16-byte key, 8-byte value)", "size", found, ".1f")
+
+    def memory_of_collections(self) -> None:
+        """Measures the resident bytes of small collections, among so many that a server's fixed memory hardly counts."""
+        keys, batch, found = 1_000_000, 10_000, {}
+        for title, commands in ("hash", values.pairs), ("set", values.members), ("sorted set", values.scores):
+            [(command, _, *elements)] = commands("key", 10)
+            for server in self.single_worker():
+                node = self.start(server)
+                try:
+                    start, _ = memory(node)
+                    for first in range(0, keys, batch):
+                        values.send(node.port, [[command, f"c:{number:06}", *elements] for number in range(first, first + batch)])
+                    time.sleep(1)  # The tables end their growth.
+                    found.setdefault(title, {})[server.name] = (memory(node)[0] - start) / keys
+                finally:
+                    end([node])
+        self.report.compared(f"Resident bytes per collection of 10 elements ({keys:,} keys)", "type", found, ".1f")
 
     def eviction(self):
         """Measures the hit ratio of a cache with memory for a tenth of the keys."""
