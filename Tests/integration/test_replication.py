@@ -401,6 +401,18 @@ def test_a_restarted_replica_continues_again_before_it_gets_a_change(start, inte
 
 
 @pytest.mark.apus_only
+def test_a_replica_confirms_a_sync_without_waiting_for_its_next_second(start, workers):
+    primary, replica = connected_nodes(start, workers, "--appendonly", "yes", "--appendfsync", "always", "--enable-debug-command", "yes")
+    with primary.wire() as wire:
+        assert wire.pipeline([("INCR", "k"), ("WAITAOF", 0, 1, 8000)])[1][1] == 1
+        assert replica.call("DEBUG", "PAUSE-CRON", 1) == "OK"
+        assert replica.call("DEBUG", "AOF-FLUSH-SLEEP", 50_000) == "OK"
+
+        for _ in range(3):
+            assert wire.pipeline([("INCR", "k"), ("WAITAOF", 0, 1, 8000)])[1][1] == 1
+
+
+@pytest.mark.apus_only
 def test_waitaof_counts_a_replica_while_other_clients_write(start, workers):
     primary, _ = connected_nodes(start, workers, "--appendonly", "yes")
     with primary.wire() as wire, primary.wire() as other:

@@ -144,7 +144,7 @@ extension Worker {
     }
 
     /// Sends REPLCONF ACK to the primary, or closes the connection after `repl-timeout` of silence. Called after
-    /// connecting, once per second, and when the primary asks.
+    /// connecting, once per second, when the primary asks, and when the disk has the changes that it has asked about.
     func confirmToPrimary() {
         guard let client = primaryFeed.client, !client.isClosed, case .primary(let primary) = client.role, !hasEnded
         else { return }
@@ -161,6 +161,7 @@ extension Worker {
             if let intact = status.divergence.intactOffset { offset = intact } else { status.upToDateAt = contact }
             mustResync = status.divergence.takeResync(at: Clock.coarseMonotonicMilliseconds())
         }
+        if primaryFeed.owesConfirmation { primary.syncProgress.noteRequest(at: offset) }
         primaryFeed.didConfirm()
         // The connection must not be closed while its commands are running.
         if mustResync { executor.afterNextTick { [id = client.id] in $0.worker.clients[id].map($0.worker.close) } }
@@ -170,6 +171,18 @@ extension Worker {
         if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }
         ChangeGroup.command(words).withBytes { client.keep($0) }
         flush(client)
+        if let fileOffset = primary.syncProgress.owedFileOffset { confirm(to: client, afterSyncOf: fileOffset) }
+    }
+
+    /// Without this, WAITAOF on the primary would wait for the confirmation of the next second.
+    private func confirm(to primary: Client, afterSyncOf fileOffset: Int64) {
+        let (waits, file) = (node.storage.confirmationWaits, node.storage.appendOnlyFile)
+        waits.remove(primary.id)
+        waits.add(primary.id, until: executor.now + 2000, now: executor.now) { [core] isLate in
+            guard file.durableOffset >= fileOffset else { return isLate }
+            core.post(.perform { $0.worker.confirmToPrimary() }, to: 0)
+            return true
+        }
     }
 
     func primaryDidClose(_ client: Client, _ link: PrimaryLink) {

@@ -8,6 +8,13 @@ struct SyncProgress {
     /// The offset of the stream up to which all changes are synced; nil if it is not known.
     private(set) var offset: Int64?
     private var awaited: (streamOffset: Int64, fileOffset: Int64)?
+    /// The offset of the stream when the primary last asked for a confirmation.
+    private var askedOffset: Int64 = 0
+
+    /// The offset of the file after whose sync the primary needs another confirmation; nil if it needs none.
+    var owedFileOffset: Int64? { offset ?? 0 < askedOffset ? awaited?.fileOffset : nil }
+
+    mutating func noteRequest(at streamOffset: Int64) { askedOffset = streamOffset }
 
     /// - Parameter streamOffset: the offset after the last command that has run.
     mutating func update(_ file: AppendOnlyFile, streamOffset: Int64) {
@@ -21,6 +28,6 @@ struct SyncProgress {
             offset = pair.streamOffset
         }
         if end <= durable { offset = streamOffset }
-        awaited = (streamOffset: streamOffset, fileOffset: end)
+        awaited = end <= durable ? nil : (streamOffset: streamOffset, fileOffset: end)
     }
 }
