@@ -1,11 +1,11 @@
 // With `appendfsync always`, decides how long the next sync waits for the clients that the last one has released.
 //
-// Clients that write again at once would otherwise form two groups, and each would wait for the sync of the other. But
-// waiting only delays the writes of clients that do not depend on each other. So it pauses if it is often in vain.
+// Clients that write again at once would otherwise form two groups, and each would wait for the sync of the other.
+// Other clients gain nothing from the wait, so it pauses if it is often in vain.
 
 /// All times are in nanoseconds. Thread: the disk thread.
 package struct SyncGathering {
-    /// About the time that fifty clients need to send their next commands. Slower syncs wait during a pause, too.
+    /// About the time that fifty clients need to send their next commands. A pause shortens the wait by this much.
     private static let returnTime: Int64 = 1_000_000
     private static let syncsPerPause = 128
     private static let greatestPenalty = 8
