@@ -394,14 +394,7 @@ enum ClientCommands {
     /// - Returns: the number of matching connections.
     private static func kill(on worker: Worker, by caller: Int64, where matches: (Client) -> Bool) -> Int {
         let clients = worker.clients.all.filter(matches)
-        for client in clients {
-            if client.id == caller {
-                client.obstacles.insert(.closing)
-            } else {
-                if client.isReady { worker.flush(client) }  // Its replies may be waiting for the end of the turn.
-                worker.close(client)
-            }
-        }
+        for client in clients { worker.dismiss(client, by: caller) }
         return clients.count
     }
 

@@ -75,7 +75,7 @@ extension Worker {
         updateCensus()
         let concerned = names.map { $0.flatMap(census.clients).compactMap { clients[$0] } } ?? Array(clients.all)
         for client in concerned where !executor.renewUser(of: client, from: users) {
-            if client.id == caller { client.obstacles.insert(.closing) } else { close(client) }
+            dismiss(client, by: caller)
         }
     }
 }

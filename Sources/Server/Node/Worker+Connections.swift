@@ -307,6 +307,16 @@ extension Worker {
         close(client)
     }
 
+    /// Closes a connection because of a command of `caller`. The caller itself gets its reply first.
+    package func dismiss(_ client: Client, by caller: Int64) {
+        guard client.id != caller else {
+            client.obstacles.insert(.closing)
+            return
+        }
+        sendWaitingReplies(to: client)
+        close(client)
+    }
+
     package func close(_ client: Client) {
         guard !client.isClosed else { return }
         guard !mustOutliveStall(client) else {

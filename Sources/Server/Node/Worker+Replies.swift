@@ -83,9 +83,21 @@ extension Worker {
     /// it could read the old value from its cache after the reply.
     @inline(__always)
     private func gainsFromWaiting(_ client: Client) -> Bool {
-        (client.isEncrypted || client.cachesKeys || client.lastCommand?.flags.suggestLongRun == true)
+        (client.isEncrypted || client.cachesKeys || hasRunLong(client))
             && client.pending == nil && client.gateway.role != .guest
             && executor.reply.count <= Self.longestWaitingReply && !client.isReplica && !client.sendsChanges
+    }
+
+    /// Whether the run has ended with a script, or with a slow command that uses no data, such as INFO.
+    @inline(__always)
+    private func hasRunLong(_ client: Client) -> Bool {
+        guard let last = client.lastCommand else { return false }
+        return last.flags.contains(.runsScript) || !last.usesData && !last.flags.contains(.fast)
+    }
+
+    /// Sends the replies that wait for the end of the turn, because the connection may not last that long.
+    func sendWaitingReplies(to client: Client) {
+        if client.isReady, !client.isClosed, executor.session !== client { flush(client) }
     }
 
     /// Writes pending replies and then messages until the socket takes no more, unless the replies are held.
@@ -207,9 +219,4 @@ extension Worker {
         bytes.withBytes { client.keep($0) }
         flush(client)
     }
-}
-
-extension CommandFlags {
-    /// Whether these are the flags of a script, of EXEC, or of a command about the server, such as INFO.
-    fileprivate var suggestLongRun: Bool { contains(.runsScript) || intersection([.stale, .fast]) == .stale }
 }
