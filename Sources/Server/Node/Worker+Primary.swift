@@ -161,11 +161,11 @@ extension Worker {
             if let intact = status.divergence.intactOffset { offset = intact } else { status.upToDateAt = contact }
             mustResync = status.divergence.takeResync(at: Clock.coarseMonotonicMilliseconds())
         }
-        if primaryFeed.owesConfirmation { primary.syncProgress.noteRequest(at: offset) }
-        primaryFeed.didConfirm()
         // The connection must not be closed while its commands are running.
         if mustResync { executor.afterNextTick { [id = client.id] in $0.worker.clients[id].map($0.worker.close) } }
         offset = min(offset, node.replication.confirmationLimit.load(ordering: .sequentiallyConsistent))
+        if primaryFeed.owesConfirmation { primary.syncProgress.noteRequest(at: offset) }
+        primaryFeed.didConfirm()
         var words = ["REPLCONF", "ACK", "\(offset)"]
         primary.syncProgress.update(node.storage.appendOnlyFile, streamOffset: offset)
         if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }
