@@ -101,6 +101,7 @@ enum ServerCommands {
         if let busyText = call.executor.busyText {
             guard options.contains(.noSave) else { return call.reply.error(busyText) }
             call.session.obstacles.insert(.killed)
+            call.worker.sendAllWaitingReplies()
             return call.node.shutDownBesideScript()
         }
         call.node.shutDown(options, for: call.leaveGap(), call.executor)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from test_slow_scripts import LOOP, make_busy
 from wire import command
 
 pytestmark = pytest.mark.apus_only
@@ -27,3 +28,16 @@ def test_they_leave_before_the_connection_ends(start, run, ending):
         node.resume()
 
         assert [first.read() for _ in replies] == replies
+
+
+def test_they_leave_before_a_shutdown_beside_a_slow_script(start):
+    node = start("apus", "--busy-reply-threshold", 10, workers=1)
+    with make_busy(node, "EVAL", LOOP), node.wire() as first, node.wire() as second:
+        assert all(b"# Server" in wire.call("INFO", "server") for wire in (second, first))
+
+        node.pause()
+        first.send(command("INFO", "server"))
+        second.send(command("SHUTDOWN", "NOSAVE"))
+        node.resume()
+
+        assert b"# Server" in first.read()

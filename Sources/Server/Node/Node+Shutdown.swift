@@ -132,7 +132,7 @@ extension Node {
         guard executor.seesExactOffset else {
             return wait(plan, until: executor.now, for: { _ in true }, executor) { $0.finish(plan, $1) }
         }
-        for client in Array(executor.worker.clients.all) { executor.worker.sendWaitingReplies(to: client) }
+        executor.worker.sendAllWaitingReplies()
         reportReplicas(now: executor.now)
         let (options, configuration) = (plan.options, executor.worker.configuration)
         if options.contains(.safe), !options.contains(.force), replication.primary == nil,

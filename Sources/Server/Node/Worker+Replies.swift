@@ -100,6 +100,8 @@ extension Worker {
         if client.isReady, !client.isClosed, executor.session !== client { flush(client) }
     }
 
+    package func sendAllWaitingReplies() { for client in Array(clients.all) { sendWaitingReplies(to: client) } }
+
     /// Writes pending replies and then messages until the socket takes no more, unless the replies are held.
     ///
     /// - Parameter inPieces: whether large replies may leave over several turns. They do so only while the client
