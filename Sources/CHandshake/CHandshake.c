@@ -59,13 +59,13 @@ static int is_default_provider(OSSL_PROVIDER *provider, void *unused) {
     return strcmp(OSSL_PROVIDER_get0_name(provider), "default") == 0;
 }
 
-/// Returns false if they do not fit.
+/// Returns false if there are none, or if they do not fit.
 static bool list_public_key_decoders(void) {
     int count = 0, forbids_caching;
     const OSSL_ALGORITHM *decoder = OSSL_PROVIDER_query_operation(default_provider, OSSL_OP_DECODER, &forbids_caching);
     for (; decoder && decoder->algorithm_names; decoder++) {
-        // The decoder "DER" only finds the type of a key, which the parser of certificates knows already.
         if (!strstr(decoder->property_definition, "structure=SubjectPublicKeyInfo")) continue;
+        // The decoder "DER" only finds the type of a key, which the parser of certificates knows already.
         if (strcmp(decoder->algorithm_names, "DER") == 0) continue;
         if (count == DECODER_CAPACITY) return false;
         public_key_decoders[count++] = *decoder;
