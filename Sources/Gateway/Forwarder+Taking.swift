@@ -28,24 +28,24 @@ extension Forwarder {
             expectsForwarding = true
             return begin(CrossShardJob(first.command, OwnedArguments(copying: first.arguments), self), for: first)
         }
-        guard first.command.fitsRound else { return beginSingle(first) }
+        guard first.command.fitsBatch else { return beginSingle(first) }
 
-        let round = gateway.takeRound()
+        let batch = gateway.takeBatch()
         var request = first
         while true {
             if request.command.flags.contains(.runsScript), case .script(.source) = request.command.scope {
                 executor.rememberScript(request.arguments[1])
             }
-            round.plan.add(request, gateway)
+            batch.plan.add(request, gateway)
             guard request.end < input.count, session.mayForwardDirectly,
-                pace.allowsMore(after: round.plan.commandCount, byteCount: request.end),
-                let next = parser.next(), next.command.fitsRound, mayForward(next),
+                batchLimit.allowsMore(after: batch.plan.commandCount, byteCount: request.end),
+                let next = parser.next(), next.command.fitsBatch, mayForward(next),
                 !gateway.isAcrossShards(next.command, next.arguments)
             else { break }
             request = next
         }
         (session.lastCommand, expectsForwarding) = (request.command, true)
-        begin(round, commandCount: round.plan.commandCount, byteCount: request.end)
+        begin(batch, commandCount: batch.plan.commandCount, byteCount: request.end)
         return request.end
     }
 
@@ -57,7 +57,7 @@ extension Forwarder {
     }
 
     private func beginSingle(_ request: ParsedRequest) -> Int {
-        let job: any Job
+        let job: any GatewayJob
         switch request.command.routing {
         case .subscription:
             // The request stays in the input, and the executor runs it next.
@@ -75,7 +75,7 @@ extension Forwarder {
         return begin(job, for: request)
     }
 
-    private func begin(_ job: any Job, for request: ParsedRequest) -> Int {
+    private func begin(_ job: any GatewayJob, for request: ParsedRequest) -> Int {
         session.lastCommand = request.command
         let traits = request.command.traits
         let removesIndexes = traits.contains(.empties) && (traits.contains(.usesAllDatabases) || session.database == 0)
@@ -124,8 +124,8 @@ private struct RequestReader {
 }
 
 extension Command {
-    /// Whether the command can share a `Round` with others.
-    fileprivate var fitsRound: Bool {
+    /// Whether the command can share a `Batch` with others.
+    fileprivate var fitsBatch: Bool {
         switch routing {
         case .together, .split: !flags.contains(.blocking)
         default: false
@@ -135,7 +135,7 @@ extension Command {
 
 /// Chooses how many requests of a pipeline are forwarded together. Their replies stay in memory until the last has
 /// arrived, so the number shrinks if the replies are large.
-struct RoundPace {
+struct BatchLimit {
     private static let greatestCount = 128
     private static let requestByteCount = 256 << 10
     private static let replyByteCount = 1 << 20
@@ -151,7 +151,7 @@ struct RoundPace {
 }
 
 /// Answers a command without asking a node.
-final class FixedReply: Job {
+final class FixedReply: GatewayJob {
     private let write: (ReplyBuffer) -> Void
 
     init(_ write: @escaping (ReplyBuffer) -> Void) { self.write = write }

@@ -1,4 +1,4 @@
-// The gateway's state for one client: its circuits, and the job that it waits for.
+// The gateway's state for one client: its streams, and the job that it waits for.
 //
 // A client has one job at a time, and the worker reads no requests from it meanwhile. That bounds its queues, and keeps
 // its replies in order.
@@ -10,18 +10,18 @@ internal import ApusSystem
 internal import ApusTransactions
 
 /// One or more commands that the entry node answers with the help of other nodes.
-protocol Job: AnyObject {
+protocol GatewayJob: AnyObject {
     /// Goes on as far as possible. It is called after each event that may concern the job.
     ///
     /// - Returns: whether the job is done, and has written its reply to `reply`.
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool
-    /// Frees the job's circuits and buffers. It is also called if the client leaves before the job is done.
+    /// Frees the job's streams and buffers. It is also called if the client leaves before the job is done.
     func end(_ client: Forwarder)
     /// Ends a job that is blocked with this error, or as if it had timed out.
     func stopWaiting(error: String?)
 }
 
-extension Job {
+extension GatewayJob {
     func stopWaiting(error: String?) {}
 }
 
@@ -40,7 +40,7 @@ package final class Forwarder {
     /// Set if it serves the node itself, and its session is no client.
     private let ownProfile: ClientProfile?
     var watches = RemoteWatches()
-    var pace = RoundPace()
+    var batchLimit = BatchLimit()
     /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
     package internal(set) var expectsForwarding = false
     /// Whether the last blocking command had to wait, so that the next one probably finds nothing either.
@@ -50,15 +50,15 @@ package final class Forwarder {
     /// Whether the job waits for keys or replicas.
     package private(set) var isBlocked = false
 
-    private var job: (any Job)?
+    private var job: (any GatewayJob)?
     private var start: (nanoseconds: Int64, commandCount: Int) = (0, 0)
     /// The size of the job's requests, and of the replies so far.
     private var (requestByteCount, replyByteCount) = (0, 0)
     private var mirror: SubscriptionMirror?
-    /// The circuits for ordinary commands. Blocking commands and subscriptions have their own.
-    private var circuits: [NodeID: Circuit] = [:]
+    /// The streams for ordinary commands. Blocking commands and subscriptions have their own.
+    private var streams: [NodeID: LinkStream] = [:]
     /// The same by `NodeIndex`, for the present topology.
-    private var circuitsByIndex: [Circuit?] = []
+    private var streamsByIndex: [LinkStream?] = []
     private var timer: (index: Int, time: Int64)?
     private var isAlerted = false
     private var isKilled = false
@@ -73,7 +73,7 @@ package final class Forwarder {
     // MARK: Jobs
 
     /// Suspends the client until `job` is done. It begins after the earlier replies were sent.
-    func begin(_ job: any Job, commandCount: Int, byteCount: Int) {
+    func begin(_ job: any GatewayJob, commandCount: Int, byteCount: Int) {
         (self.job, start, requestByteCount) = (job, (Clock.monotonicNanoseconds(), commandCount), byteCount)
         gateway.heldByteCount += byteCount
         gateway.counters.forwardedCount += commandCount
@@ -109,7 +109,7 @@ package final class Forwarder {
         mirror?.releaseOutputIfDue(self)
     }
 
-    private func advance(_ job: any Job) {
+    private func advance(_ job: any GatewayJob) {
         guard isOfNode || replyByteCount <= gateway.executor.settings.replyByteLimit(of: session) else {
             return gateway.host.closeForOutput(session)
         }
@@ -147,33 +147,33 @@ package final class Forwarder {
     package func close() {
         endJob()
         mirror.take()?.close()
-        for circuit in circuits.values { circuit.abandon() }
-        (circuits, circuitsByIndex, watches, isAlerted) = ([:], [], RemoteWatches(), false)
+        for stream in streams.values { stream.abandon() }
+        (streams, streamsByIndex, watches, isAlerted) = ([:], [], RemoteWatches(), false)
         gateway.remove(self)
     }
 
-    // MARK: Circuits
+    // MARK: Streams
 
-    /// Returns the circuit to a member; nil if the link takes no requests now.
+    /// Returns the stream to a member; nil if the link takes no requests now.
     @inline(__always)
-    func circuit(to index: NodeIndex) -> Circuit? {
+    func stream(to index: NodeIndex) -> LinkStream? {
         let place = Int(index.rawValue)
-        if place < circuitsByIndex.count, let circuit = circuitsByIndex[place], circuit.isOpen {
-            return circuit.link.takesRequests ? circuit : nil
+        if place < streamsByIndex.count, let stream = streamsByIndex[place], stream.isOpen {
+            return stream.link.takesRequests ? stream : nil
         }
-        return openCircuit(to: index)
+        return openStream(to: index)
     }
 
     @inline(never)
-    private func openCircuit(to index: NodeIndex) -> Circuit? {
+    private func openStream(to index: NodeIndex) -> LinkStream? {
         guard let member = gateway.topology.map.member(index) else { return nil }
         let link = gateway.link(to: member)
         guard link.takesRequests else { return nil }
-        let circuit = circuits[member.id].flatMap { $0.isOpen ? $0 : nil } ?? link.openCircuit(for: self)
-        circuits[member.id] = circuit
-        while circuitsByIndex.count <= Int(index.rawValue) { circuitsByIndex.append(nil) }
-        circuitsByIndex[Int(index.rawValue)] = circuit
-        return circuit
+        let stream = streams[member.id].flatMap { $0.isOpen ? $0 : nil } ?? link.openStream(for: self)
+        streams[member.id] = stream
+        while streamsByIndex.count <= Int(index.rawValue) { streamsByIndex.append(nil) }
+        streamsByIndex[Int(index.rawValue)] = stream
+        return stream
     }
 
     func noteWrite(on node: NodeID) { if !writtenNodes.contains(node) { writtenNodes.append(node) } }
@@ -197,14 +197,14 @@ package final class Forwarder {
         gateway.heldByteCount -= count
     }
 
-    func circuitDidEnd(_ ending: CircuitEnding) {
+    func streamDidEnd(_ ending: CloseReason) {
         if ending == .killed, !isOfNode { isKilled = true }
         alert()
     }
 
     func topologyDidChange() {
-        circuitsByIndex.removeAll(keepingCapacity: true)
-        if circuits.values.contains(where: { !$0.isOpen }) { circuits = circuits.filter { $0.value.isOpen } }
+        streamsByIndex.removeAll(keepingCapacity: true)
+        if streams.values.contains(where: { !$0.isOpen }) { streams = streams.filter { $0.value.isOpen } }
         if job != nil { alert() }
     }
 
@@ -223,7 +223,7 @@ package final class Forwarder {
 
     func mirrorAgain() {
         guard let mirror else { return }
-        mirror.openMissingCircuits(self)
+        mirror.openMissingStreams(self)
         if mirror.holdsOutput { alert() }
     }
 

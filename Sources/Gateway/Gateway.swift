@@ -40,7 +40,7 @@ package final class Gateway {
     private var alerted: [Forwarder] = []
     private var timers = Heap<Forwarder.Timer>()
     private var recovery: (job: RecoveryJob, forwarder: Forwarder, session: Session)?
-    private var spareRounds: [Round] = []
+    private var spareBatches: [Batch] = []
     /// Whether a link has opened or the members have changed, so that subscriptions may be missing somewhere.
     private var mustMirrorAgain = false
     private var mirrorSecond: Int64 = 0
@@ -165,13 +165,13 @@ package final class Gateway {
     func setTimer(_ timer: Forwarder.Timer) { timers.insert(timer) }
     func removeTimer(at index: Int) { timers.remove(at: index) }
 
-    func takeRound() -> Round {
-        let round = spareRounds.popLast() ?? Round()
-        round.begin(with: topology, at: now)
-        return round
+    func takeBatch() -> Batch {
+        let batch = spareBatches.popLast() ?? Batch()
+        batch.begin(with: topology, at: now)
+        return batch
     }
 
-    func giveBack(_ round: Round) { if spareRounds.count < 256 { spareRounds.append(round) } }
+    func giveBack(_ batch: Batch) { if spareBatches.count < 256 { spareBatches.append(batch) } }
 
     // MARK: Turns
 
@@ -239,7 +239,7 @@ package final class Gateway {
         var figures = GatewayFigures()
         (figures.counters, figures.clientCount) = (counters, forwarders.keys.count { $0 > 0 })
         figures.transactionRetryCount = coordination.retryCount
-        figures.guestCount = links.incoming.reduce(0) { $0 + $1.guestCount }
+        figures.remoteSessionCount = links.incoming.reduce(0) { $0 + $1.remoteSessionCount }
         figures.linkCount =
             links.outgoing.count { $0.isOpen && $0.multiplexer?.link != nil }
             + links.incoming.count { !$0.isClosed && $0.multiplexer.link != nil }

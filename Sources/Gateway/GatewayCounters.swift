@@ -7,7 +7,7 @@ package struct GatewayCounters: Sendable {
     package var timedCount = 0
     /// The time from the start of each such command to its reply.
     package var delayMicroseconds = 0
-    /// How often a request was sent again, after a detour or the loss of a link.
+    /// How often a request was sent again, after a redirect or the loss of a link.
     package var retryCount = 0
     package var timeoutCount = 0
     package var unknownOutcomeCount = 0
@@ -24,7 +24,7 @@ package struct GatewayFigures: Sendable {
     package var counters = GatewayCounters()
     package var transactionRetryCount = 0
     package var clientCount = 0
-    package var guestCount = 0
+    package var remoteSessionCount = 0
     /// The open links to other nodes and from them.
     package var linkCount = 0
 

@@ -24,13 +24,13 @@ package protocol GatewayHost: AnyObject {
     func didBlock(_ session: Session)
     /// Closes a client whose replies exceed its limit.
     func closeForOutput(_ session: Session)
-    /// Closes a client or a guest.
+    /// Closes a client or a remote session.
     func close(_ session: Session)
 
-    // MARK: Guests
+    // MARK: Remote sessions
 
-    /// Returns the session of a guest with this profile. It is a new one unless the guest has one.
-    func admit(_ guest: Guest, _ profile: ClientProfile) throws(GuestRefusal) -> Session
-    func guestIsReadable(_ session: Session)
-    func guestIsWritable(_ session: Session)
+    /// Returns the session of a remote session with this profile. It is a new one unless the remote session has one.
+    func admit(_ remote: RemoteSession, _ profile: ClientProfile) throws(SessionRefusal) -> Session
+    func remoteIsReadable(_ session: Session)
+    func remoteIsWritable(_ session: Session)
 }

@@ -35,7 +35,9 @@ package final class Inquiry: @unchecked Sendable {
         guard !isAtomic else {
             throw TextError("ERR \(subject) on several shards cannot run in a transaction or a script")
         }
-        guard call.session.gateway.role != .guest else { throw TextError("ERR Only the entry node can ask all shards") }
+        guard call.session.gateway.role != .remote else {
+            throw TextError("ERR Only the entry node can ask all shards")
+        }
         return true
     }
 

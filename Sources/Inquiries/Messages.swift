@@ -22,7 +22,7 @@ package struct Question: Sendable {
 
     /// Removes the question from the words of a call; nil if the call is a client's own.
     package static func take(from words: inout [[UInt8]], _ call: Call) throws -> Question? {
-        guard call.executor.session?.gateway.role == .guest, words.count >= 4, words[words.count - 2] == mark else {
+        guard call.executor.session?.gateway.role == .remote, words.count >= 4, words[words.count - 2] == mark else {
             return nil
         }
         let parts = try [[UInt8]](packed: words[words.count - 1], leastCount: 2)

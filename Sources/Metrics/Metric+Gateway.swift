@@ -7,8 +7,10 @@ extension Metric {
     static let gateway = MetricSection("Gateway", isDefault: false, needs: .workers) {
         gauge("gateway_clients", "Clients of `gateway-port` and `gateway-tls-port`.") { $0.sum(\.gateway.clientCount) }
             .exported(as: "apus_gateway_clients")
-        gauge("gateway_guests", "Sessions that run forwarded commands on this node.") { $0.sum(\.gateway.guestCount) }
-            .exported(as: "apus_gateway_guests")
+        gauge("gateway_guests", "Sessions that run forwarded commands on this node.") {
+            $0.sum(\.gateway.remoteSessionCount)
+        }
+        .exported(as: "apus_gateway_guests")
         gauge("gateway_links", "Open gateway links to other nodes and from them.") { $0.sum(\.gateway.linkCount) }
             .exported(as: "apus_gateway_links")
         counter("gateway_forwarded_commands", "Commands that this node has forwarded.") {

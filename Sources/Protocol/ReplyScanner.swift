@@ -1,6 +1,6 @@
 // Finds the ends of replies without decoding them, so that the gateway can pass their bytes on.
 
-/// Goes through the replies of a growing buffer. Any line of an unknown type is a reply, too, such as a `GuestNotice`.
+/// Goes through the replies of a growing buffer. Any line of an unknown type is a reply, too, such as a `RemoteNotice`.
 public struct ReplyScanner {
     public struct Malformed: Error {}
 

@@ -1,4 +1,5 @@
-// Tests the encoding of the steps and records of transactions across shards, and a guest that gets damaged ones.
+// Tests the encoding of the steps and records of transactions across shards, and a remote session that gets damaged
+// ones.
 
 import ApusCluster
 import ApusKeyspace
@@ -116,18 +117,18 @@ private func damage(_ bytes: [UInt8], _ random: inout SplitMix) -> [UInt8] {
         node.core.conditions.change { $0.slotMap = SlotState.maps[.served] }
         let request = ReplyBuffer()
         for step in Array(repeating: steps, count: 200).joined() {
-            let guest = node.client()
-            guest.session.gateway.role = .guest
+            let remote = node.client()
+            remote.session.gateway.role = .remote
             request.clear()
             request.array(2)
             request.bulk("\0step")
             (Bool.random(using: &random) ? step.encode() : damage(step.encode(), &random)).withBytes(request.bulk)
 
-            let reply = guest.send(request.unsent)
+            let reply = remote.send(request.unsent)
 
             #expect(reply.isEmpty || (try? reply.withBytes(Answer.read)) != nil)
             if !reply.isEmpty { _ = try? damage(reply, &random).withBytes(Answer.read) }
-            guest.leave()
+            remote.leave()
             if case .forget = step { node.core.ledger.removeAll(at: 0) }
         }
         node.checkInvariants()

@@ -64,7 +64,7 @@ import Testing
 
 @Suite struct `The pace of a pipeline` {
     @Test func `slows down for large replies, and recovers`() {
-        var pace = RoundPace()
+        var pace = BatchLimit()
         pace.noteReplies(count: 32, byteCount: 32 << 20)
         #expect(!pace.allowsMore(after: 1, byteCount: 0))
 

@@ -54,9 +54,10 @@ private let replies =
 
 @Suite struct `The messages of a link` {
     private static let node = NodeID(String(repeating: "a1", count: 20))
-    private static var notices: [GuestNotice] {
+    private static var notices: [RemoteNotice] {
         [
-            .detour(Detour(.ask, slot: 16383, node: node)), .detour(Detour(.refused, "LOADING Redis is loading")),
+            .redirect(Redirect(.ask, slot: 16383, node: node)),
+            .redirect(Redirect(.refused, "LOADING Redis is loading")),
             .ready,
             .waiting(milliseconds: nil, replacements: [:]),
             .waiting(milliseconds: .max, replacements: [4: "5-1".bytes]),
@@ -71,18 +72,18 @@ private let replies =
         return profile
     }
 
-    private static func line(of notice: GuestNotice) -> [UInt8] { Array(notice.encoded.dropFirst().dropLast(2)) }
+    private static func line(of notice: RemoteNotice) -> [UInt8] { Array(notice.encoded.dropFirst().dropLast(2)) }
 
     @Test func `are read as they were written`() throws {
-        for notice in Self.notices { #expect(Self.line(of: notice).withBytes { GuestNotice($0) } == notice) }
-        for ending in [CircuitEnding.killed, .lost(reason: "a b"), .refused(error: "NOPERM")] {
-            #expect(ending.encoded.withBytes { CircuitEnding($0) } == ending)
+        for notice in Self.notices { #expect(Self.line(of: notice).withBytes { RemoteNotice($0) } == notice) }
+        for ending in [CloseReason.killed, .lost(reason: "a b"), .refused(error: "NOPERM")] {
+            #expect(ending.encoded.withBytes { CloseReason($0) } == ending)
         }
         #expect(Self.profile.encoded.withBytes { ClientProfile($0) } == Self.profile)
 
-        var options = GuestOptions(isAsking: true)
+        var options = RemoteOptions(isAsking: true)
         options.expectedSlots = SlotDigest(value: .max - 1)
-        #expect(options.encoded.withBytes { GuestOptions($0) } == options)
+        #expect(options.encoded.withBytes { RemoteOptions($0) } == options)
 
         let hello = LinkHello(
             entry: try #require(Self.node),
@@ -100,8 +101,8 @@ private let replies =
                 #expect(!profile.fieldsets.contains([]), "seed \(seed)")
             }
             let line = random.damage(Self.line(of: Self.notices[Int(seed) % Self.notices.count]))
-            if case .detour(let detour) = line.withBytes({ GuestNotice($0) }) {
-                #expect((0..<slotCount).contains(detour.slot), "seed \(seed)")
+            if case .redirect(let redirect) = line.withBytes({ RemoteNotice($0) }) {
+                #expect((0..<slotCount).contains(redirect.slot), "seed \(seed)")
             }
             random.damage(Frame.encoded(.close, "abc".bytes)).withBytes { bytes in
                 #expect((try? Frame.first(in: bytes))?.byteCount ?? 0 <= bytes.count, "seed \(seed)")
@@ -119,7 +120,7 @@ private let replies =
 }
 
 @Suite struct `A multiplexer` {
-    private final class Sender: CircuitEnd {
+    private final class Sender: StreamEnd {
         var waitsForRoom = false
         let (number, multiplexer): (UInt32, Multiplexer)
         var unsent: ArraySlice<UInt8>
@@ -146,8 +147,8 @@ private let replies =
         var (received, before): ([UInt32: [UInt8]], Int) = ([:], .max)
         while near.hasWork || far.hasWork {
             try far.receive { frame in
-                received[frame.circuit, default: []].append(frame.payload)
-                if frame.circuit == 2 { before = received[1]?.count ?? 0 }
+                received[frame.stream, default: []].append(frame.payload)
+                if frame.stream == 2 { before = received[1]?.count ?? 0 }
             }
             near.flush()
         }

@@ -232,12 +232,12 @@ extension Executor {
         return .closes
     }
 
-    /// Refuses a request whose first word names no command. But a guest's step of a transaction runs, and so does a
-    /// replayed request if the command table knows its recorded name.
+    /// Refuses a request whose first word names no command. But a remote session's step of a transaction runs, and so
+    /// does a replayed request if the command table knows its recorded name.
     func refuseUnknown(_ arguments: Arguments, _ session: Session) -> Interruption? {
         if !session.obstacles.isDisjoint(with: [.killed, .closing]) { return .closes }
-        if session.gateway.role == .guest, let interruption = runStep(arguments, session) { return interruption }
-        if isReplaying || session.gateway.role == .guest, let command = core.table.command(recordedAs: arguments),
+        if session.gateway.role == .remote, let interruption = runStep(arguments, session) { return interruption }
+        if isReplaying || session.gateway.role == .remote, let command = core.table.command(recordedAs: arguments),
             isReplaying || session.isForwardingTransaction(with: command), command.arity.allows(arguments.count)
         {
             return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))

@@ -67,7 +67,7 @@ struct RunFrame {
         (isInTransaction, lateReply, replyStart) = (caller.isInTransaction, caller.lateReply, caller.replyStart)
     }
 
-    /// Lets a guest's next command run as one of a file, because the home of a transaction has recorded it.
+    /// Lets a remote session's next command run as one of a file, because the home of a transaction has recorded it.
     mutating func beginChange(isQuiet: Bool) { (origin, isInChange, self.isQuiet) = (.file, true, isQuiet) }
     mutating func endChange() { (origin, isInChange, isQuiet) = (.client, false, false) }
 

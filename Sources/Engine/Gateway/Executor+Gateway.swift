@@ -1,5 +1,5 @@
 // Decides whether a command of the gateway runs here. If not, the run ends with `Interruption.elsewhere`: the request
-// of a client stays in its input for the gateway, and a guest has written a `Detour`.
+// of a client stays in its input for the gateway, and a remote session has written a `Redirect`.
 
 internal import ApusCluster
 public import ApusCommands
@@ -14,7 +14,7 @@ extension Executor {
     @inline(__always)
     public func table(of session: Session) -> CommandTable { session.ownTable ?? core.table }
 
-    /// The step *take* for a client of the gateway or a guest.
+    /// The step *take* for a client of the gateway or a remote session.
     ///
     /// - Parameter isPrepared: whether the request belongs to the batch, so that its arguments stay in place.
     @inline(never)
@@ -37,7 +37,7 @@ extension Executor {
             hasKey = hasKey || call.keyspace(of: key).contains(key, in: call.database)
         }
         guard hasKey else { return taking }
-        GuestNotice.ready.encoded.withBytes(reply.append)
+        RemoteNotice.ready.encoded.withBytes(reply.append)
         return .refused
     }
 
@@ -45,7 +45,8 @@ extension Executor {
 
     /// Whether the entry node can run a command of a client without the gateway.
     public func canRun(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
-        // A guest can fail a write that lacks its quorum, and repeat a read. A client would lose its connection.
+        // A remote session can fail a write that lacks its quorum, and repeat a read. A client would lose its
+        // connection.
         func servesKeys(of command: Command, _ arguments: Arguments) -> Bool {
             !settings.notesUseOfData && self.servesKeys(of: command, arguments)
         }
@@ -93,7 +94,7 @@ extension Executor {
         if !reply.isEmpty, session.omitsReply() { reply.clear() }
     }
 
-    // MARK: Guests
+    // MARK: Remote sessions
 
     /// A command that usually runs on the entry node may also ask the shards (`FeatureHost.ask`).
     private func needsOwner(_ command: Command, _ session: Session) -> Bool {
@@ -103,12 +104,12 @@ extension Executor {
     private func examine(_ command: Command, _ arguments: Arguments, _ session: Session, by map: SlotMap) -> Taking {
         if servesKeys(of: command, arguments) { return .taken }
         guard map.isPrimary else {
-            return turnAway(command, session, movedDetour(of: command, arguments, session, map))
+            return turnAway(command, session, movedRedirect(of: command, arguments, session, map))
         }
         if let expected = session.gateway.options.expectedSlots {
             if map.hasWaitingSlots { return .busy }
             guard expected != map.servedSlots else { return .taken }
-            return turnAway(command, session, Detour(.unavailable, "the nodes do not agree on their slots yet"))
+            return turnAway(command, session, Redirect(.unavailable, "the nodes do not agree on their slots yet"))
         }
         if command.routing == .cursor { return examine(PortableCursor(arguments[1]), of: command, session, by: map) }
 
@@ -117,13 +118,13 @@ extension Executor {
         if map.hasWaitingSlots, (keys.map(\.key.slot) + watched).contains(where: map.waitsForHandOver) { return .busy }
         // A change of a watched key may have happened elsewhere.
         if let slot = watched.first(where: { !map.servesHere($0) }) {
-            return turnAway(command, session, Detour(.splitSlot, slot: slot))
+            return turnAway(command, session, Redirect(.splitSlot, slot: slot))
         }
-        if keys.isEmpty, map.health == .fail { return turnAway(command, session, detour(.down, slot: 0, map)) }
+        if keys.isEmpty, map.health == .fail { return turnAway(command, session, redirect(.down, slot: 0, map)) }
         keys.removeAll { map.servesHere($0.key.slot) }
         for (slot, keys) in Dictionary(grouping: keys, by: \.key.slot).sorted(by: { $0.key < $1.key }) {
             guard let route = redirection(of: command, on: keys, session, by: map)?.route else { continue }
-            return turnAway(command, session, detour(route, slot: slot, map))
+            return turnAway(command, session, redirect(route, slot: slot, map))
         }
         return .taken
     }
@@ -134,53 +135,54 @@ extension Executor {
         let route = map.route(cursor.slot, traits) {
             KeyPresence(distinctCount: 1, missingCount: cursor.isAtTarget ? 1 : 0)
         }
-        return route == .here ? .taken : turnAway(command, session, detour(route, slot: cursor.slot, map))
+        return route == .here ? .taken : turnAway(command, session, redirect(route, slot: cursor.slot, map))
     }
 
-    /// The detour of a replica, which may know its successor before the entry node does.
-    private func movedDetour(of command: Command, _ arguments: Arguments, _ session: Session, _ map: SlotMap) -> Detour
+    /// The redirect of a replica, which may know its successor before the entry node does.
+    private func movedRedirect(of command: Command, _ arguments: Arguments, _ session: Session, _ map: SlotMap)
+        -> Redirect
     {
         guard let slot = routedKeys(of: command, arguments, session).first?.key.slot, let owner = map.owner(of: slot)
-        else { return Detour(.unavailable, "its node is a replica") }
-        return detour(.moved(owner), slot: slot, map)
+        else { return Redirect(.unavailable, "its node is a replica") }
+        return redirect(.moved(owner), slot: slot, map)
     }
 
-    private func detour(_ route: Route, slot: Int, _ map: SlotMap) -> Detour {
+    private func redirect(_ route: Route, slot: Int, _ map: SlotMap) -> Redirect {
         switch route {
-        case .moved(let node): Detour(.moved, slot: slot, node: map.member(node)?.id)
-        case .ask(let node): Detour(.ask, slot: slot, node: map.member(node)?.id)
-        case .tryAgain: Detour(.splitSlot, slot: slot)
-        case .handOver: Detour(.unavailable, slot: slot, "its slot is being handed over")
-        case .unassigned: Detour(.unavailable, slot: slot, "no node serves slot \(slot)")
-        case .here, .down, .downForWrites, .readOnly: Detour(.unavailable, slot: slot, "the cluster is down")
+        case .moved(let node): Redirect(.moved, slot: slot, node: map.member(node)?.id)
+        case .ask(let node): Redirect(.ask, slot: slot, node: map.member(node)?.id)
+        case .tryAgain: Redirect(.splitSlot, slot: slot)
+        case .handOver: Redirect(.unavailable, slot: slot, "its slot is being handed over")
+        case .unassigned: Redirect(.unavailable, slot: slot, "no node serves slot \(slot)")
+        case .here, .down, .downForWrites, .readOnly: Redirect(.unavailable, slot: slot, "the cluster is down")
         }
     }
 
-    /// Writes the detour of a guest. The entry node sends a transaction again from its start.
-    private func turnAway(_ command: Command, _ session: Session, _ detour: Detour) -> Taking {
-        guard session.gateway.role == .guest else { return .elsewhere }
+    /// Writes the redirect of a remote session. The entry node sends a transaction again from its start.
+    private func turnAway(_ command: Command, _ session: Session, _ redirect: Redirect) -> Taking {
+        guard session.gateway.role == .remote else { return .elsewhere }
         // The look-up may have removed an expired key that clients wait for.
         if call.mustHandleWaits { serveReady() }
         if command.runsTransaction { endTransaction(session) }
-        if detour.kind != .ask, detour.kind != .splitSlot { noteReplyWithoutData(to: command) }
-        GuestNotice.detour(detour).encoded.withBytes(reply.append)
+        if redirect.kind != .ask, redirect.kind != .splitSlot { noteReplyWithoutData(to: command) }
+        RemoteNotice.redirect(redirect).encoded.withBytes(reply.append)
         return .elsewhere
     }
 
     /// Returns whether the gateway tries again what the state of this node refuses, because a failover may end that.
     func defers(_ command: Command, _ session: Session, refusedWith text: String) -> Bool {
-        guard session.gateway.role != .none, needsOwner(command, session), let detour = Detour(refusal: text) else {
+        guard session.gateway.role != .none, needsOwner(command, session), let redirect = Redirect(refusal: text) else {
             return false
         }
-        return turnAway(command, session, detour) == .elsewhere
+        return turnAway(command, session, redirect) == .elsewhere
     }
 
-    /// Returns whether a guest has asked the entry node for the script of an EVALSHA.
+    /// Returns whether a remote session has asked the entry node for the script of an EVALSHA.
     func asksForScript(_ command: Command, _ session: Session) -> Bool {
-        guard session.gateway.role == .guest, session.script == nil, session.transaction == nil,
+        guard session.gateway.role == .remote, session.script == nil, session.transaction == nil,
             case .script(.digest) = command.scope
         else { return false }
-        return turnAway(command, session, Detour(.missingScript, ScriptRegistry.missingText)) == .elsewhere
+        return turnAway(command, session, Redirect(.missingScript, ScriptRegistry.missingText)) == .elsewhere
     }
 
     public func presence(ofSlot slot: Int) -> SlotPresence {

@@ -11,26 +11,27 @@ public struct GatewayState {
         /// A client of `gateway-port`.
         case client
         /// The session that runs the forwarded commands of such a client, on the owner of their keys.
-        case guest
+        case remote
     }
 
     public var role = Role.none
-    /// For a client: whether its guests watch keys. The executor resets it when it ends the watches.
+    /// For a client: whether its remote sessions watch keys. The executor resets it when it ends the watches.
     public var watchesElsewhere = false
-    /// For a guest.
-    public var options = GuestOptions()
-    /// For a guest: its user as the entry node knows it; nil if that may do everything. Both must allow a command.
+    /// For a remote session.
+    public var options = RemoteOptions()
+    /// For a remote session: its user as the entry node knows it; nil if that may do everything. Both must allow a
+    /// command.
     public var entryUser: User?
-    /// For a guest: the last attempt of a transaction for which it has reserved keys.
+    /// For a remote session: the last attempt of a transaction for which it has reserved keys.
     var attempt: TransactionID?
-    /// For a guest: the keys that it observes for a transaction.
+    /// For a remote session: the keys that it observes for a transaction.
     var observation: Observation?
     /// For a client: its `commandCount` when the other members were sent the change of subscriptions that runs next.
     fileprivate var mirroredAt: Int64 = -1
 }
 
-/// The conditions under which a guest runs its next commands.
-public struct GuestOptions: Equatable {
+/// The conditions under which a remote session runs its next commands.
+public struct RemoteOptions: Equatable {
     /// Whether they count as preceded by ASKING.
     public var isAsking: Bool
     /// Whether a blocking command must not run, but only say when one of its keys exists.
@@ -62,10 +63,10 @@ extension Session {
     /// Whether the gateway may take the next request without the executor's admission, if the user may send it.
     public final var mayForwardDirectly: Bool { obstacles.isSubset(of: .restricted) && partial.isUntouched }
 
-    /// Whether `command` is the MULTI or EXEC of a guest. Neither rights nor `rename-command` may stop these, because the
-    /// commands between them would run one by one, or never.
+    /// Whether `command` is the MULTI or EXEC of a remote session. Neither rights nor `rename-command` may stop these,
+    /// because the commands between them would run one by one, or never.
     final func isForwardingTransaction(with command: Command) -> Bool {
-        gateway.role == .guest && (command === TransactionCommands.multi || command.runsTransaction)
+        gateway.role == .remote && (command === TransactionCommands.multi || command.runsTransaction)
     }
 
     /// Whether the other members were sent the change of subscriptions that the next command makes.

@@ -80,7 +80,7 @@ open class Session {
     /// The commands of this session, if they are not those of the node. The node keeps the table alive.
     @safe public final unowned(unsafe) var ownTable: CommandTable?
     public final var gateway = GatewayState()
-    /// Changes with each setting that the guests of a client share.
+    /// Changes with each setting that the remote sessions of a client share.
     public private(set) final var profileVersion = 0
 
     public enum ReplyMode: Sendable {

@@ -236,7 +236,7 @@ extension Executor {
         return .done
     }
 
-    /// Throws if no record may be logged now. Waiting would hold up the guest's reads.
+    /// Throws if no record may be logged now. Waiting would hold up the remote session's reads.
     func requireLog() throws(Setback) {
         try requirePrimary()
         if isHeldBack(.write) { throw .later("its writes are paused") }

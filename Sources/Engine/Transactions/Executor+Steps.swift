@@ -1,4 +1,4 @@
-// Runs a step of a transaction across shards for a guest, and makes the checks that the steps share.
+// Runs a step of a transaction across shards for a remote session, and makes the checks that the steps share.
 //
 // A step is no command. So it makes the checks of the admission itself, for all its commands at once, as EXEC does.
 
@@ -129,7 +129,7 @@ extension Executor {
             }
             guard let refusal = adopted.refusal(of: command, session) else { continue }
             throw .answer(
-                Detour(refusal: refusal).map { .later($0.text, isError: $0.kind == .refused) } ?? .refused(refusal)
+                Redirect(refusal: refusal).map { .later($0.text, isError: $0.kind == .refused) } ?? .refused(refusal)
             )
         }
     }

@@ -85,7 +85,7 @@ extension Executor {
         case .keys(let wait):
             waitingRoom.remove(wait)
             guard wait.tryEnd() else { break }
-            // The removal of a guest's wait may signal others, which no running command must do.
+            // The removal of a remote session's wait may signal others, which no running command must do.
             if wait.onlySignals { waitingRoom.deferRemoval(of: .wait(wait)) } else { unlist(.wait(wait)) }
         case .parts(let late): late.abandon()
         case .longCommand, .stalled, .forwarded, nil: break  // The work goes on, and its reply is dropped.

@@ -89,11 +89,11 @@ extension Executor {
             let key = core.partitions.key(bytes)
             let keyspace = call.keyspace(of: key)
             let type = { keyspace.lookUp(key, in: item.key.database, touching: false)?.type }
-            var (index, present, guestCount) = (0, type(), 0)
+            var (index, present, remoteSessionCount) = (0, type(), 0)
             while let wait = core.observers[partition].waits.wait(at: index, for: item.key, isGone: present == nil) {
                 if present == wait.type || wait.alsoOnDeletion,
                     wait.onlySignals
-                        ? signal(wait, earlierCount: &guestCount)
+                        ? signal(wait, earlierCount: &remoteSessionCount)
                         : tryAgain(wait, item, in: partition, isGone: present != wait.type)
                 {
                     present = type()

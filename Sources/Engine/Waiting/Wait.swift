@@ -49,7 +49,7 @@ public final class Wait: Timed, @unchecked Sendable {
     let version: UInt8
     let notesAccess: Bool
     let tracksKeys: Bool
-    /// Whether it belongs to a guest, which is signalled instead of served. Its entry node has the deadline.
+    /// Whether it belongs to a remote session, which is signalled instead of served. Its entry node has the deadline.
     let onlySignals: Bool
     /// When its client has begun to wait, in steady milliseconds.
     let start: Int64
@@ -94,7 +94,7 @@ public final class Wait: Timed, @unchecked Sendable {
         self.partitions = needed
         type = request.type
         alsoOnDeletion = request.alsoOnDeletion
-        onlySignals = session.gateway.role == .guest
+        onlySignals = session.gateway.role == .remote
         let waited = Int64(session.gateway.options.waitedMilliseconds)
         (start, isResumed) = (executor.now - waited, waited > 0)
         end = onlySignals ? nil : request.deadline.map(executor.steadyTime)

@@ -1,13 +1,15 @@
 // Commands that take from the first key that is ready, or read all that are, and may wait: BLPOP, LMPOP, XREAD.
 //
 // The keys form groups, each for one shard. The job tries one group at a time. If the command would block there, the
-// guest says so, and later only signals that a key may be ready. The job then tries that group again. So nothing is
-// taken for a client that has been served or has timed out, and a wait can be repeated anywhere after a failover.
+// remote session says so, and later only signals that a key may be ready. The job then tries that group again. So
+// nothing is taken for a client that has been served or has timed out, and a wait can be repeated anywhere after a
+// failover.
 //
-// A try that meets a dying node has an unknown outcome. So for a consumer that is idle, the guest is first asked only to
-// wait, and a failure of its node is no error.
+// A try that meets a dying node has an unknown outcome. So for a consumer that is idle, the remote session is first
+// asked only to wait, and a failure of its node is no error.
 //
-// If the two keys of BLMOVE are on different nodes, the guest only waits, and a `CrossShardJob` moves the element.
+// If the two keys of BLMOVE are on different nodes, the remote session only waits, and a `CrossShardJob` moves the
+// element.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -15,17 +17,18 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions
 
-final class BlockingJob: Job {
+final class BlockingJob: GatewayJob {
     private struct Group {
         enum State { case untried, trying, waiting, empty }
 
         /// The numbers of its keys.
         var keys: [Int]
         var state = State.untried
-        /// Whether the guest takes nothing, and only signals that a key exists.
+        /// Whether the remote session takes nothing, and only signals that a key exists.
         var onlyAsks = false
-        /// Set while the group is tried or waits. Each has a circuit of its own, because a guest waits only once.
-        var circuit: Circuit?
+        /// Set while the group is tried or waits. Each has a stream of its own, because a remote session waits only
+        /// once.
+        var stream: LinkStream?
     }
 
     /// How BLMOVE goes on if its keys are on different nodes.
@@ -35,7 +38,7 @@ final class BlockingJob: Job {
         case awaitsSource
     }
 
-    /// Each group may need a guest.
+    /// Each group may need a remote session.
     private static let groupLimit = 1024
     private static let firstPassMilliseconds: Int64 = 1000
 
@@ -49,7 +52,8 @@ final class BlockingJob: Job {
     private var retries: Retries
     /// The slots that move key by key. Their keys have a group each.
     private var openSlots: Set<Int> = []
-    /// When the command times out, in steady milliseconds. It is known after the first guest has begun to wait.
+    /// When the command times out, in steady milliseconds. It is known after the first remote session has begun to
+    /// wait.
     private var deadline: Int64?
     /// The error of CLIENT UNBLOCK.
     private var unblockingError: String?
@@ -74,7 +78,7 @@ final class BlockingJob: Job {
     func stopWaiting(error: String?) { (deadline, unblockingError) = (.min, error) }
 
     func end(_ client: Forwarder) {
-        for group in groups { group.circuit?.abandon() }
+        for group in groups { group.stream?.abandon() }
         if case .runs(let job) = move { job.end(client) }
     }
 
@@ -111,7 +115,7 @@ final class BlockingJob: Job {
     private func regroup(_ topology: Topology) {
         let done = groups.filter { $0.state == .empty }
         let doneKeys = Set(done.flatMap(\.keys))
-        for group in groups { group.circuit?.abandon() }
+        for group in groups { group.stream?.abandon() }
         groups = []
         guard layout != nil else {
             groups = [Group(keys: Array(slots.indices))]
@@ -146,7 +150,7 @@ final class BlockingJob: Job {
             (move, groups[index].state) = (.runs(CrossShardJob(command, OwnedArguments(words), client)), .trying)
             return client.alert()
         }
-        switch retries.nextStep(for: slots[groups[index].keys[0]], client) {
+        switch retries.nextAction(for: slots[groups[index].keys[0]], client) {
         case .wait: break
         case .giveUp(let error):
             // A command that waits anyway outlasts any failure.
@@ -156,11 +160,11 @@ final class BlockingJob: Job {
         case .send(let member, var options):
             if client.isBlocked { options.waitedMilliseconds = UInt32(clamping: gateway.now - startTime) }
             options.onlyWaits = move != nil || groups[index].onlyAsks
-            let circuit = gateway.link(to: member).openCircuit(for: client)
-            circuit.prepare(options)
-            request(for: groups[index]).withBytes(circuit.queue)
-            circuit.flush()
-            (groups[index].circuit, groups[index].state, circuit.owesWork) = (circuit, .trying, true)
+            let stream = gateway.link(to: member).openStream(for: client)
+            stream.prepare(options)
+            request(for: groups[index]).withBytes(stream.queue)
+            stream.flush()
+            (groups[index].stream, groups[index].state, stream.owesWork) = (stream, .trying, true)
         }
     }
 
@@ -170,7 +174,7 @@ final class BlockingJob: Job {
             layout.write(owned.arguments, keys: group.keys, to: buffer)
         } else {
             buffer.array(words.count)
-            // A guest that only waits must serve all keys of the request.
+            // A remote session that only waits must serve all keys of the request.
             for position in words.indices { words[position == 2 && move != nil ? 1 : position].withBytes(buffer.bulk) }
         }
         return withExtendedLifetime(owned) { buffer.unsent.array }
@@ -179,10 +183,10 @@ final class BlockingJob: Job {
     // MARK: Events
 
     private func collect(from index: Int, _ client: Forwarder) {
-        guard let circuit = groups[index].circuit else { return }
+        guard let stream = groups[index].stream else { return }
         let (gateway, slot) = (client.gateway, slots[groups[index].keys[0]])
-        circuit.abandonIfHopeless(slot: slot, retries, gateway)
-        while groups[index].circuit != nil, let event = circuit.nextEvent() {
+        stream.abandonIfUnresponsive(slot: slot, retries, gateway)
+        while groups[index].stream != nil, let event = stream.nextEvent() {
             let wasTrying = groups[index].state == .trying
             switch event {
             case .notice(.waiting(let milliseconds, let replacements)):
@@ -197,27 +201,27 @@ final class BlockingJob: Job {
                     retries.note("it waits", gateway)
                 }
                 if move != nil { move = .isDue }
-            case .notice(.detour(let detour)):
+            case .notice(.redirect(let redirect)):
                 finish(index, as: .untried)
                 let hasOneSlot = groups[index].keys.allSatisfy { slots[$0] == slot }
-                retries.note(detour, followsHint: hasOneSlot || move != nil, gateway)
-                if layout == nil, move == nil, detour.kind == .splitSlot || detour.kind == .ask && !hasOneSlot {
+                retries.note(redirect, followsHint: hasOneSlot || move != nil, gateway)
+                if layout == nil, move == nil, redirect.kind == .splitSlot || redirect.kind == .ask && !hasOneSlot {
                     move = .isDue
                 }
-                guard detour.kind == .ask || detour.kind == .splitSlot, layout != nil, groups[index].keys.count > 1
+                guard redirect.kind == .ask || redirect.kind == .splitSlot, layout != nil, groups[index].keys.count > 1
                 else { return }
-                openSlots.insert(detour.slot)
+                openSlots.insert(redirect.slot)
                 return regroup(gateway.topology)
             case .reply(let range):
-                let answer = circuit.received[range]
+                let answer = stream.received[range]
                 if answer.isError {
                     failure = .passed(answer.headLine.text)
                 } else if answer.isNull {
                     nullReply = answer.array
-                    if !wasTrying { deadline = .min }  // CLIENT UNBLOCK has ended the wait of the guest.
+                    if !wasTrying { deadline = .min }  // CLIENT UNBLOCK has ended the wait of the remote session.
                 } else {
                     replies.append(answer.array)
-                    if command.mayChangeAnything { client.noteWrite(on: circuit.node) }
+                    if command.mayChangeAnything { client.noteWrite(on: stream.node) }
                 }
                 finish(index, as: .empty)
                 retries = Retries(at: gateway.now)
@@ -261,14 +265,14 @@ final class BlockingJob: Job {
     }
 
     private func finish(_ index: Int, as state: Group.State) {
-        groups[index].circuit.take()?.abandon()
+        groups[index].stream.take()?.abandon()
         groups[index].state = state
     }
 
     private func beginWaiting(_ index: Int, _ milliseconds: Int64?, _ replacements: [Int: [UInt8]], _ gateway: Gateway)
     {
         (groups[index].state, retries) = (.waiting, Retries(at: gateway.now))
-        groups[index].circuit?.owesWork = false
+        groups[index].stream?.owesWork = false
         if deadline == nil { setDeadline(after: milliseconds) }
         // XREAD has turned `$` into an id, so that no entry is missed when the group is tried again.
         var place = 0

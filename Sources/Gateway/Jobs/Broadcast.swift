@@ -9,8 +9,8 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions
 
-final class Broadcast: Job {
-    enum Audience {
+final class Broadcast: GatewayJob {
+    enum Scope {
         case shards
         /// The shards that answer within a moment.
         case reachableShards
@@ -31,10 +31,10 @@ final class Broadcast: Job {
         case leftOut
     }
 
-    private struct Attempt {
+    private struct Exchange {
         var retries: Retries
         /// Set while the request is on its way.
-        var circuit: Circuit?
+        var stream: LinkStream?
         var outcome: Outcome?
 
         var reply: [UInt8]? { if case .answered(let reply) = outcome { reply } else { nil } }
@@ -45,10 +45,10 @@ final class Broadcast: Job {
     private static let momentMilliseconds: Int64 = 1000
 
     private let request: [UInt8]
-    private let audience: Audience
+    private let scope: Scope
     private let merge: ReplyMerge
     private let (writes, blocks): (Bool, Bool)
-    private var attempts: [Recipient: Attempt] = [:]
+    private var attempts: [Recipient: Exchange] = [:]
     private var startTime: Int64?
     private var wordCount = 0
     /// The reply that CLIENT UNBLOCK has chosen.
@@ -57,11 +57,11 @@ final class Broadcast: Job {
     private var recipients: [(name: Recipient, member: SlotMap.Member?, slot: Int?)] = []
     private var topology: Topology?
 
-    convenience init(_ request: ParsedRequest, to audience: Audience, _ merge: ReplyMerge) {
+    convenience init(_ request: ParsedRequest, to scope: Scope, _ merge: ReplyMerge) {
         let command = request.command
         self.init(
             request.bytes.array,
-            to: audience,
+            to: scope,
             merge,
             writes: command.mayChangeAnything,
             blocks: command.flags.contains(.blocking)
@@ -69,8 +69,8 @@ final class Broadcast: Job {
         wordCount = request.arguments.count
     }
 
-    init(_ request: [UInt8], to audience: Audience, _ merge: ReplyMerge, writes: Bool = false, blocks: Bool = false) {
-        (self.request, self.audience, self.merge, self.writes, self.blocks) = (request, audience, merge, writes, blocks)
+    init(_ request: [UInt8], to scope: Scope, _ merge: ReplyMerge, writes: Bool = false, blocks: Bool = false) {
+        (self.request, self.scope, self.merge, self.writes, self.blocks) = (request, scope, merge, writes, blocks)
     }
 
     /// The replies that have arrived, and the number of recipients without one.
@@ -119,7 +119,7 @@ final class Broadcast: Job {
     func stopWaiting(error: String?) { unblockingReply = error.map { "-\($0)\r\n" } ?? zeros }
 
     func end(_ client: Forwarder) {
-        for attempt in attempts.values { attempt.circuit?.abandon() }
+        for attempt in attempts.values { attempt.stream?.abandon() }
     }
 
     /// Returns whether each recipient has answered, has failed or was left out.
@@ -128,41 +128,41 @@ final class Broadcast: Job {
         let start = startTime ?? gateway.now
         startTime = start
         if topology !== gateway.topology { listRecipients(gateway.topology) }
-        for (name, attempt) in attempts where attempt.circuit != nil {
+        for (name, attempt) in attempts where attempt.stream != nil {
             var attempt = attempt
             collect(&attempt, of: name, client)
             attempts[name] = attempt
         }
         // The shard of a failed write may have other slots by now, and must not get the write again.
-        guard failure == nil else { return attempts.values.allSatisfy { $0.circuit == nil } }
+        guard failure == nil else { return attempts.values.allSatisfy { $0.stream == nil } }
         for recipient in recipients {
-            var attempt = attempts[recipient.name] ?? Attempt(retries: Retries(at: start))
-            guard attempt.circuit == nil, attempt.outcome == nil else { continue }
+            var attempt = attempts[recipient.name] ?? Exchange(retries: Retries(at: start))
+            guard attempt.stream == nil, attempt.outcome == nil else { continue }
             send(&attempt, to: recipient, since: start, client)
             attempts[recipient.name] = attempt
         }
         return (failure != nil || recipients.allSatisfy { attempts[$0.name]?.outcome != nil })
-            && attempts.values.allSatisfy { $0.circuit == nil }
+            && attempts.values.allSatisfy { $0.stream == nil }
     }
 
     private func listRecipients(_ topology: Topology) {
         self.topology = topology
-        switch audience {
+        switch scope {
         case .shards, .reachableShards:
             recipients = topology.shards.map { (.shard($0.slots), topology.map.member($0.primary), $0.firstSlot) }
         case .members, .myself:
-            recipients = topology.map.members.prefix(audience == .myself ? 1 : .max).map { (.member($0.id), $0, nil) }
+            recipients = topology.map.members.prefix(scope == .myself ? 1 : .max).map { (.member($0.id), $0, nil) }
         }
     }
 
     private func send(
-        _ attempt: inout Attempt,
+        _ attempt: inout Exchange,
         to recipient: (name: Recipient, member: SlotMap.Member?, slot: Int?),
         since start: Int64,
         _ client: Forwarder
     ) {
         let gateway = client.gateway
-        if audience != .shards {
+        if scope != .shards {
             let link = recipient.member.map(gateway.link)
             guard let link, !link.hasFailed, !link.isSilent, gateway.now - start < Self.momentMilliseconds else {
                 return attempt.outcome = .leftOut
@@ -170,56 +170,56 @@ final class Broadcast: Job {
             guard link.takesRequests else { return client.wake(at: gateway.now + 1) }
         }
         if let slot = recipient.slot {
-            switch attempt.retries.nextStep(for: slot, client) {
+            switch attempt.retries.nextAction(for: slot, client) {
             case .send: break
             case .wait: return
             case .giveUp(let error):
-                return attempt.outcome = audience == .shards ? .failed(error) : .leftOut
+                return attempt.outcome = scope == .shards ? .failed(error) : .leftOut
             }
         }
-        // A circuit may still owe the reply for the slots that its node had before. That reply wakes the client.
-        guard let circuit = recipient.member.flatMap({ client.circuit(to: $0.index) }),
-            !attempts.values.contains(where: { $0.circuit === circuit })
+        // A stream may still owe the reply for the slots that its node had before. That reply wakes the client.
+        guard let stream = recipient.member.flatMap({ client.stream(to: $0.index) }),
+            !attempts.values.contains(where: { $0.stream === stream })
         else { return }
-        var options = GuestOptions()
+        var options = RemoteOptions()
         if case .shard(let slots) = recipient.name { options.expectedSlots = slots }
-        circuit.prepare(options)
-        request.withBytes(circuit.queue)
-        circuit.flush()
-        (attempt.circuit, circuit.owesWork) = (circuit, true)
-        if writes, audience == .shards { client.noteWrite(on: circuit.node) }
+        stream.prepare(options)
+        request.withBytes(stream.queue)
+        stream.flush()
+        (attempt.stream, stream.owesWork) = (stream, true)
+        if writes, scope == .shards { client.noteWrite(on: stream.node) }
     }
 
-    private func collect(_ attempt: inout Attempt, of name: Recipient, _ client: Forwarder) {
-        guard let circuit = attempt.circuit else { return }
+    private func collect(_ attempt: inout Exchange, of name: Recipient, _ client: Forwarder) {
+        guard let stream = attempt.stream else { return }
         let gateway = client.gateway
-        if audience == .shards, let slot = recipients.first(where: { $0.name == name })?.slot {
-            circuit.abandonIfHopeless(slot: slot, attempt.retries, gateway)
-        } else if circuit.link.isSilent {
-            circuit.abandon(because: circuit.link.problem)
+        if scope == .shards, let slot = recipients.first(where: { $0.name == name })?.slot {
+            stream.abandonIfUnresponsive(slot: slot, attempt.retries, gateway)
+        } else if stream.link.isSilent {
+            stream.abandon(because: stream.link.problem)
         }
-        guard let event = circuit.nextEvent() else { return }
+        guard let event = stream.nextEvent() else { return }
         // The time for which WAIT has blocked is no wait for a primary.
-        if blocks, !event.isDetour { attempt.retries = Retries(at: gateway.now) }
+        if blocks, !event.isRedirect { attempt.retries = Retries(at: gateway.now) }
         switch event {
-        case .reply(let range) where blocks && circuit.received[range].begins(with: "-" + Executor.roleChangeText):
+        case .reply(let range) where blocks && stream.received[range].begins(with: "-" + Executor.roleChangeText):
             attempt.retries.note("its primary has changed", gateway)
-        case .reply(let range): attempt.outcome = .answered(circuit.received[range].array)
-        case .notice(.detour(let detour)): attempt.retries.note(detour, followsHint: false, gateway)
+        case .reply(let range): attempt.outcome = .answered(stream.received[range].array)
+        case .notice(.redirect(let redirect)): attempt.retries.note(redirect, followsHint: false, gateway)
         case .end(.lost(let reason)) where !writes: attempt.retries.note(reason, gateway)
         case .end(.lost(let reason)): attempt.outcome = .failed(.unknownOutcome(reason: reason))
-        case .end(.refused(let error)) where audience == .shards:
+        case .end(.refused(let error)) where scope == .shards:
             attempt.outcome = .failed(.passed(error))
         case .end, .notice:
-            circuit.abandon()
+            stream.abandon()
             attempt.outcome = .leftOut
         }
         if case .member = name, attempt.outcome == nil { attempt.outcome = .leftOut }
-        (attempt.circuit, circuit.owesWork) = (nil, false)
-        circuit.discardReplies()
+        (attempt.stream, stream.owesWork) = (nil, false)
+        stream.discardReplies()
     }
 }
 
-extension Circuit.Event {
-    fileprivate var isDetour: Bool { if case .notice(.detour) = self { true } else { false } }
+extension LinkStream.Event {
+    fileprivate var isRedirect: Bool { if case .notice(.redirect) = self { true } else { false } }
 }

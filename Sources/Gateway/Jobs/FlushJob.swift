@@ -5,16 +5,16 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import Synchronization
 
-final class FlushJob: Job {
+final class FlushJob: GatewayJob {
     /// The reply, which the cluster's thread writes.
     private final class Outcome: Sendable {
         let reply = Mutex<String?>(nil)
     }
 
-    private let flush: any Job
+    private let flush: any GatewayJob
     private var outcome: Outcome?
 
-    init(_ flush: any Job) { self.flush = flush }
+    init(_ flush: any GatewayJob) { self.flush = flush }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         if outcome == nil {

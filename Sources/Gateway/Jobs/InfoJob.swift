@@ -7,7 +7,7 @@ internal import ApusCommands
 internal import ApusLink
 internal import ApusProtocol
 
-final class InfoJob: Job {
+final class InfoJob: GatewayJob {
     private static let heading = "# Keyspace"
 
     private var broadcast: Broadcast

@@ -6,8 +6,8 @@ internal import ApusTransactions
 
 /// The attempts of one request that has not run, or that only reads.
 struct Retries {
-    enum Step {
-        case send(to: SlotMap.Member, GuestOptions)
+    enum Action {
+        case send(to: SlotMap.Member, RemoteOptions)
         /// The client is woken when it is time to ask again.
         case wait
         case giveUp(GatewayError)
@@ -21,23 +21,23 @@ struct Retries {
     private var since: Int64
     private var count = 0
     private var nextTime: Int64 = 0
-    /// The node that the last detour has named. It knows more than this node's slot map.
+    /// The node that the last redirect has named. It knows more than this node's slot map.
     private var hint: (node: NodeID, isAsking: Bool)?
     private var reason = ""
-    /// The error of the last detour, if a stand-alone server has it, too.
+    /// The error of the last redirect, if a stand-alone server has it, too.
     private var passedError: String?
 
     init(at now: Int64) { since = now }
 
     func isOverdue(_ gateway: Gateway) -> Bool { gateway.now - since >= gateway.timeout }
 
-    /// - Parameter followsHint: false for a request with keys of other slots than that of the detour.
-    mutating func note(_ detour: Detour, followsHint: Bool, _ gateway: Gateway) {
-        let hint = detour.node.flatMap { followsHint ? ($0, detour.kind == .ask) : nil }
-        note(detour.kind == .unavailable ? detour.text : "its slot is moving", gateway)
+    /// - Parameter followsHint: false for a request with keys of other slots than that of the redirect.
+    mutating func note(_ redirect: Redirect, followsHint: Bool, _ gateway: Gateway) {
+        let hint = redirect.node.flatMap { followsHint ? ($0, redirect.kind == .ask) : nil }
+        note(redirect.kind == .unavailable ? redirect.text : "its slot is moving", gateway)
         self.hint = hint
-        if detour.kind == .refused { passedError = detour.text }
-        if hint != nil || detour.kind == .missingScript, count <= Self.immediateCount { nextTime = 0 }
+        if redirect.kind == .refused { passedError = redirect.text }
+        if hint != nil || redirect.kind == .missingScript, count <= Self.immediateCount { nextTime = 0 }
     }
 
     mutating func note(_ reason: String, _ gateway: Gateway) {
@@ -52,7 +52,7 @@ struct Retries {
     }
 
     /// Decides on a request for the owner of `slot`.
-    mutating func nextStep(for slot: Int, _ client: Forwarder) -> Step {
+    mutating func nextAction(for slot: Int, _ client: Forwarder) -> Action {
         let gateway = client.gateway
         guard gateway.now >= nextTime else { return wait(client) }
         let map = gateway.topology.map
@@ -63,7 +63,7 @@ struct Retries {
         }
         let link = gateway.link(to: member)
         if link.takesRequests {
-            return .send(to: member, GuestOptions(isAsking: hinted != nil && hint?.isAsking == true))
+            return .send(to: member, RemoteOptions(isAsking: hinted != nil && hint?.isAsking == true))
         }
         guard !link.isRefused else { return .giveUp(.unavailable(reason: link.problem)) }
         // A link that is being opened needs only a moment.
@@ -73,7 +73,7 @@ struct Retries {
         return wait(client)
     }
 
-    private func wait(_ client: Forwarder) -> Step {
+    private func wait(_ client: Forwarder) -> Action {
         guard !isOverdue(client.gateway) else {
             return .giveUp(passedError.map { .passed($0) } ?? .timeout(reason: reason))
         }
@@ -85,10 +85,10 @@ struct Retries {
     mutating func skipRequest() { self = Retries(at: since) }
 }
 
-extension Circuit {
-    /// Ends the circuit if its owner is silent, and was replaced or has had its time. A mere wait for keys also ends if
+extension LinkStream {
+    /// Ends the stream if its owner is silent, and was replaced or has had its time. A mere wait for keys also ends if
     /// the owner has lost `slot`, because it can be repeated.
-    func abandonIfHopeless(slot: Int, _ retries: Retries, _ gateway: Gateway) {
+    func abandonIfUnresponsive(slot: Int, _ retries: Retries, _ gateway: Gateway) {
         guard link.isSilent else { return }
         let isOver = owesWork ? link.isReplaced || retries.isOverdue(gateway) : gateway.topology.owner(of: slot) != node
         if isOver { abandon(because: link.problem) }

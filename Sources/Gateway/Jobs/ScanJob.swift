@@ -7,13 +7,13 @@ internal import ApusCommands
 internal import ApusLink
 internal import ApusProtocol
 
-final class ScanJob: Job {
+final class ScanJob: GatewayJob {
     private static let stepLimit = 16
 
     private let command: Command
     private var request: Request
     private let wantedCount: Int
-    private var round: Round?
+    private var batch: Batch?
     private var stepCount = 0
     private let keys = ReplyBuffer(capacity: 256)
     private var keyCount = 0
@@ -25,16 +25,16 @@ final class ScanJob: Job {
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         while true {
-            let round = round ?? beginStep(client)
-            guard round.exchangeParts(client) else { return false }
-            if let answer = round.answer(to: round.plan.parts[0])?.reply, case let pair = answer.elements,
+            let batch = batch ?? beginStep(client)
+            guard batch.exchangeParts(client) else { return false }
+            if let answer = batch.answer(to: batch.plan.parts[0])?.reply, case let pair = answer.elements,
                 pair.count == 2
             {
                 request.words[1] = pair[0].string.array
                 keys.append(pair[1].body)
                 keyCount += Int(pair[1].headNumber)
             } else if stepCount == 1 {
-                round.writeReplies(to: reply, client.gateway)
+                batch.writeReplies(to: reply, client.gateway)
                 return true
             } else {
                 break  // The client gets the error with its next call.
@@ -51,12 +51,12 @@ final class ScanJob: Job {
 
     private var cursor: PortableCursor { request.words[1].withBytes { PortableCursor($0) } }
 
-    private func beginStep(_ client: Forwarder) -> Round {
-        let round = client.gateway.takeRound()
-        request.encoded.withBytes { round.plan.add($0, as: command, slots: [cursor.slot], writes: false) }
-        (self.round, stepCount) = (round, stepCount + 1)
-        return round
+    private func beginStep(_ client: Forwarder) -> Batch {
+        let batch = client.gateway.takeBatch()
+        request.encoded.withBytes { batch.plan.add($0, as: command, slots: [cursor.slot], writes: false) }
+        (self.batch, stepCount) = (batch, stepCount + 1)
+        return batch
     }
 
-    func end(_ client: Forwarder) { round.take()?.end(client) }
+    func end(_ client: Forwarder) { batch.take()?.end(client) }
 }

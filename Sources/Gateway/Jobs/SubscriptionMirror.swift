@@ -1,8 +1,8 @@
 // Repeats the subscriptions of a client on all other members.
 //
-// A guest gets only the messages that begin on its node, and so does a client of the gateway. Copies from the bus and
-// the events that a replica repeats go to neither. So each message arrives once, whatever its kind, and a failover
-// leaves no gap, because the replicas have the subscriptions already.
+// A remote session gets only the messages that begin on its node, and so does a client of the gateway. Copies from the
+// bus and the events that a replica repeats go to neither. So each message arrives once, whatever its kind, and a
+// failover leaves no gap, because the replicas have the subscriptions already.
 //
 // The confirmation of a change waits for the members, but the client's next requests do not. Clients such as Celery send
 // many SUBSCRIBEs without waiting, and expect them to overtake the work that they start on other connections.
@@ -20,7 +20,7 @@ final class SubscriptionMirror {
     /// Its reply shows that the requests before it have run.
     private static let marker = (["PING"] as Request).encoded
 
-    private var circuits: [NodeID: Circuit] = [:]
+    private var streams: [NodeID: LinkStream] = [:]
     /// For each member, the markers that it has not answered.
     private var markerCounts: [NodeID: Int] = [:]
     /// The last command that changes the subscriptions.
@@ -34,8 +34,8 @@ final class SubscriptionMirror {
     func add(_ request: ParsedRequest, _ client: Forwarder) {
         (change, deadline) = (request.bytes.array, deadline ?? client.gateway.now + Self.patienceMilliseconds)
         client.session.noteMirrored()
-        for circuit in circuits.values where circuit.isOpen { send(change, on: circuit) }
-        openMissingCircuits(client)
+        for stream in streams.values where stream.isOpen { send(change, on: stream) }
+        openMissingStreams(client)
     }
 
     /// Lets the client's output leave when the members have all changes.
@@ -51,41 +51,41 @@ final class SubscriptionMirror {
         gateway.host.sendOutput(of: client.session)
     }
 
-    func close() { for circuit in circuits.values { circuit.abandon() } }
+    func close() { for stream in streams.values { stream.abandon() } }
 
-    func openMissingCircuits(_ client: Forwarder) {
+    func openMissingStreams(_ client: Forwarder) {
         let session = client.session
-        for member in client.gateway.topology.map.members.dropFirst() where circuits[member.id]?.isOpen != true {
+        for member in client.gateway.topology.map.members.dropFirst() where streams[member.id]?.isOpen != true {
             let link = client.gateway.link(to: member)
             guard link.takesRequests else { continue }
             var requests = session.subscribingRequests.flatMap { Request(words: $0).encoded }
             if session.isAboutToSubscribe { requests += change }
-            let circuit = link.openCircuit(for: client)
-            (circuits[member.id], markerCounts[member.id]) = (circuit, 0)
-            send(requests, on: circuit)
+            let stream = link.openStream(for: client)
+            (streams[member.id], markerCounts[member.id]) = (stream, 0)
+            send(requests, on: stream)
         }
     }
 
-    private func send(_ requests: [UInt8], on circuit: Circuit) {
+    private func send(_ requests: [UInt8], on stream: LinkStream) {
         // In RESP3, messages and confirmations are pushes, and differ from the replies to markers.
-        circuit.prepare(version: 3)
-        (requests + Self.marker).withBytes(circuit.queue)
-        circuit.flush()
-        markerCounts[circuit.node, default: 0] += 1
+        stream.prepare(version: 3)
+        (requests + Self.marker).withBytes(stream.queue)
+        stream.flush()
+        markerCounts[stream.node, default: 0] += 1
     }
 
     func deliverMessages(_ client: Forwarder) {
-        for (node, circuit) in circuits {
-            while case .reply(let range) = circuit.nextEvent() {
-                let bytes = circuit.received[range]
+        for (node, stream) in streams {
+            while case .reply(let range) = stream.nextEvent() {
+                let bytes = stream.received[range]
                 if bytes[0] == UInt8(ascii: ">") {
                     deliver(bytes, client)
                 } else {
                     markerCounts[node] = max(0, (markerCounts[node] ?? 0) - 1)
                 }
             }
-            circuit.discardReplies()
-            if !circuit.isOpen { (circuits[node], markerCounts[node]) = (nil, nil) }
+            stream.discardReplies()
+            if !stream.isOpen { (streams[node], markerCounts[node]) = (nil, nil) }
         }
     }
 
@@ -96,7 +96,8 @@ final class SubscriptionMirror {
         let kind: ChannelKind? =
             type.isWord("message")
             ? .plain : type.isWord("pmessage") ? .pattern : type.isWord("smessage") ? .sharded : nil
-        // The guests subscribe before the client does, and a message may be on its way when the client unsubscribes.
+        // The remote sessions subscribe before the client does, and a message may be on its way when the client
+        // unsubscribes.
         guard let kind, session.isSubscribed(to: words[1].string, kind) else { return }
         var bytes = push.array
         if session.version == 2 { bytes[0] = UInt8(ascii: "*") }

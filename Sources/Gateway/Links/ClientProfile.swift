@@ -1,4 +1,5 @@
-// The state of a client that its guests need. The entry node sends it when it opens a circuit, and after each change.
+// The state of a client that its remote sessions need. The entry node sends it when it opens a stream, and after each
+// change.
 
 internal import ApusLink
 internal import ApusProtocol

@@ -1,8 +1,8 @@
 // The frames of a gateway link, which carries the requests and replies of many clients.
 //
-//     kind (1 byte)   circuit (4 bytes)   length (4 bytes)   payload
+//     kind (1 byte)   stream (4 bytes)   length (4 bytes)   payload
 //
-// Numbers are little-endian. A circuit connects one client of the entry node with its guest at the owner.
+// Numbers are little-endian. A stream connects one client of the entry node with its remote session at the owner.
 
 internal import ApusProtocol
 
@@ -10,19 +10,19 @@ struct Frame {
     enum Kind: UInt8 {
         /// Requests or replies in RESP, cut at any byte.
         case data = 1
-        /// Ends a circuit. The owner adds a `CircuitEnding`.
+        /// Ends a stream. The owner adds a `CloseReason`.
         case close
         case ping
         /// Also the first frame of the owner, with which it accepts the link.
         case pong
 
-        // The entry node sends the next ones only while the circuit owes no reply, so they apply at once.
+        // The entry node sends the next ones only while the stream owes no reply, so they apply at once.
 
-        /// A `ClientProfile`. The first one opens the circuit.
+        /// A `ClientProfile`. The first one opens the stream.
         case profile
-        /// The `GuestOptions` of the next requests.
+        /// The `RemoteOptions` of the next requests.
         case options
-        /// Ends the dropping of requests that a `Detour` has begun.
+        /// Ends the dropping of requests that a `Redirect` has begun.
         case resume
         case unwatch
         /// The source of a script, for EVALSHA.
@@ -34,7 +34,7 @@ struct Frame {
     static let headerByteCount = 9
 
     let kind: Kind
-    let circuit: UInt32
+    let stream: UInt32
     let payload: Bytes
 
     var byteCount: Int { Self.headerByteCount + payload.count }
@@ -45,13 +45,13 @@ struct Frame {
         guard let kind = Kind(rawValue: bytes[0]) else { throw Malformed() }
         let end = headerByteCount + Int(bytes.word32(at: 5))
         guard end <= bytes.count else { return nil }
-        return Frame(kind: kind, circuit: bytes.word32(at: 1), payload: bytes[headerByteCount..<end])
+        return Frame(kind: kind, stream: bytes.word32(at: 1), payload: bytes[headerByteCount..<end])
     }
 
     /// - Precondition: the payload is shorter than 4 GiB.
     func write(to output: ReplyBuffer) {
         output.append(byte: kind.rawValue)
-        let numbers = (UInt64(circuit) | UInt64(UInt32(payload.count)) << 32).littleEndian
+        let numbers = (UInt64(stream) | UInt64(UInt32(payload.count)) << 32).littleEndian
         unsafe withUnsafePointer(to: numbers) { unsafe output.append(Bytes(base: $0, count: 8)) }
         output.append(payload)
     }
@@ -59,18 +59,18 @@ struct Frame {
     /// Returns a frame about the link itself.
     static func encoded(_ kind: Kind, _ payload: [UInt8]) -> [UInt8] {
         let buffer = ReplyBuffer(capacity: 128)
-        payload.withBytes { Frame(kind: kind, circuit: 0, payload: $0).write(to: buffer) }
+        payload.withBytes { Frame(kind: kind, stream: 0, payload: $0).write(to: buffer) }
         return buffer.unsent.array
     }
 }
 
-/// Why a circuit has ended before its client.
-package enum CircuitEnding: Equatable {
+/// Why a stream has ended before its client.
+package enum CloseReason: Equatable {
     /// The requests without a reply may or may not have run.
     case lost(reason: String)
     /// The owner has run none of the requests without a reply, and they get this error.
     case refused(error: String)
-    /// The owner has closed the guest as it closes clients, for example for CLIENT KILL or an output limit.
+    /// The owner has closed the remote session as it closes clients, for example for CLIENT KILL or an output limit.
     case killed
 
     var encoded: [UInt8] {

@@ -1,4 +1,4 @@
-// The owner's end of a gateway link: keeps a guest for each circuit, and passes its bytes on.
+// The owner's end of a gateway link: keeps a remote session for each stream, and passes its bytes on.
 
 internal import ApusCluster
 internal import ApusEngine
@@ -8,7 +8,7 @@ internal import ApusSystem
 
 /// Thread: the worker's.
 final class IncomingLink {
-    /// The entry node sends a ping each second. Without them, its guests must not stay forever.
+    /// The entry node sends a ping each second. Without them, its remote sessions must not stay forever.
     private static let silenceMilliseconds: Int64 = 60_000
     /// After a change of the secret, the entry node has so long to finish its requests and to connect again.
     private static let graceMilliseconds: Int64 = 3000
@@ -21,7 +21,7 @@ final class IncomingLink {
 
     @safe private unowned(unsafe) let gateway: Gateway
     private let isTrusted: () -> Bool
-    private var guests: [UInt32: Guest] = [:]
+    private var remoteSessions: [UInt32: RemoteSession] = [:]
     private var (heardAt, trustedAt): (Int64, Int64)
 
     /// - Parameter isTrusted: whether the secret that the entry node has proved is still valid.
@@ -32,7 +32,7 @@ final class IncomingLink {
         multiplexer.send(.pong)
     }
 
-    var guestCount: Int { guests.count }
+    var remoteSessionCount: Int { remoteSessions.count }
 
     func receive() {
         guard !isClosed else { return }
@@ -62,48 +62,49 @@ final class IncomingLink {
     func close() {
         guard !exchange(&isClosed, with: true) else { return }
         if let file = multiplexer.link?.transport.file { gateway.host.unwatch(file) }
-        for guest in exchange(&guests, with: [:]).values { guest.detach().map(gateway.host.close) }
+        for remote in exchange(&remoteSessions, with: [:]).values { remote.detach().map(gateway.host.close) }
         multiplexer.close()
     }
 
-    /// Tells the entry node that a guest has ended.
-    func remove(_ guest: Guest, _ ending: CircuitEnding) {
-        guests[guest.number] = nil
-        multiplexer.send(.close, on: guest.number, ending.encoded)
+    /// Tells the entry node that a remote session has ended.
+    func remove(_ remote: RemoteSession, _ ending: CloseReason) {
+        remoteSessions[remote.number] = nil
+        multiplexer.send(.close, on: remote.number, ending.encoded)
     }
 
     private func handle(_ frame: Frame) {
         heardAt = gateway.now
-        // The frames of a circuit that this node has ended may still arrive.
-        let guest = guests[frame.circuit]
+        // The frames of a stream that this node has ended may still arrive.
+        let remote = remoteSessions[frame.stream]
         switch frame.kind {
         case .data:
-            if let guest, guest.receive(frame.payload), let session = guest.session {
-                gateway.host.guestIsReadable(session)
+            if let remote, remote.receive(frame.payload), let session = remote.session {
+                gateway.host.remoteIsReadable(session)
             }
-        case .profile: adopt(ClientProfile(frame.payload), for: guest ?? Guest(frame.circuit, on: self, gateway.host))
-        case .options: guest?.session?.gateway.options = GuestOptions(frame.payload)
-        case .resume: guest?.resume()
-        case .unwatch: guest?.session.map(gateway.executor.unwatch)
-        case .script: if guest != nil { gateway.executor.core.scripts.remember(frame.payload) }
-        case .close: guests.removeValue(forKey: frame.circuit)?.detach().map(gateway.host.close)
+        case .profile:
+            adopt(ClientProfile(frame.payload), for: remote ?? RemoteSession(frame.stream, on: self, gateway.host))
+        case .options: remote?.session?.gateway.options = RemoteOptions(frame.payload)
+        case .resume: remote?.resume()
+        case .unwatch: remote?.session.map(gateway.executor.unwatch)
+        case .script: if remote != nil { gateway.executor.core.scripts.remember(frame.payload) }
+        case .close: remoteSessions.removeValue(forKey: frame.stream)?.detach().map(gateway.host.close)
         case .ping: if !multiplexer.isFull { multiplexer.send(.pong) }
         case .pong: break
         }
     }
 
-    private func adopt(_ profile: ClientProfile?, for guest: Guest) {
-        guard let profile else { return refuse(guest, "ERR A node has not understood the gateway") }
-        do throws(GuestRefusal) {
-            guest.attach(try gateway.host.admit(guest, profile))
-            guests[guest.number] = guest
+    private func adopt(_ profile: ClientProfile?, for remote: RemoteSession) {
+        guard let profile else { return refuse(remote, "ERR A node has not understood the gateway") }
+        do throws(SessionRefusal) {
+            remote.attach(try gateway.host.admit(remote, profile))
+            remoteSessions[remote.number] = remote
         } catch {
-            refuse(guest, error.text)
+            refuse(remote, error.text)
         }
     }
 
-    private func refuse(_ guest: Guest, _ error: String) {
-        remove(guest, .refused(error: error))
-        guest.detach().map(gateway.host.close)
+    private func refuse(_ remote: RemoteSession, _ error: String) {
+        remove(remote, .refused(error: error))
+        remote.detach().map(gateway.host.close)
     }
 }

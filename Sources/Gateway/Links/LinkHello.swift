@@ -27,7 +27,7 @@ package struct LinkHello: Equatable {
 
     /// Returns the frame with which an owner refuses a link for now.
     package static func refusal(because reason: String) -> [UInt8] {
-        Frame.encoded(.close, CircuitEnding.lost(reason: reason).encoded)
+        Frame.encoded(.close, CloseReason.lost(reason: reason).encoded)
     }
 }
 

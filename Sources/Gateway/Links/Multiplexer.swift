@@ -1,14 +1,14 @@
-// One end of a gateway link: writes and reads its frames, and shares the socket fairly among the circuits.
+// One end of a gateway link: writes and reads its frames, and shares the socket fairly among the streams.
 //
-// A circuit may add at most one portion at a time, and none while the link is full. It then waits in a queue. So a huge
-// request or reply delays the other circuits only by a few portions.
+// A stream may add at most one portion at a time, and none while the link is full. It then waits in a queue. So a huge
+// request or reply delays the other streams only by a few portions.
 
 internal import ApusLink
 internal import ApusProtocol
 internal import ApusSystem
 
-/// An end of a circuit that may have more bytes than the link has taken.
-protocol CircuitEnd: AnyObject {
+/// An end of a stream that may have more bytes than the link has taken.
+protocol StreamEnd: AnyObject {
     /// Whether it is in the queue of its `Multiplexer`, which alone sets this.
     var waitsForRoom: Bool { get set }
     func linkHasRoom()
@@ -17,7 +17,7 @@ protocol CircuitEnd: AnyObject {
 /// Thread: the worker's.
 final class Multiplexer {
     static let portion = 64 << 10
-    /// Circuits wait while so many bytes are unsent.
+    /// Streams wait while so many bytes are unsent.
     private static let fullByteCount = 256 << 10
 
     /// Nil if the other end is on this worker.
@@ -29,7 +29,7 @@ final class Multiplexer {
     private let output: ReplyBuffer
     /// The output of the other end, if that is on this worker.
     private let input: ReplyBuffer?
-    private var queue: [any CircuitEnd] = []
+    private var queue: [any StreamEnd] = []
 
     init(_ link: Link) { (self.link, output, input) = (link, link.output, nil) }
 
@@ -48,15 +48,15 @@ final class Multiplexer {
 
     // MARK: Sending
 
-    func send(_ kind: Frame.Kind, on circuit: UInt32 = 0, _ payload: [UInt8] = []) {
-        payload.withBytes { Frame(kind: kind, circuit: circuit, payload: $0).write(to: output) }
+    func send(_ kind: Frame.Kind, on stream: UInt32 = 0, _ payload: [UInt8] = []) {
+        payload.withBytes { Frame(kind: kind, stream: stream, payload: $0).write(to: output) }
     }
 
     /// Takes the first of `bytes`, and returns their number. If some are left, `end` gets a turn later.
-    func send(_ bytes: Bytes, on circuit: UInt32, of end: some CircuitEnd) -> Int {
+    func send(_ bytes: Bytes, on stream: UInt32, of end: some StreamEnd) -> Int {
         guard !end.waitsForRoom else { return 0 }
         let count = isFull ? 0 : min(bytes.count, Self.portion)
-        if count > 0 { Frame(kind: .data, circuit: circuit, payload: bytes[0..<count]).write(to: output) }
+        if count > 0 { Frame(kind: .data, stream: stream, payload: bytes[0..<count]).write(to: output) }
         if count < bytes.count {
             end.waitsForRoom = true
             queue.append(end)
@@ -64,7 +64,7 @@ final class Multiplexer {
         return count
     }
 
-    /// Gives the waiting circuits a turn each, and writes to the socket.
+    /// Gives the waiting streams a turn each, and writes to the socket.
     func flush() {
         if !queue.isEmpty { serveQueue() }
         if !output.isEmpty { link?.flush() }

@@ -43,8 +43,8 @@ final class OutgoingLink {
     private var isGreeted = false
     /// The ticks for which the link has wanted to close, because it is unused, or a new one must show the present secret.
     private var retiringTickCount = 0
-    private var circuits: [UInt32: Circuit] = [:]
-    private var lastCircuit: UInt32 = 0
+    private var streams: [UInt32: LinkStream] = [:]
+    private var lastStream: UInt32 = 0
     private var failure = "it is being connected"
     private var (failureCount, refusalCount) = (0, 0)
     private var (heardAt, usedAt): (Int64, Int64)
@@ -75,19 +75,19 @@ final class OutgoingLink {
         "the node at bus address \(address.description) cannot be used: \(isSilent ? "it does not answer" : failure)"
     }
 
-    // MARK: Circuits
+    // MARK: Streams
 
     /// - Precondition: the link takes requests.
-    func openCircuit(for forwarder: Forwarder) -> Circuit {
+    func openStream(for forwarder: Forwarder) -> LinkStream {
         guard case .open(let multiplexer) = state else { preconditionFailure("the link is not open") }
-        repeat { lastCircuit &+= 1 } while lastCircuit == 0 || circuits[lastCircuit] != nil
-        let circuit = Circuit(lastCircuit, on: self, multiplexer, for: forwarder)
-        circuits[lastCircuit] = circuit
-        return circuit
+        repeat { lastStream &+= 1 } while lastStream == 0 || streams[lastStream] != nil
+        let stream = LinkStream(lastStream, on: self, multiplexer, for: forwarder)
+        streams[lastStream] = stream
+        return stream
     }
 
-    func remove(_ circuit: Circuit) {
-        circuits[circuit.number] = nil
+    func remove(_ stream: LinkStream) {
+        streams[stream.number] = nil
         usedAt = gateway.now
     }
 
@@ -114,7 +114,7 @@ final class OutgoingLink {
         state = .closed(until: gateway.now + min(500, 5 << min(failureCount, 7)))
         (isGreeted, refusalCount) = (false, 0)
         (greeting, pingedAt, isSilent, retiringTickCount) = (nil, nil, false, 0)
-        for circuit in exchange(&circuits, with: [:]).values { circuit.didEnd(.lost(reason: problem)) }
+        for stream in exchange(&streams, with: [:]).values { stream.didEnd(.lost(reason: problem)) }
     }
 
     // MARK: Events
@@ -170,10 +170,10 @@ final class OutgoingLink {
         (heardAt, pingedAt) = (gateway.now, nil)
         if exchange(&isSilent, with: false) { gateway.linkDidOpen() }
         switch frame.kind {
-        case .data: circuits[frame.circuit]?.receive(frame.payload)
-        case .close where frame.circuit == 0:
-            if case .lost(let reason) = CircuitEnding(frame.payload) { ending = reason }
-        case .close: circuits.removeValue(forKey: frame.circuit)?.didEnd(CircuitEnding(frame.payload))
+        case .data: streams[frame.stream]?.receive(frame.payload)
+        case .close where frame.stream == 0:
+            if case .lost(let reason) = CloseReason(frame.payload) { ending = reason }
+        case .close: streams.removeValue(forKey: frame.stream)?.didEnd(CloseReason(frame.payload))
         case .pong:
             guard case .opening(let multiplexer, _) = state else { break }
             (state, hasFailed, failureCount, refusalCount) = (.open(multiplexer), false, 0, 0)
@@ -194,9 +194,9 @@ final class OutgoingLink {
         case .open(let multiplexer):
             guard multiplexer.link != nil else { return }
             let isRetiring =
-                greeting?.isOutdated == true || circuits.isEmpty && gateway.now - usedAt > Self.unusedMilliseconds
+                greeting?.isOutdated == true || streams.isEmpty && gateway.now - usedAt > Self.unusedMilliseconds
             retiringTickCount = isRetiring ? retiringTickCount + 1 : 0
-            if isRetiring, !circuits.values.contains(where: \.owesWork) {
+            if isRetiring, !streams.values.contains(where: \.owesWork) {
                 return close(because: "it is being connected")
             }
             watchForSilence(on: multiplexer)
@@ -217,7 +217,7 @@ final class OutgoingLink {
             return close(because: "it does not answer")
         }
         let wasSilent = exchange(&isSilent, with: true)
-        for circuit in circuits.values where circuit.owesWork || !wasSilent { circuit.alertClient() }
+        for stream in streams.values where stream.owesWork || !wasSilent { stream.alertClient() }
     }
 }
 

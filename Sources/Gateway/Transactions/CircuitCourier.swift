@@ -1,4 +1,4 @@
-// Carries the steps of a transaction across shards on the circuits of a forwarder.
+// Carries the steps of a transaction across shards on the streams of a forwarder.
 
 internal import ApusCluster
 internal import ApusEngine
@@ -10,15 +10,17 @@ final class CircuitCourier: Courier {
     /// The sources that the home may lack for EVALSHA.
     var scripts: [[UInt8]] = []
     @safe private unowned(unsafe) let client: Forwarder
-    /// Whether it opens circuits of its own, because those of the client are in use.
-    private let isApart: Bool
+    /// Whether it opens streams of its own, because those of the client are in use.
+    private let hasOwnStreams: Bool
     private let isWatching: Bool
     private let start: Int64
-    private var circuits: [Circuit] = []
+    private var streams: [LinkStream] = []
 
     /// - Parameter isWatching: whether the client's watches count.
-    init(for client: Forwarder, isApart: Bool, isWatching: Bool = false) {
-        (self.client, self.isApart, self.isWatching, start) = (client, isApart, isWatching, client.gateway.now)
+    init(for client: Forwarder, hasOwnStreams: Bool, isWatching: Bool = false) {
+        (self.client, self.hasOwnStreams, self.isWatching, start) = (
+            client, hasOwnStreams, isWatching, client.gateway.now
+        )
     }
 
     var topology: Topology { client.gateway.topology }
@@ -26,46 +28,46 @@ final class CircuitCourier: Courier {
 
     var watches: [Int: NodeID]? {
         guard isWatching else { return [:] }
-        return client.watches.areBroken(topology) ? nil : client.watches.circuits.mapValues(\.node)
+        return client.watches.areBroken(topology) ? nil : client.watches.streams.mapValues(\.node)
     }
 
     func obstacle(to node: NodeID) -> Obstacle? {
-        if let circuit = circuit(to: node), circuit.isOpen, circuit.link.takesRequests { return nil }
+        if let stream = stream(to: node), stream.isOpen, stream.link.takesRequests { return nil }
         guard let member = topology.map.members.first(where: { $0.id == node }) else {
             return Obstacle("its node has left the cluster")
         }
         let link = client.gateway.link(to: member)
         guard link.takesRequests,
-            let circuit = isApart ? link.openCircuit(for: client) : client.circuit(to: member.index)
+            let stream = hasOwnStreams ? link.openStream(for: client) : client.stream(to: member.index)
         else {
             return Obstacle(link.problem, isFinal: link.isRefused)
         }
-        circuits.removeAll { $0.node == node }
-        circuits.append(circuit)
+        streams.removeAll { $0.node == node }
+        streams.append(stream)
         return nil
     }
 
     func send(_ step: Step, to node: NodeID) {
-        guard let circuit = circuit(to: node), circuit.isOpen else { return }
+        guard let stream = stream(to: node), stream.isOpen else { return }
         if step.isAnswered {
-            circuit.prepare()
-            circuit.owesWork = true
+            stream.prepare()
+            stream.owesWork = true
         }
-        if case .decide = step { for source in scripts { circuit.send(.script, source) } }
-        circuit.queue(step.write)
-        circuit.flush()
+        if case .decide = step { for source in scripts { stream.send(.script, source) } }
+        stream.queue(step.write)
+        stream.flush()
     }
 
     func receive(from node: NodeID) -> Delivery? {
-        guard let circuit = circuit(to: node) else { return .lost(reason: "its node has left the cluster") }
-        if circuit.link.isSilent, isHopeless(circuit.link) { circuit.abandon(because: circuit.link.problem) }
-        guard let event = circuit.nextEvent() else { return nil }
-        circuit.owesWork = false
+        guard let stream = stream(to: node) else { return .lost(reason: "its node has left the cluster") }
+        if stream.link.isSilent, isUnresponsive(stream.link) { stream.abandon(because: stream.link.problem) }
+        guard let event = stream.nextEvent() else { return nil }
+        stream.owesWork = false
         switch event {
         case .reply(let range):
-            defer { circuit.discardReplies() }
+            defer { stream.discardReplies() }
             client.didConsume(byteCount: range.count)
-            if let (answer, replies) = try? Answer.read(circuit.received[range]) {
+            if let (answer, replies) = try? Answer.read(stream.received[range]) {
                 return .answer(answer, replies: replies)
             }
         case .end(.refused(let error)): return .answer(.refused(error), replies: [])
@@ -73,20 +75,20 @@ final class CircuitCourier: Courier {
         case .end(.killed): return .lost(reason: "the owner has closed the connection")
         case .notice: break
         }
-        circuit.abandon()
+        stream.abandon()
         return .lost(reason: "a node has given an invalid answer")
     }
 
-    func hangUp(on node: NodeID) { circuit(to: node)?.abandon() }
+    func hangUp(on node: NodeID) { stream(to: node)?.abandon() }
     func wake(at time: Int64) { client.wake(at: time) }
 
-    /// Frees the circuits for the client's next job.
-    func end() { for circuit in circuits where isApart || circuit.owesWork { circuit.abandon() } }
+    /// Frees the streams for the client's next job.
+    func end() { for stream in streams where hasOwnStreams || stream.owesWork { stream.abandon() } }
 
-    private func circuit(to node: NodeID) -> Circuit? { circuits.first { $0.node == node } }
+    private func stream(to node: NodeID) -> LinkStream? { streams.first { $0.node == node } }
 
     /// A recovery is repeated anyway, and so need not wait for a silent node.
-    private func isHopeless(_ link: OutgoingLink) -> Bool {
+    private func isUnresponsive(_ link: OutgoingLink) -> Bool {
         link.isReplaced || client.isOfNode || now - start >= client.gateway.timeout
     }
 }

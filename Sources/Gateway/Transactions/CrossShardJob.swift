@@ -8,15 +8,20 @@ internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusTransactions
 
-final class CrossShardJob: Job {
+final class CrossShardJob: GatewayJob {
     private let coordinator: Coordinator
     private let courier: CircuitCourier
     /// The number of queued commands; nil for a single command.
     private let queuedCount: Int?
 
-    /// - Parameter isApart: whether another job uses the client's circuits meanwhile.
-    convenience init(_ command: Command, _ words: OwnedArguments, _ client: Forwarder, isApart: Bool = false) {
-        self.init([(command, words)], queuedCount: nil, CircuitCourier(for: client, isApart: isApart), client)
+    /// - Parameter isApart: whether another job uses the client's streams meanwhile.
+    convenience init(_ command: Command, _ words: OwnedArguments, _ client: Forwarder, hasOwnStreams: Bool = false) {
+        self.init(
+            [(command, words)],
+            queuedCount: nil,
+            CircuitCourier(for: client, hasOwnStreams: hasOwnStreams),
+            client
+        )
     }
 
     convenience init(_ transaction: Transaction, _ client: Forwarder) {
@@ -24,7 +29,7 @@ final class CrossShardJob: Job {
         self.init(
             commands,
             queuedCount: commands.count,
-            CircuitCourier(for: client, isApart: false, isWatching: true),
+            CircuitCourier(for: client, hasOwnStreams: false, isWatching: true),
             client
         )
     }

@@ -4,15 +4,17 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions
 
-final class RecoveryJob: Job {
-    /// Each needs a guest on the nodes that it asks. The ledger gives out the others again.
+final class RecoveryJob: GatewayJob {
+    /// Each needs a remote session on the nodes that it asks. The ledger gives out the others again.
     private static let runLimit = 256
 
     private var runs: [TransactionID: (recovery: Recovery, courier: CircuitCourier)] = [:]
 
     func add(_ errands: [Recovery.Errand], _ client: Forwarder) {
         for errand in errands.shuffled() where runs[errand.id] == nil && runs.count < Self.runLimit {
-            runs[errand.id] = (Recovery(errand, at: client.gateway.now), CircuitCourier(for: client, isApart: true))
+            runs[errand.id] = (
+                Recovery(errand, at: client.gateway.now), CircuitCourier(for: client, hasOwnStreams: true)
+            )
         }
         client.alert()
     }

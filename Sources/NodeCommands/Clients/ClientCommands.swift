@@ -375,7 +375,7 @@ enum ClientCommands {
             let (address, isGateway) = (call.arguments[2].text, call.executor.isForGateway)
             return call.askWorkers(pausesTransaction: true) { worker in
                 kill(on: worker, by: caller) {
-                    $0.id <= newest && $0.address == address && (!isGateway || $0.guest == nil)
+                    $0.id <= newest && $0.address == address && (!isGateway || $0.remote == nil)
                 }
             } _: { counts, reply in
                 if counts.contains(where: { $0 > 0 }) { reply.ok() } else { reply.error("ERR No such client") }

@@ -148,10 +148,10 @@ final class DataNode {
         return topology
     }
 
-    func makeGuest() -> TestClient {
-        let guest = engine.client()
-        guest.session.gateway.role = .guest
-        return guest
+    func makeRemoteSession() -> TestClient {
+        let remote = engine.client()
+        remote.session.gateway.role = .remote
+        return remote
     }
 
     static func parse(_ line: String) -> (command: Command, words: OwnedArguments) {

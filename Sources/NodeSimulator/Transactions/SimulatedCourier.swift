@@ -6,32 +6,32 @@ internal import ApusProtocol
 internal import ApusSimulator
 internal import ApusTransactions
 
-/// A circuit and its guest.
-final class SimulatedCircuit {
+/// A stream and its remote session.
+final class SimulatedStream {
     let (entry, owner): (Int, Int)
     /// After the loss, the requests that are on their way may still run.
     var isLost = false
     var requests: [[UInt8]] = []
     var answer: [UInt8]?
     private let data: DataNode
-    private let guest: TestClient
+    private let remote: TestClient
     /// An answer that leaves when the replicas have so many changes.
     private var held: (bytes: [UInt8], position: Int)?
     private var heardAt: Moment
 
     init(from entry: Int, to owner: Int, in cluster: DataCluster) {
         (self.entry, self.owner, data, heardAt) = (entry, owner, cluster[owner], cluster.simulation.now)
-        guest = data.makeGuest()
+        remote = data.makeRemoteSession()
     }
 
-    /// Moves a request or an answer, or none. Returns false when the circuit has ended.
+    /// Moves a request or an answer, or none. Returns false when the stream has ended.
     func advance(in cluster: DataCluster) -> Bool {
         guard cluster[owner] === data, cluster.simulation.running.contains(owner) else {
             isLost = true
             return false
         }
         if isLost, requests.isEmpty || Int.random(in: 0..<50, using: &cluster.random) == 0 {
-            guest.leave()
+            remote.leave()
             return false
         }
         guard isLost ? cluster.awake.contains(owner) : cluster.canExchangeData(entry, owner) else {
@@ -45,10 +45,10 @@ final class SimulatedCircuit {
     }
 
     private func runRequest() {
-        // A request that has had to wait is still in the guest's input.
-        let request = guest.session.input.isEmpty && !requests.isEmpty ? requests.removeFirst() : []
-        guard !request.isEmpty || !guest.session.input.isEmpty else { return }
-        let reply = request.withBytes(guest.send)
+        // A request that has had to wait is still in the remote session's input.
+        let request = remote.session.input.isEmpty && !requests.isEmpty ? requests.removeFirst() : []
+        guard !request.isEmpty || !remote.session.input.isEmpty else { return }
+        let reply = request.withBytes(remote.send)
         if !reply.isEmpty { held = (reply, data.executor.hasUsedData ? data.log.count : 0) }
     }
 
@@ -65,7 +65,7 @@ final class SimulatedCourier: Courier {
     let entry: Int
     private unowned let cluster: DataCluster
     private let data: DataNode
-    private var circuits: [NodeID: SimulatedCircuit] = [:]
+    private var streams: [NodeID: SimulatedStream] = [:]
 
     init(on entry: Int, in cluster: DataCluster) { (self.entry, self.cluster, data) = (entry, cluster, cluster[entry]) }
 
@@ -78,30 +78,30 @@ final class SimulatedCourier: Courier {
     func obstacle(to node: NodeID) -> Obstacle? {
         let owner = cluster.simulation.running.first { cluster.simulation[$0].myself.id == node }
         guard let owner, cluster.canExchangeData(entry, owner) else { return Obstacle("it does not answer") }
-        guard circuits[node]?.isLost != false else { return nil }
-        let circuit = SimulatedCircuit(from: entry, to: owner, in: cluster)
-        circuits[node] = circuit
-        cluster.transactions?.circuits.append(circuit)
+        guard streams[node]?.isLost != false else { return nil }
+        let stream = SimulatedStream(from: entry, to: owner, in: cluster)
+        streams[node] = stream
+        cluster.transactions?.streams.append(stream)
         return nil
     }
 
     func send(_ step: Step, to node: NodeID) {
-        guard let circuit = circuits[node], !circuit.isLost else { return }
+        guard let stream = streams[node], !stream.isLost else { return }
         let request = ReplyBuffer(capacity: 256)
         step.write(to: request)
-        circuit.requests.append(request.unsent.array)
+        stream.requests.append(request.unsent.array)
     }
 
     func receive(from node: NodeID) -> Delivery? {
-        guard let circuit = circuits[node], !circuit.isLost else { return .lost(reason: "the link is closed") }
-        guard let bytes = circuit.answer.take() else { return nil }
+        guard let stream = streams[node], !stream.isLost else { return .lost(reason: "the link is closed") }
+        guard let bytes = stream.answer.take() else { return nil }
         guard let (answer, replies) = try? bytes.withBytes(Answer.read) else {
             preconditionFailure("a guest has given no answer")
         }
         return .answer(answer, replies: replies)
     }
 
-    func hangUp(on node: NodeID) { circuits[node]?.isLost = true }
+    func hangUp(on node: NodeID) { streams[node]?.isLost = true }
     func wake(at time: Int64) {}
-    func end() { circuits.keys.forEach(hangUp) }
+    func end() { streams.keys.forEach(hangUp) }
 }

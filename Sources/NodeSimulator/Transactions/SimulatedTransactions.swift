@@ -29,7 +29,7 @@ final class SimulatedTransactions {
 
     /// Whether clients begin new transactions.
     var isBusy = false
-    var circuits: [SimulatedCircuit] = []
+    var streams: [SimulatedStream] = []
     /// The transactions whose clients have got their replies.
     private(set) var doneCount = 0
     private var clients: [Client] = []
@@ -63,7 +63,7 @@ final class SimulatedTransactions {
                 courier.end()
                 return true
             }
-            circuits.removeAll { !$0.advance(in: cluster) }
+            streams.removeAll { !$0.advance(in: cluster) }
         }
     }
 

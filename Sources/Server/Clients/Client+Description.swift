@@ -13,7 +13,7 @@ extension Client {
         if isPrimary { text += "M" }
         if isSubscriber { text += "P" }
         if slotImport != nil { text += "i" }
-        if guest != nil { text += "g" }
+        if remote != nil { text += "g" }
         if isBlocked { text += "b" }
         if transaction != nil { text += "x" }
         if let tracking {

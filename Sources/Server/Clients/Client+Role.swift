@@ -16,12 +16,12 @@ extension Client {
         /// An application on `gateway-port`.
         case gateway(Forwarder)
         /// It stands for such an application on the owner of its keys, and has no socket.
-        case guest(Guest)
+        case remote(RemoteSession)
     }
 
     package var replica: Replica? { if case .replica(let replica) = role { replica } else { nil } }
     package var slotImport: SlotImport? { if case .importSource(let slotImport) = role { slotImport } else { nil } }
-    package var guest: Guest? { if case .guest(let guest) = role { guest } else { nil } }
+    package var remote: RemoteSession? { if case .remote(let remote) = role { remote } else { nil } }
 
     package var isReplica: Bool { if case .replica = role { true } else { false } }
     package var isPrimary: Bool { if case .primary = role { true } else { false } }
@@ -33,7 +33,7 @@ extension Client {
         @inline(__always) get {
             switch role {
             case .primary, .importSource: true
-            case .ordinary, .replica, .exportTarget, .gateway, .guest: false
+            case .ordinary, .replica, .exportTarget, .gateway, .remote: false
             }
         }
     }

@@ -88,10 +88,10 @@ package final class Client: Session {
         )
     }
 
-    /// Creates a guest, which has the addresses of the entry node's client.
-    init(id: Int64, worker: Int, _ guest: Guest, _ profile: ClientProfile, now: Int64) {
+    /// Creates a remote session, which has the addresses of the entry node's client.
+    init(id: Int64, worker: Int, _ remote: RemoteSession, _ profile: ClientProfile, now: Int64) {
         (transport, isEncrypted, isPlain, isUnixSocket) = (Transport(file: -1), false, false, false)
-        (peer, local, role, lastInteraction) = (profile.peer, profile.local, .guest(guest), now)
+        (peer, local, role, lastInteraction) = (profile.peer, profile.local, .remote(remote), now)
         super.init(id: id, worker: worker, now: now)
     }
 
@@ -101,7 +101,7 @@ package final class Client: Session {
     package override func summary(now: Int64) -> String { line(now: now) }
     var localAddress: String { isUnixSocket ? "\(local.host):0" : local.description }
     /// Whether the client connected over the Unix socket or from a loopback address.
-    package var isLocal: Bool { (isUnixSocket || peer.isLoopback) && guest?.isOfLocalNode != false }
+    package var isLocal: Bool { (isUnixSocket || peer.isLoopback) && remote?.isOfLocalNode != false }
 
     package var hasOutput: Bool { pending != nil || !pushes.isEmpty }
     var pendingByteCount: Int { (pending?.count ?? 0) + pushes.byteCount + (deferredPushes?.count ?? 0) }
@@ -157,14 +157,14 @@ package final class Client: Session {
     @inline(__always)
     func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
         guard !isPlain else { return unsafe recv(file, room, capacity, 0) }
-        return unsafe guest?.receive(into: room, capacity: capacity)
+        return unsafe remote?.receive(into: room, capacity: capacity)
             ?? transport.receive(into: room, capacity: capacity)
     }
 
     @inline(__always)
     func send(_ bytes: Bytes) -> Int {
         guard !isPlain else { return unsafe Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL)) }
-        return guest?.send(bytes) ?? transport.send(bytes)
+        return remote?.send(bytes) ?? transport.send(bytes)
     }
 
     /// Adds the bytes of `reply` to `pending`. If nothing is pending, a large reply is moved instead of copied.

@@ -13,15 +13,16 @@ package struct ClientCensus {
         package var blocked = 0
         package var subscribers = 0
         package var watchers = 0
-        /// The guests that wait for keys. No other count includes guests, because their entry nodes count the clients.
-        var waitingGuests = 0
+        /// The remote sessions that wait for keys. No other count includes remote sessions, because their entry nodes
+        /// count the clients.
+        var waitingRemoteSessions = 0
 
         fileprivate mutating func add(_ entry: Entry, times factor: Int) {
             if entry.isOrdinary { ordinary += factor }
             if entry.isBlocked { blocked += factor }
             if entry.isSubscriber { subscribers += factor }
             if entry.isWatching { watchers += factor }
-            if entry.isWaitingGuest { waitingGuests += factor }
+            if entry.isWaitingRemote { waitingRemoteSessions += factor }
         }
     }
 
@@ -29,7 +30,7 @@ package struct ClientCensus {
     struct Entry {
         fileprivate var isOutdated = false
         fileprivate var (isOrdinary, isBlocked, isSubscriber, isWatching) = (false, false, false, false)
-        fileprivate var (isWaitingGuest, hasBuffers) = (false, false)
+        fileprivate var (isWaitingRemote, hasBuffers) = (false, false)
         fileprivate var user: [UInt8]?
     }
 
@@ -74,8 +75,8 @@ package struct ClientCensus {
         let former = client.censusEntry
         var entry = Entry()
         if !client.isClosed {
-            if client.gateway.role == .guest {
-                entry.isWaitingGuest = client.waitsForKeys
+            if client.gateway.role == .remote {
+                entry.isWaitingRemote = client.waitsForKeys
             } else {
                 (entry.isOrdinary, entry.isBlocked) = (!client.isReplica, client.isBlocked)
                 entry.isSubscriber = client.isSubscriber

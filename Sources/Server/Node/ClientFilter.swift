@@ -41,8 +41,8 @@ package struct ClientFilter: Sendable {
                 position += 1
             }
         }
-        // On the gateway, the guests of a client would look like further connections.
-        if call.session.gateway.role != .none { conditions["GUEST"] = { $0.guest == nil } }
+        // On the gateway, the remote sessions of a client would look like further connections.
+        if call.session.gateway.role != .none { conditions["GUEST"] = { $0.remote == nil } }
         self.conditions = Array(conditions.values)
     }
 

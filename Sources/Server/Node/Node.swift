@@ -157,7 +157,7 @@ package final class Node: @unchecked Sendable {
 
     // MARK: Clients
 
-    /// The commands of the gateway's clients and of guests. The table is made at its first use.
+    /// The commands of the gateway's clients and of remote sessions. The table is made at its first use.
     var gatewayTable: CommandTable { madeGatewayTable.load() ?? madeGatewayTable.storeIfNil(makeGatewayTable()) }
 
     func nextClientID() -> Int64 { lastClientID.add(1, ordering: .relaxed).newValue }

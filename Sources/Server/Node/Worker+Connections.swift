@@ -275,7 +275,7 @@ extension Worker {
         case .suspended: if client.isPeerClosed, client.endsWithPeer { close(client) }
         case .elsewhere:
             client.input.release()
-            client.guest?.dropRequests()
+            client.remote?.dropRequests()
         case .closes:
             client.obstacles.insert(.closing)
             if !client.hasOutput || client.obstacles.contains(.killed) { close(client) }
@@ -336,12 +336,12 @@ extension Worker {
         case .primary(let primary): primaryDidClose(client, primary.link)
         case .importSource(let current): node.slotMigrations.abandonImport(current.migration, .lostSource)
         case .gateway(let forwarder): forwarder.close()
-        case .guest(let guest): guest.end(.killed)
+        case .remote(let remote): remote.end(.killed)
         }
         // Events may refer to the object until the turn ends. Its query and reply buffers are freed now.
         client.discardOutput()
         client.input.release()
-        guard client.guest == nil else { return }
+        guard client.remote == nil else { return }
         poller.unwatch(client.file)
         if case .exportTarget = client.role, !client.obstacles.contains(.killed) {
             node.slotMigrations.answerRequests(on: client.transport)

@@ -1,4 +1,5 @@
-// Connects the gateway with its worker: passes on the commands of its clients, and serves the guests of other nodes.
+// Connects the gateway with its worker: passes on the commands of its clients, and serves the remote sessions of other
+// nodes.
 
 package import ApusCluster
 internal import ApusConfiguration
@@ -69,7 +70,8 @@ extension Worker {
         if !poller.watch(transport.file, token: token) { link.close() }
     }
 
-    /// Lets the gateway go on. The clients and guests on this worker that it has woken need no turn of their own.
+    /// Lets the gateway go on. The clients and remote sessions on this worker that it has woken need no turn of their
+    /// own.
     @inline(never)
     func continueGateway(_ gateway: Gateway) {
         gateway.continueWork()
@@ -83,9 +85,10 @@ extension Worker {
         }
     }
 
-    /// Closes a client whose last changes may or may not be lost. The entry node of a guest tells its client so.
+    /// Closes a client whose last changes may or may not be lost. The entry node of a remote session tells its client
+    /// so.
     func closeUnconfirmed(_ client: Client, because reason: String) {
-        client.guest?.end(.lost(reason: reason))
+        client.remote?.end(.lost(reason: reason))
         close(client)
     }
 
@@ -155,24 +158,26 @@ extension Worker: GatewayHost {
 
     package func close(_ session: Session) { close(Client.of(session)) }
 
-    package func admit(_ guest: Guest, _ profile: ClientProfile) throws(GuestRefusal) -> Session {
+    package func admit(_ remote: RemoteSession, _ profile: ClientProfile) throws(SessionRefusal) -> Session {
         var name: String { node.log.userData(profile.user.text) }
         guard let user = node.user(named: profile.user) else {
-            throw GuestRefusal(
+            throw SessionRefusal(
                 "NOPERM The node of the keys has no user \(name). ACL SETUSER on the gateway creates it on all nodes"
             )
         }
         guard profile.database < core.partitions.databaseCount else {
-            throw GuestRefusal("ERR DB index is out of range on the node of the keys. Its cluster-databases is smaller")
+            throw SessionRefusal(
+                "ERR DB index is out of range on the node of the keys. Its cluster-databases is smaller"
+            )
         }
         var entryUser: User?
         if !profile.rules.isEmpty, profile.rules != user.rightRules.line {
             entryUser = User(name: user.name, rights: profile.rules, RuleContext(core.table, configuration))
             guard entryUser != nil else {
-                throw GuestRefusal("NOPERM The node of the keys cannot apply the rules of user \(name)")
+                throw SessionRefusal("NOPERM The node of the keys cannot apply the rules of user \(name)")
             }
         }
-        let client = guest.session.map(Client.of) ?? add(guest, profile)
+        let client = remote.session.map(Client.of) ?? add(remote, profile)
         client.gateway.entryUser = entryUser
         client.setUser(user, isAuthenticated: true)
         (client.name, client.database, client.version) = (profile.name, profile.database, profile.version)
@@ -183,22 +188,22 @@ extension Worker: GatewayHost {
         return client
     }
 
-    private func add(_ guest: Guest, _ profile: ClientProfile) -> Client {
-        let client = Client(id: node.nextClientID(), worker: index, guest, profile, now: executor.now)
-        (client.gateway.role, client.ownTable) = (.guest, node.gatewayTable)
+    private func add(_ remote: RemoteSession, _ profile: ClientProfile) -> Client {
+        let client = Client(id: node.nextClientID(), worker: index, remote, profile, now: executor.now)
+        (client.gateway.role, client.ownTable) = (.remote, node.gatewayTable)
         client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
         clients.add(client)
         node.clientWorkers.withLock { $0[client.id] = index }
         return client
     }
 
-    package func guestIsReadable(_ session: Session) {
+    package func remoteIsReadable(_ session: Session) {
         let client = Client.of(session)
         client.isReadable = true
         makeReady(client)
     }
 
-    package func guestIsWritable(_ session: Session) { flush(Client.of(session)) }
+    package func remoteIsWritable(_ session: Session) { flush(Client.of(session)) }
 }
 
 extension Client {

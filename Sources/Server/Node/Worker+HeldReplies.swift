@@ -101,7 +101,7 @@ extension Worker {
         guard !clients.isEmpty else { return }
         node.log.warning("\(clients.count) clients are disconnected, because too few replicas have their changes")
         for client in clients {
-            if client.held?.followsOthers == false, client.guest == nil {
+            if client.held?.followsOthers == false, client.remote == nil {
                 client.discardOutput()
                 Self.unconfirmed.withBytes { client.keep($0) }
                 client.held = nil

@@ -166,7 +166,7 @@ extension Worker {
         for client in limit > 0 ? Array(clients.all) : census.clientsWithBuffers {
             if client.hasOutput { checkOutputLimit(client) }
             guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
-                !client.isSubscriber, client.suspension == nil, client.peer != .inProcess, client.guest == nil,
+                !client.isSubscriber, client.suspension == nil, client.peer != .inProcess, client.remote == nil,
                 (executor.now - client.lastInteraction) / 1000 > Int64(limit)
             else { continue }
             node.log.verbose("Closing idle client")

@@ -175,7 +175,7 @@ package final class Worker: @unchecked Sendable {
             executor.endLostSubscriptions()
             updateCensus()
             gateway?.conditionsDidChange()
-            if census.counts.blocked + census.counts.waitingGuests > 0 {
+            if census.counts.blocked + census.counts.waitingRemoteSessions > 0 {
                 for client in clients.all where client.waitsForKeys { executor.redirectWait(of: client) }
             }
         }

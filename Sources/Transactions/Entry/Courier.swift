@@ -1,4 +1,4 @@
-// Carries the steps of one transaction to the nodes. The gateway does it with circuits, and the simulator in memory.
+// Carries the steps of one transaction to the nodes. The gateway does it with streams, and the simulator in memory.
 
 public import ApusCluster
 
@@ -15,7 +15,7 @@ public protocol Courier: AnyObject {
     func send(_ step: Step, to node: NodeID)
     /// Returns the result of the last step that has an answer; nil if it is still on its way.
     func receive(from node: NodeID) -> Delivery?
-    /// Ends the node's guest. Its last step may or may not run.
+    /// Ends the node's remote session. Its last step may or may not run.
     func hangUp(on node: NodeID)
     /// Asks to be advanced at this time at the latest.
     func wake(at time: Int64)

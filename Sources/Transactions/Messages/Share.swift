@@ -15,7 +15,7 @@ public struct Share: Sendable {
     public var imports: [KeyName] = []
     /// Set if a command covers the whole shard, such as FLUSHALL. The shard must serve exactly these slots.
     public var expectedSlots: SlotDigest?
-    /// Whether the guest must have watches, and all must be intact.
+    /// Whether the remote session must have watches, and all must be intact.
     public var isWatched = false
 }
 

@@ -1,4 +1,5 @@
-// The requests of the protocol. They travel to a guest as a request in RESP, whose first word no command can have.
+// The requests of the protocol. They travel to a remote session as a request in RESP, whose first word no command can
+// have.
 
 internal import ApusCommands
 public import ApusProtocol

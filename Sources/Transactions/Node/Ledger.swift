@@ -88,7 +88,7 @@ public final class Ledger: Sendable {
         state.withLock { !$0.skipsReservations && $0.turnstile.isReserved(footprint) }
     }
 
-    /// A session has ended. If it was the guest of an attempt, `Recovery` need not wait for the entry node.
+    /// A session has ended. If it was the remote session of an attempt, `Recovery` need not wait for the entry node.
     public func leave(_ waiter: Waiter, attempt: TransactionID?, at now: Int64) {
         change { state in
             state.turnstile.leave(waiter, at: now)

@@ -1,18 +1,19 @@
-// The owner's end of a circuit. For the worker it takes the place of a socket, so a guest is served like any client.
+// The owner's end of a stream. For the worker it takes the place of a socket, so a remote session is served like any
+// client.
 
 package import ApusEngine
 package import ApusProtocol
 internal import Glibc
 
-/// The error for a client whose guest cannot be admitted.
-package struct GuestRefusal: Error {
+/// The error for a client whose remote session cannot be admitted.
+package struct SessionRefusal: Error {
     let text: String
 
     package init(_ text: String) { self.text = text }
 }
 
 /// Thread: the worker's.
-package final class Guest: CircuitEnd {
+package final class RemoteSession: StreamEnd {
     let number: UInt32
     /// Whether the entry node runs on this machine.
     package let isOfLocalNode: Bool
@@ -22,9 +23,9 @@ package final class Guest: CircuitEnd {
     /// Nil after the end.
     private var link: IncomingLink?
     @safe private unowned(unsafe) let host: any GatewayHost
-    /// The entry node bounds it, because it sends one `Round` at a time.
+    /// The entry node bounds it, because it sends one `Batch` at a time.
     private let inbox = ReplyBuffer(capacity: 256)
-    /// Whether requests are dropped, because they must not overtake one that has got a `Detour`.
+    /// Whether requests are dropped, because they must not overtake one that has got a `Redirect`.
     private var isDropping = false
 
     init(_ number: UInt32, on link: IncomingLink, _ host: any GatewayHost) {
@@ -50,14 +51,14 @@ package final class Guest: CircuitEnd {
         return count > 0 ? count : Self.wouldBlock()
     }
 
-    /// Drops the requests that follow, until the entry node has seen the `Detour`.
+    /// Drops the requests that follow, until the entry node has seen the `Redirect`.
     package func dropRequests() {
         isDropping = true
         inbox.clear(keeping: 16 << 10)
     }
 
-    /// Tells the entry node that the worker closes the guest. Only the first call counts.
-    package func end(_ ending: CircuitEnding) {
+    /// Tells the entry node that the worker closes the remote session. Only the first call counts.
+    package func end(_ ending: CloseReason) {
         link?.remove(self, ending)
         _ = detach()
     }
@@ -85,5 +86,5 @@ package final class Guest: CircuitEnd {
 
     func resume() { isDropping = false }
 
-    func linkHasRoom() { session.map(host.guestIsWritable) }
+    func linkHasRoom() { session.map(host.remoteIsWritable) }
 }

@@ -1,11 +1,12 @@
-// Forwards the next commands of a client together, and keeps their order through detours and failovers.
+// Forwards the next commands of a client together, and keeps their order through redirects and failovers.
 //
 // Parts are sent in the order of their commands. These rules say when a part must wait for the replies to earlier ones:
 //
 // - With `gateway-consistency strict`, a command waits for all earlier ones, unless they have gone the same way.
 // - A write waits for earlier reads of its slot. Those may have to be repeated, and must not see the write then.
-// - After a detour, a lost circuit or a new slot map, the round sends one part at a time. Before that, all parts of a
-//   slot use one circuit, whose guest drops everything after a detour. So no part overtakes one with the same key.
+// - After a redirect, a lost stream or a new slot map, the batch sends one part at a time. Before that, all parts of a
+//   slot use one stream, whose remote session drops everything after a redirect. So no part overtakes one with the same
+//   key.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -14,11 +15,11 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions
 
-/// Thread: the worker's. The gateway keeps finished rounds for other clients.
-final class Round: Job {
-    /// A circuit with the parts that it owes replies to.
+/// Thread: the worker's. The gateway keeps finished batches for other clients.
+final class Batch: GatewayJob {
+    /// A stream with the parts that it owes replies to.
     private struct Lane {
-        let circuit: Circuit
+        let stream: LinkStream
         /// The ends of a list through `Part.next`; −1 if it is empty.
         var first = -1
         var last = -1
@@ -26,16 +27,16 @@ final class Round: Job {
         var leadingCount = 0
     }
 
-    var plan = Plan()
-    /// If set, the only part runs on this circuit or not at all. In the second case, its reply is a null array.
-    var requiredCircuit: Circuit?
+    var plan = BatchPlan()
+    /// If set, the only part runs on this stream or not at all. In the second case, its reply is a null array.
+    var requiredStream: LinkStream?
     /// The sources of scripts that are sent before each part.
     var scripts: [[UInt8]] = []
     /// The first error among the leading replies.
     private(set) var leadingError: String?
 
     /// Whether the keys of a MULTI have ended up on several nodes. It has not run, and its reply is a null array.
-    private(set) var isParted = false
+    private(set) var spansShards = false
 
     private var lanes: [Lane] = []
     /// Runs `nextPart`, whose keys have ended up on several nodes.
@@ -45,42 +46,42 @@ final class Round: Job {
     private var errors: [GatewayError?] = []
     /// The topology by which its commands were split.
     private var topology: Topology?
-    /// Set when the round sends one part at a time.
+    /// Set when the batch sends one part at a time.
     private var retries: Retries?
-    /// A slot that moves key by key, as the last detour has shown.
+    /// A slot that moves key by key, as the last redirect has shown.
     private var openSlot: Int?
-    /// Whether the last detour has shown that the keys of a command are on both ends of such a move.
-    private var isEntangled = false
+    /// Whether the last redirect has shown that the keys of a command are on both ends of such a move.
+    private var isSplitByMove = false
     private var progressTime: Int64 = 0
     /// All parts before this one were sent.
     private var nextPart = 0
-    private var flight = Flight()
-    private var merger = RoundMerger()
+    private var inFlight = InFlight()
+    private var merger = BatchMerger()
 
     func begin(with topology: Topology, at now: Int64) { (self.topology, progressTime) = (topology, now) }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         guard exchangeParts(client) else { return false }
         writeReplies(to: reply, client.gateway)
-        client.pace.noteReplies(count: plan.commandCount, byteCount: reply.count)
+        client.batchLimit.noteReplies(count: plan.commandCount, byteCount: reply.count)
         return true
     }
 
     func end(_ client: Forwarder) {
         for lane in lanes {
-            if lane.first >= 0 { lane.circuit.abandon() } else { lane.circuit.discardReplies() }
+            if lane.first >= 0 { lane.stream.abandon() } else { lane.stream.discardReplies() }
         }
         plan.removeAll()
         lanes.removeAll(keepingCapacity: true)
         if !errors.isEmpty || !scripts.isEmpty { (errors, scripts) = ([], []) }
         if retries != nil || leadingError != nil {
             crossShardJob.take()?.end(client)
-            (leadingError, retries, openSlot, isParted, isEntangled, crossShardReplies) = (
+            (leadingError, retries, openSlot, spansShards, isSplitByMove, crossShardReplies) = (
                 nil, nil, nil, false, false, []
             )
         }
-        if !flight.isEmpty { flight = Flight() }
-        (requiredCircuit, topology, nextPart) = (nil, nil, 0)
+        if !inFlight.isEmpty { inFlight = InFlight() }
+        (requiredStream, topology, nextPart) = (nil, nil, 0)
         client.gateway.giveBack(self)
     }
 
@@ -90,9 +91,9 @@ final class Round: Job {
         for lane in lanes.indices where lanes[lane].first >= 0 { collect(from: lane, client) }
         if topology !== gateway.topology, retries == nil { retries = Retries(at: progressTime) }
         if retries == nil, nextPart < plan.parts.count { sendTogether(client) }
-        if retries != nil, flight.isEmpty { sendAlone(client) }
-        for lane in lanes.indices where lanes[lane].first >= 0 { lanes[lane].circuit.flush() }
-        return flight.isEmpty && nextPart == plan.parts.count
+        if retries != nil, inFlight.isEmpty { sendAlone(client) }
+        for lane in lanes.indices where lanes[lane].first >= 0 { lanes[lane].stream.flush() }
+        return inFlight.isEmpty && nextPart == plan.parts.count
     }
 
     // MARK: Sending
@@ -104,11 +105,11 @@ final class Round: Job {
             if part.keys.count > 1, !part.isPiece, !client.gateway.topology.areOnOneShard(plan.slots(of: part)) {
                 break
             }
-            guard let circuit = map.owner(of: part.slot).flatMap(client.circuit), requiredCircuit ?? circuit === circuit
+            guard let stream = map.owner(of: part.slot).flatMap(client.stream), requiredStream ?? stream === stream
             else { break }
-            let lane = lane(of: circuit)
-            guard flight.admits(part, plan, lane: lane, isStrict: isStrict) else { return }
-            send(on: lane, GuestOptions(), client)
+            let lane = lane(of: stream)
+            guard inFlight.admits(part, plan, lane: lane, isStrict: isStrict) else { return }
+            send(on: lane, RemoteOptions(), client)
         }
         if nextPart < plan.parts.count { retries = Retries(at: progressTime) }
     }
@@ -116,23 +117,23 @@ final class Round: Job {
     private func sendAlone(_ client: Forwarder) {
         while let index = plan.parts[nextPart...].firstIndex(where: \.isUnsent) {
             nextPart = index
-            guard requiredCircuit == nil else { return giveUp(nil) }
+            guard requiredStream == nil else { return giveUp(nil) }
             let (topology, part) = (client.gateway.topology, plan.parts[index])
             if part.keys.count > 1, plan.operations[part.operation].merge != nil {
                 plan.splitAgain(index, topology.map, isolating: openSlot.take())
-                isEntangled = false
-            } else if crossShardJob != nil || exchange(&isEntangled, with: false)
+                isSplitByMove = false
+            } else if crossShardJob != nil || exchange(&isSplitByMove, with: false)
                 || !topology.areOnOneShard(plan.slots(of: part))
             {
                 guard runAcrossShards(client) else { return }
                 continue
             }
-            switch retries?.nextStep(for: plan.parts[index].slot, client) {
+            switch retries?.nextAction(for: plan.parts[index].slot, client) {
             case .send(let member, let options):
-                guard let circuit = client.circuit(to: member.index) else {
+                guard let stream = client.stream(to: member.index) else {
                     preconditionFailure("the link is not open")
                 }
-                return send(on: lane(of: circuit), options, client)
+                return send(on: lane(of: stream), options, client)
             case .giveUp(let error): giveUp(error)
             case .wait, nil: return
             }
@@ -145,11 +146,11 @@ final class Round: Job {
         let (part, reply) = (plan.parts[nextPart], ReplyBuffer(capacity: 256))
         let command = plan.operations[part.operation].command
         guard !command.runsTransaction else {
-            isParted = true
+            spansShards = true
             giveUp(nil)
             return true
         }
-        let job = crossShardJob ?? CrossShardJob(command, plan.arguments(of: part), client, isApart: true)
+        let job = crossShardJob ?? CrossShardJob(command, plan.arguments(of: part), client, hasOwnStreams: true)
         (crossShardJob, reply.version) = (job, client.session.version)
         guard job.advance(client, reply) else { return false }
         crossShardJob.take()?.end(client)
@@ -166,55 +167,55 @@ final class Round: Job {
     }
 
     @inline(__always)
-    private func lane(of circuit: Circuit) -> Int {
-        if let lane = lanes.firstIndex(where: { $0.circuit === circuit }) { return lane }
-        lanes.append(Lane(circuit: circuit))
+    private func lane(of stream: LinkStream) -> Int {
+        if let lane = lanes.firstIndex(where: { $0.stream === stream }) { return lane }
+        lanes.append(Lane(stream: stream))
         return lanes.count - 1
     }
 
     /// Sends `nextPart`.
     @inline(__always)
-    private func send(on lane: Int, _ options: GuestOptions, _ client: Forwarder) {
-        let (circuit, part) = (lanes[lane].circuit, plan.parts[nextPart])
+    private func send(on lane: Int, _ options: RemoteOptions, _ client: Forwarder) {
+        let (stream, part) = (lanes[lane].stream, plan.parts[nextPart])
         if lanes[lane].first < 0 {
-            circuit.prepare(options)
-            for source in scripts { circuit.send(.script, source) }
-            (lanes[lane].first, circuit.owesWork) = (nextPart, true)
+            stream.prepare(options)
+            for source in scripts { stream.send(.script, source) }
+            (lanes[lane].first, stream.owesWork) = (nextPart, true)
         } else {
             plan.parts[lanes[lane].last].next = nextPart
         }
         (lanes[lane].last, plan.parts[nextPart].state, plan.parts[nextPart].next) = (nextPart, .sent, -1)
-        circuit.queue(plan.bytes(of: part))
-        if part.writes { client.noteWrite(on: circuit.node) }
-        flight.add(part, plan, lane: lane)
+        stream.queue(plan.bytes(of: part))
+        if part.writes { client.noteWrite(on: stream.node) }
+        inFlight.add(part, plan, lane: lane)
         nextPart += 1
     }
 
     // MARK: Receiving
 
     private func collect(from lane: Int, _ client: Forwarder) {
-        let (circuit, gateway) = (lanes[lane].circuit, client.gateway)
-        if circuit.link.isSilent {
-            circuit.abandonIfHopeless(
+        let (stream, gateway) = (lanes[lane].stream, client.gateway)
+        if stream.link.isSilent {
+            stream.abandonIfUnresponsive(
                 slot: plan.parts[lanes[lane].first].slot,
                 retries ?? Retries(at: progressTime),
                 gateway
             )
         }
-        while case let index = lanes[lane].first, index >= 0, let event = circuit.nextEvent() {
+        while case let index = lanes[lane].first, index >= 0, let event = stream.nextEvent() {
             switch event {
             case .reply(let range) where lanes[lane].leadingCount < plan.parts[index].leadingReplyCount:
                 lanes[lane].leadingCount += 1
-                let reply = circuit.received[range]
+                let reply = stream.received[range]
                 if reply.isError, leadingError == nil { leadingError = reply.headLine.text }
             case .reply(let range):
                 plan.parts[index].state = .answered(lane: lane, range)
                 removeFirst(of: lane)
                 progressTime = gateway.now
                 // While several parts are on their way, the retries belong to one that has failed.
-                if retries != nil, flight.isEmpty, nextPart == index + 1 { retries = Retries(at: progressTime) }
-            case .notice(.detour(let detour)): follow(detour, on: lane, gateway)
-            case .notice: circuit.abandon(because: "a node has sent an unexpected notice")
+                if retries != nil, inFlight.isEmpty, nextPart == index + 1 { retries = Retries(at: progressTime) }
+            case .notice(.redirect(let redirect)): follow(redirect, on: lane, gateway)
+            case .notice: stream.abandon(because: "a node has sent an unexpected notice")
             case .end(let ending): recover(from: ending, on: lane, gateway)
             }
         }
@@ -223,8 +224,8 @@ final class Round: Job {
     @inline(__always)
     private func removeFirst(of lane: Int) {
         (lanes[lane].first, lanes[lane].leadingCount) = (plan.parts[lanes[lane].first].next, 0)
-        if lanes[lane].first < 0 { lanes[lane].circuit.owesWork = false }
-        flight.removeOne()
+        if lanes[lane].first < 0 { lanes[lane].stream.owesWork = false }
+        inFlight.removeOne()
     }
 
     /// Lets the first part of a lane be sent again. Returns whether no part before it is in the same situation.
@@ -238,23 +239,23 @@ final class Round: Job {
         return index < nextPart
     }
 
-    /// The guest has run none of the lane's parts.
-    private func follow(_ detour: Detour, on lane: Int, _ gateway: Gateway) {
+    /// The remote session has run none of the lane's parts.
+    private func follow(_ redirect: Redirect, on lane: Int, _ gateway: Gateway) {
         let index = lanes[lane].first
         let part = plan.parts[index]
         if takeBackFirst(of: lane) {
-            retries?.note(detour, followsHint: plan.hasOneSlot(part), gateway)
-            if detour.kind == .ask || detour.kind == .splitSlot { openSlot = detour.slot }
-            isEntangled = detour.kind == .splitSlot || detour.kind == .ask && !plan.hasOneSlot(part)
+            retries?.note(redirect, followsHint: plan.hasOneSlot(part), gateway)
+            if redirect.kind == .ask || redirect.kind == .splitSlot { openSlot = redirect.slot }
+            isSplitByMove = redirect.kind == .splitSlot || redirect.kind == .ask && !plan.hasOneSlot(part)
         }
         while lanes[lane].first >= 0 { takeBackFirst(of: lane) }
-        guard detour.kind == .missingScript else { return }
+        guard redirect.kind == .missingScript else { return }
         let owned = plan.arguments(of: part)
         let source = withExtendedLifetime(owned) { gateway.executor.core.scripts.source(ofScript: owned.arguments[1]) }
-        if let source { scripts = [source] } else { fail(index, .passed(detour.text)) }
+        if let source { scripts = [source] } else { fail(index, .passed(redirect.text)) }
     }
 
-    private func recover(from ending: CircuitEnding, on lane: Int, _ gateway: Gateway) {
+    private func recover(from ending: CloseReason, on lane: Int, _ gateway: Gateway) {
         while case let index = lanes[lane].first, index >= 0 {
             switch ending {
             case .lost(let reason) where !plan.parts[index].writes:
@@ -275,10 +276,10 @@ final class Round: Job {
 
     // MARK: Results
 
-    /// Returns the reply to a part and its circuit; nil if the part has failed.
-    func answer(to part: Plan.Part) -> (reply: Bytes, circuit: Circuit)? {
+    /// Returns the reply to a part and its stream; nil if the part has failed.
+    func answer(to part: BatchPlan.Part) -> (reply: Bytes, stream: LinkStream)? {
         guard case .answered(let lane, let range) = part.state else { return nil }
-        return (lanes[lane].circuit.received[range], lanes[lane].circuit)
+        return (lanes[lane].stream.received[range], lanes[lane].stream)
     }
 
     func writeReplies(to output: ReplyBuffer, _ gateway: Gateway) {
@@ -287,12 +288,12 @@ final class Round: Job {
             let (part, start) = (plan.parts[index], index)
             index += 1
             if !part.isPiece, case .answered(let lane, let range) = part.state {
-                let circuit = lanes[lane].circuit
+                let stream = lanes[lane].stream
                 let isHuge = range.count > Multiplexer.portion && plan.parts.count == 1 && range.lowerBound == 0
                 if isHuge, output.isEmpty {
-                    circuit.moveReply(to: output)
+                    stream.moveReply(to: output)
                 } else {
-                    output.append(circuit.received[range])
+                    output.append(stream.received[range])
                 }
                 continue
             }
@@ -306,7 +307,7 @@ final class Round: Job {
         var failure: Int?
         for index in parts {
             switch plan.parts[index].state {
-            case .answered(let lane, let range): merger.add(lanes[lane].circuit.received[range])
+            case .answered(let lane, let range): merger.add(lanes[lane].stream.received[range])
             case .failed(let error): if failure == nil || errors[error]?.isUnknownOutcome == true { failure = error }
             case .ranAcrossShards(let reply): return crossShardReplies[reply].withBytes(output.append)
             case .unsent, .sent: preconditionFailure("a part has no reply")
@@ -320,6 +321,6 @@ final class Round: Job {
     }
 }
 
-extension Plan.Part {
+extension BatchPlan.Part {
     fileprivate var isUnsent: Bool { if case .unsent = state { true } else { false } }
 }

@@ -1,4 +1,4 @@
-// The commands of a `Round`, cut into parts that each go to one shard.
+// The commands of a `Batch`, cut into parts that each go to one shard.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -6,7 +6,7 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions
 
-struct Plan {
+struct BatchPlan {
     /// A key of a command with several keys.
     struct Key {
         /// Its place among the keys of the command.
@@ -26,11 +26,11 @@ struct Plan {
     struct Part {
         enum State {
             case unsent, sent
-            /// The reply is in the circuit of this lane.
+            /// The reply is in the stream of this lane.
             case answered(lane: Int, Range<Int>)
             /// The keys have ended up on several nodes. This is the index of the reply of a `CrossShardJob`.
             case ranAcrossShards(Int)
-            /// The index of the `Round`'s error.
+            /// The index of the `Batch`'s error.
             case failed(Int)
         }
 
@@ -46,7 +46,7 @@ struct Plan {
         /// The replies that come before the one that counts, such as the QUEUED of a transaction.
         var leadingReplyCount = 0
         var state = State.unsent
-        /// The next part on the same circuit.
+        /// The next part on the same stream.
         var next = -1
     }
 

@@ -1,17 +1,17 @@
-// The entry node's end of a circuit: sends the requests of one client to one owner, and collects the replies.
+// The entry node's end of a stream: sends the requests of one client to one owner, and collects the replies.
 
 internal import ApusCluster
 internal import ApusEngine
 internal import ApusProtocol
 
 /// Thread: the worker's.
-final class Circuit: CircuitEnd {
+final class LinkStream: StreamEnd {
     enum Event {
         /// The place of a reply in `received`.
         case reply(Range<Int>)
-        case notice(GuestNotice)
+        case notice(RemoteNotice)
         /// Comes after all complete replies, and then again at each call.
-        case end(CircuitEnding)
+        case end(CloseReason)
     }
 
     /// Buffers up to this size are kept for the next requests.
@@ -26,13 +26,13 @@ final class Circuit: CircuitEnd {
     private let multiplexer: Multiplexer
     /// Nil after the end.
     private var forwarder: Forwarder?
-    private var ending: CircuitEnding?
+    private var ending: CloseReason?
     private let unsent = ReplyBuffer(capacity: 256)
     private let input = ReplyBuffer(capacity: 256)
     private var scanner = ReplyScanner()
     /// `Session.profileVersion` when the owner got the last profile.
     private var profileVersion: Int?
-    private var options = GuestOptions()
+    private var options = RemoteOptions()
 
     init(_ number: UInt32, on link: OutgoingLink, _ multiplexer: Multiplexer, for forwarder: Forwarder) {
         (self.number, self.link, self.multiplexer, self.forwarder) = (number, link, multiplexer, forwarder)
@@ -43,10 +43,10 @@ final class Circuit: CircuitEnd {
 
     // MARK: Sending
 
-    /// Brings the guest up to date. The circuit must owe no reply.
+    /// Brings the remote session up to date. The stream must owe no reply.
     ///
     /// - Parameter version: the version of RESP, if it is not that of the client.
-    func prepare(_ options: GuestOptions = GuestOptions(), version: UInt8? = nil) {
+    func prepare(_ options: RemoteOptions = RemoteOptions(), version: UInt8? = nil) {
         guard let forwarder else { return }
         if profileVersion != forwarder.session.profileVersion {
             var profile = forwarder.profile
@@ -57,7 +57,7 @@ final class Circuit: CircuitEnd {
         if exchange(&self.options, with: options) != options { send(.options, options.encoded) }
     }
 
-    /// Notes that the last requests may have changed the guest's profile.
+    /// Notes that the last requests may have changed the remote session's profile.
     func forgetProfile() { profileVersion = nil }
 
     func send(_ kind: Frame.Kind, _ payload: [UInt8] = []) { if isOpen { multiplexer.send(kind, on: number, payload) } }
@@ -87,10 +87,10 @@ final class Circuit: CircuitEnd {
         let range: Range<Int>?
         do { range = try scanner.next(in: received) } catch { return endAtInvalidReply() }
         guard let range else { return ending.map(Event.end) }
-        guard received[range.lowerBound] == GuestNotice.typeByte else { return .reply(range) }
-        guard let notice = GuestNotice(received[range].headLine) else { return endAtInvalidReply() }
-        if case .detour = notice {
-            // The guest drops all bytes up to this frame, also the beginning of a long request.
+        guard received[range.lowerBound] == RemoteNotice.typeByte else { return .reply(range) }
+        guard let notice = RemoteNotice(received[range].headLine) else { return endAtInvalidReply() }
+        if case .redirect = notice {
+            // The remote session drops all bytes up to this frame, also the beginning of a long request.
             unsent.clear(keeping: Self.keptByteCount)
             send(.resume)
         }
@@ -121,13 +121,13 @@ final class Circuit: CircuitEnd {
 
     func alertClient() { forwarder?.alert() }
 
-    /// The owner or the link has ended the circuit.
-    func didEnd(_ ending: CircuitEnding) {
+    /// The owner or the link has ended the stream.
+    func didEnd(_ ending: CloseReason) {
         self.ending = ending
-        forwarder.take()?.circuitDidEnd(ending)
+        forwarder.take()?.streamDidEnd(ending)
     }
 
-    /// Ends the circuit and its guest. Requests without a reply may or may not have run.
+    /// Ends the stream and its remote session. Requests without a reply may or may not have run.
     func abandon(because reason: String = "") {
         guard isOpen else { return }
         send(.close)

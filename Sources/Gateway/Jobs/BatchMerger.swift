@@ -3,7 +3,7 @@
 internal import ApusCommands
 internal import ApusProtocol
 
-struct RoundMerger {
+struct BatchMerger {
     private var replies: [Bytes] = []
     private var elements: [Bytes] = []
 
@@ -14,7 +14,7 @@ struct RoundMerger {
     var hasSuccess: Bool { replies.contains { !$0.isError } }
 
     /// - Parameter parts: those whose replies were added. None is an error.
-    mutating func write(_ parts: Range<Int>, of plan: Plan, to output: ReplyBuffer) {
+    mutating func write(_ parts: Range<Int>, of plan: BatchPlan, to output: ReplyBuffer) {
         let merge = plan.operations[plan.parts[parts.lowerBound].operation].merge ?? .agreement
         guard merge == .inKeyOrder else { return merge.write(replies, to: output) }
         let count = parts.reduce(0) { $0 + plan.parts[$1].keys.count }

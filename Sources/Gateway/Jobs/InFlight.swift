@@ -1,8 +1,8 @@
-// The parts of a `Round` that are on their way. Decides whether the next one may join them.
+// The parts of a `Batch` that are on their way. Decides whether the next one may join them.
 
-struct Flight {
+struct InFlight {
     private var count = 0
-    /// The lane of all parts since the flight was empty; nil if they have several.
+    /// The lane of all parts since none was in flight; nil if they have several.
     private var commonLane: Int?
     /// The same for their command.
     private var commonOperation: Int?
@@ -13,7 +13,7 @@ struct Flight {
     var isEmpty: Bool { count == 0 }
 
     @inline(__always)
-    func admits(_ part: Plan.Part, _ plan: Plan, lane: Int, isStrict: Bool) -> Bool {
+    func admits(_ part: BatchPlan.Part, _ plan: BatchPlan, lane: Int, isStrict: Bool) -> Bool {
         guard count > 0 else { return true }
         if isStrict, commonOperation != part.operation, commonLane != lane || part.isPiece { return false }
         guard part.writes, hasReads else { return true }
@@ -21,7 +21,7 @@ struct Flight {
     }
 
     @inline(__always)
-    mutating func add(_ part: Plan.Part, _ plan: Plan, lane: Int) {
+    mutating func add(_ part: BatchPlan.Part, _ plan: BatchPlan, lane: Int) {
         if count == 0 {
             (commonLane, commonOperation) = (lane, part.operation)
             if exchange(&hasReads, with: false) { readSlots = .zero }

@@ -1,15 +1,15 @@
-// The lines with which a guest tells the entry node that a request has no reply, or none yet. They stand among its
-// replies. No reply can begin with their type byte, so a script cannot forge one.
+// The lines with which a remote session tells the entry node that a request has no reply, or none yet. They stand among
+// its replies. No reply can begin with their type byte, so a script cannot forge one.
 //
-//     @D <kind> <slot> <node or -> <text>         a detour
+//     @D <kind> <slot> <node or -> <text>         a redirect
 //     @W <milliseconds or -> [<index> <text>]...  the command waits for keys
 //     @R                                          one of these keys may be ready
 
 public import ApusCluster
 public import ApusProtocol
 
-/// The reason why a request has not run. The guest drops the requests after it, too.
-public struct Detour: Equatable {
+/// The reason why a request has not run. The remote session drops the requests after it, too.
+public struct Redirect: Equatable {
     public enum Kind: Int {
         /// `node` owns the slot.
         case moved
@@ -46,8 +46,8 @@ public struct Detour: Equatable {
     }
 }
 
-public enum GuestNotice: Equatable {
-    case detour(Detour)
+public enum RemoteNotice: Equatable {
+    case redirect(Redirect)
     /// The command would block for so long, or without a limit. It must be tried again with these arguments replaced.
     case waiting(milliseconds: Int64?, replacements: [Int: [UInt8]])
     /// Follows `waiting`. The command has not run again.
@@ -60,10 +60,10 @@ public enum GuestNotice: Equatable {
         let words = line.text.split(separator: " ")
         switch words.first {
         case "D":
-            guard words.count >= 4, let kind = Int(words[1]).flatMap(Detour.Kind.init), let slot = Int(words[2]),
+            guard words.count >= 4, let kind = Int(words[1]).flatMap(Redirect.Kind.init), let slot = Int(words[2]),
                 (0..<slotCount).contains(slot)
             else { return nil }
-            self = .detour(Detour(kind, slot: slot, node: NodeID(words[3]), words[4...].joined(separator: " ")))
+            self = .redirect(Redirect(kind, slot: slot, node: NodeID(words[3]), words[4...].joined(separator: " ")))
         case "W" where words.count % 2 == 0:
             var replacements: [Int: [UInt8]] = [:]
             for place in stride(from: 2, to: words.count, by: 2) {
@@ -79,8 +79,8 @@ public enum GuestNotice: Equatable {
     public var encoded: [UInt8] {
         let line =
             switch self {
-            case .detour(let detour):
-                "D \(detour.kind.rawValue) \(detour.slot) \(detour.node?.description ?? "-") \(detour.text)"
+            case .redirect(let redirect):
+                "D \(redirect.kind.rawValue) \(redirect.slot) \(redirect.node?.description ?? "-") \(redirect.text)"
             case .waiting(let milliseconds, let replacements):
                 "W \(milliseconds?.description ?? "-")" + replacements.map { " \($0) \($1.text)" }.joined()
             case .ready: "R"
