@@ -58,7 +58,7 @@ public final class Core: @unchecked Sendable {
     /// The work of features that waits for the next tick.
     let retries = Mutex<[(worker: Int, retry: @Sendable (Executor) -> Void)]>([])
     /// The open transactions across shards.
-    public let ledger: Ledger
+    public let transactions: TransactionTable
     let workspaces: Workspaces
     /// The messages for each worker.
     public let inboxes: [Mailbox<Message>]
@@ -101,7 +101,7 @@ public final class Core: @unchecked Sendable {
             seed: seed,
             hugePages: hugePages
         )
-        ledger = Ledger(of: partitions, seed: runSeed) { [conditions] isActive in
+        transactions = TransactionTable(of: partitions, seed: runSeed) { [conditions] isActive in
             conditions.change { $0.hasTransactions = isActive }
         } call: { [inboxes] waiter in
             inboxes[waiter.worker].post(.performWithoutKeys { $0.resumeWaiter(waiter.session) })
@@ -110,7 +110,7 @@ public final class Core: @unchecked Sendable {
         figures = FigureBoard(partitionCount: partitions.count)
         let hold = partitions.take(partitions.all, at: 0)
         for keyspace in hold.all {
-            (keyspace.readClock, keyspace.pinnedKeys) = (readClock, isClusterEnabled ? ledger.pinnedKeys : nil)
+            (keyspace.readClock, keyspace.pinnedKeys) = (readClock, isClusterEnabled ? transactions.pinnedKeys : nil)
         }
         for (observers, keyspace) in zip(observers, hold.all) { observers.listen(to: keyspace, of: self) }
     }

@@ -73,14 +73,14 @@ package final class Gateway {
     }
 
     /// Closes records of transactions across shards.
-    package func recover(_ errands: [Recovery.Errand]) {
+    package func recover(_ inDoubt: [Recovery.InDoubt]) {
         if recovery == nil {
             let (job, session) = (RecoveryJob(), Session(id: 0, worker: executor.index, now: now))
             let forwarder = Forwarder(session, self, as: .ofNode)
             forwarder.begin(job, commandCount: 0, byteCount: 0)
             recovery = (job, forwarder, session)
         }
-        if let recovery { recovery.job.add(errands, recovery.forwarder) }
+        if let recovery { recovery.job.add(inDoubt, recovery.forwarder) }
     }
 
     /// See `FeatureHost.ask`.

@@ -46,25 +46,25 @@ extension Metric {
         }
         .exported(as: "apus_gateway_transaction_retries_total")
         gauge("gateway_reservations", "Transactions that have reserved keys of this node.") {
-            $0.ledger.reservationCount
+            $0.transactions.preparedCount
         }
         .exported(as: "apus_gateway_reservations")
         gauge("gateway_decisions", "Transactions that this node has decided, and others must still confirm.") {
-            $0.ledger.decisionCount
+            $0.transactions.decisionCount
         }
         .exported(as: "apus_gateway_decisions")
         gauge("gateway_oldest_transaction_ms", in: .milliseconds, "The age of the oldest of both kinds.") {
-            $0.ledger.oldestMilliseconds
+            $0.transactions.oldestMilliseconds
         }
         .exported(as: "apus_gateway_oldest_transaction_seconds")
         gauge("gateway_commands_awaiting_reservations", "Commands and transactions that wait for reserved keys.") {
-            $0.ledger.waitingCount
+            $0.transactions.waitingCount
         }
         .exported(as: "apus_gateway_commands_awaiting_reservations")
         counter(
             "gateway_recovered_transactions",
             "Transactions that this node has closed in place of their entry node."
-        ) { $0.ledger.recoveredCount }
+        ) { $0.transactions.recoveredCount }
         .exported(as: "apus_gateway_recovered_transactions_total")
         counter("gateway_cross_shard_refusals", "Refusals for `gateway-copy-limit`, or for the version of a member.") {
             $0.sum(\.gateway.counters.crossShardCount)

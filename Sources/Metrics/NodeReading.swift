@@ -88,7 +88,7 @@ package final class NodeReading {
 
     private(set) lazy var memory = MemoryReport(node, keyspaces: partitions.memory)
     private(set) lazy var scripts = core.scripts.totals
-    private(set) lazy var ledger = core.ledger.figures(at: now)
+    private(set) lazy var transactions = core.transactions.figures(at: now)
     private(set) lazy var channels = core.channels.counts
     private(set) lazy var denials = core.denials.withLock { $0.counts }
     private(set) lazy var hotKeys = core.hotKeys.report(at: now)

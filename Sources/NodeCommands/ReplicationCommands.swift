@@ -389,7 +389,7 @@ enum ReplicationCommands {
     /// Handles `REPLCONF HOLD-DECISIONS <milliseconds>`. It belongs here because the user of a backup may use REPLCONF.
     private static func holdDecisions(_ call: Call) throws(CommandError) {
         let (milliseconds, now) = (try call.integer(2, in: 0...60_000), call.executor.now)
-        let counts = call.node.core.ledger.holdDecisions(
+        let counts = call.node.core.transactions.holdDecisions(
             until: now + Int64(milliseconds),
             for: call.session.id,
             at: now

@@ -11,55 +11,55 @@ import Testing
 @testable import ApusTransactions
 
 private let id = TransactionID(origin: 300, number: 7)
-private let seat = Seat(part: 1, slot: 7629)
+private let participant = ParticipantID(part: 1, slot: 7629)
 
 private func command(_ line: String) -> ShardCommand {
     ShardCommand(index: 0, database: 0, words: OwnedArguments(line.split(separator: " ").map { Array($0.utf8) }))
 }
 
-private func reserve(_ mode: Step.Reserve.Mode) -> Step.Reserve {
-    var share = Share()
-    share.commands = [command("SET k v")]
-    share.loans = [Loan(key: KeyName(Array("{k}2".utf8), in: 0), need: .value, part: 1)]
-    return Step.Reserve(
+private func prepare(_ mode: Step.Prepare.Mode) -> Step.Prepare {
+    var subtransaction = Subtransaction()
+    subtransaction.commands = [command("SET k v")]
+    subtransaction.transfers = [KeyTransfer(key: KeyName(Array("{k}2".utf8), in: 0), need: .value, part: 1)]
+    return Step.Prepare(
         id: id,
         mode: mode,
-        seat: seat,
+        participant: participant,
         homeSlot: 5,
         isHome: false,
         waits: false,
-        patience: 1000,
+        timeoutMilliseconds: 1000,
         copyByteLimit: 100,
-        share: share
+        subtransaction: subtransaction
     )
 }
 
 private var steps: [Step] {
-    var (share, order) = (Share(), Decision.Order(for: seat))
-    share.commands = [command("RENAME k other"), command("LMOVE {k}2 other LEFT LEFT")]
-    share.loans = [
-        Loan(
+    var (subtransaction, writeSet) = (Subtransaction(), CommitDecision.WriteSet(for: participant))
+    subtransaction.commands = [command("RENAME k other"), command("LMOVE {k}2 other LEFT LEFT")]
+    subtransaction.transfers = [
+        KeyTransfer(
             key: KeyName(Array("other".utf8), in: 0),
             need: .presence,
             part: 1,
             content: KeyContent(payload: [], expiry: nil)
         )
     ]
-    order.changes = [command("RPUSH {k}2 x")]
+    writeSet.changes = [command("RPUSH {k}2 x")]
     let decide = Step.Decide(
         id: id,
         term: nil,
-        seats: [seat],
+        participants: [participant],
         waits: false,
         validUntil: .max,
         isOutOfMemory: false,
         copyByteLimit: 100,
-        share: share
+        subtransaction: subtransaction
     )
     return [
-        .greet, .reserve(reserve(.promise)),
-        .finish(Step.Finish(id: id, time: 5, order: order, isAsking: false, isForClient: true)),
-        .decide(decide), .reserve(reserve(.observe)), .resolve(id, homeSlot: 5), .abort(id, isAnswered: true),
+        .greet, .prepare(prepare(.durable)),
+        .commit(Step.Commit(id: id, time: 5, writeSet: writeSet, isAsking: false, isForClient: true)),
+        .decide(decide), .prepare(prepare(.optimistic)), .resolve(id, homeSlot: 5), .abort(id, isAnswered: true),
         .forget(id, isAnswered: false),
     ]
 }
@@ -76,7 +76,7 @@ private func damage(_ bytes: [UInt8], _ random: inout SplitMix) -> [UInt8] {
 
 @Suite struct `A record of a transaction` {
     private static let intent = Record.intent(
-        Intent(reserve(.promise), keys: [KeyName([107], in: 0)], time: 128, version: 3)
+        Intent(prepare(.durable), keys: [KeyName([107], in: 0)], time: 128, version: 3)
     )
 
     /// Files contain these bytes, so later versions must read them.
@@ -84,7 +84,12 @@ private func damage(_ bytes: [UInt8], _ random: inout SplitMix) -> [UInt8] {
         let name = Array("apus-transaction".utf8) + [1]
         let commands: [UInt8] = [1, 0, 0, 0, 3, 3, 83, 69, 84, 1, 107, 1, 118]
         let head: [UInt8] = [0, 0xAC, 2, 7, 1, 0xCD, 0x3B, 5]
-        let decision = Decision(id, homeSlot: 5, time: 128, orders: [Decision.Order(for: seat)])
+        let decision = CommitDecision(
+            id,
+            homeSlot: 5,
+            time: 128,
+            writeSets: [CommitDecision.WriteSet(for: participant)]
+        )
 
         #expect(Self.intent.encoded == name + head + commands + [1, 0, 1, 107, 0, 0x80, 1, 1])
         #expect(Record.decision(decision).encoded == name + [2, 0xAC, 2, 7, 5, 0x80, 1, 1, 1, 0xCD, 0x3B, 0])
@@ -126,10 +131,10 @@ private func damage(_ bytes: [UInt8], _ random: inout SplitMix) -> [UInt8] {
 
             let reply = remote.send(request.unsent)
 
-            #expect(reply.isEmpty || (try? reply.withBytes(Answer.read)) != nil)
-            if !reply.isEmpty { _ = try? damage(reply, &random).withBytes(Answer.read) }
+            #expect(reply.isEmpty || (try? reply.withBytes(StepAnswer.read)) != nil)
+            if !reply.isEmpty { _ = try? damage(reply, &random).withBytes(StepAnswer.read) }
             remote.leave()
-            if case .forget = step { node.core.ledger.removeAll(at: 0) }
+            if case .forget = step { node.core.transactions.removeAll(at: 0) }
         }
         node.checkInvariants()
     }

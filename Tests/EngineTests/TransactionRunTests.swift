@@ -1,4 +1,4 @@
-// Tests transactions across shards in the simulator, and that its checks find the lack of reservations.
+// Tests transactions across shards in the simulator, and that its checks find the lack of locks.
 
 import ApusNodeSimulator
 import ApusSimulator
@@ -19,13 +19,13 @@ import Testing
         #expect(run.transactionCount > 0)
     }
 
-    @Test func `are torn without reservations`() {
+    @Test func `are torn without locks`() {
         let isFound = (0..<12 as Range<UInt64>).contains { seed in
             var run = DataRun(
                 seed: seed,
                 size: .small,
                 episode: Episode(.migration),
-                transactions: .withoutReservations
+                transactions: .withoutLocks
             )
             return run.run()?.finding.contains("are torn") ?? false
         }

@@ -77,7 +77,7 @@ extension Executor {
             // A command that pauses long commands must renew the pause until it runs.
             return .postponed(core.workspaces.arePaused(at: now) ? .busy : .conditions)
         }
-        if self.obstacles.contains(.reserved), let reason = postponementForReservations(command, arguments, session) {
+        if self.obstacles.contains(.reserved), let reason = postponementForLocks(command, arguments, session) {
             return .postponed(reason)
         }
         if self.obstacles.contains(.inSnapshot), waitsForSnapshot(command, arguments, session) {

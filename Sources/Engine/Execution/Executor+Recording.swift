@@ -52,7 +52,7 @@ extension Executor {
     @inline(never)
     func log() {
         call.concludeEffects()
-        if let borrowing = frame.borrowing, let effects = call.effects { divert(effects, to: borrowing) }
+        if let foreignKeys = frame.foreignKeys, let effects = call.effects { divert(effects, to: foreignKeys) }
         if !call.command.keyRange.isSingle, let recorder, recorder.isMovingSlots, let effects = call.effects {
             addResults(to: effects, for: recorder)
         }

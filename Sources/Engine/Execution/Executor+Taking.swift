@@ -275,7 +275,7 @@ extension Executor {
         if adopted.publishedSlotMap !== former {
             forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
         }
-        call.effects = recorder == nil && frame.borrowing == nil ? nil : call.effects ?? Effects()
+        call.effects = recorder == nil && frame.foreignKeys == nil ? nil : call.effects ?? Effects()
         workerObstacles.replace(formerObstacles, with: adopted.obstacles, isStalled: isStalled)
         updateMeasuring()
         if core.isClusterEnabled { confirmLease() }

@@ -26,7 +26,7 @@ struct RunFrame {
     /// In a cluster, the slot of the last script that has used keys. `SlotStatistics` charges the script to it.
     var scriptedSlot: Int?
     /// Set while commands run on the keys of other shards.
-    var borrowing: Borrowing?
+    var foreignKeys: ForeignKeys?
     /// Whether another node has published the events of the running command.
     private(set) var isQuiet = false
     /// Whether a change runs that the home of a transaction has recorded.

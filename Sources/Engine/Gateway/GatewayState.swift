@@ -25,7 +25,7 @@ public struct GatewayState {
     /// For a remote session: the last attempt of a transaction for which it has reserved keys.
     var attempt: TransactionID?
     /// For a remote session: the keys that it observes for a transaction.
-    var observation: Observation?
+    var readSet: ReadSet?
     /// For a client: its `commandCount` when the other members were sent the change of subscriptions that runs next.
     fileprivate var mirroredAt: Int64 = -1
 }

@@ -41,7 +41,7 @@ extension Executor {
     private func publishesEvents(of key: Bytes, database: Int) -> Bool {
         // The keys of a slot that is being moved here do not exist for clients yet.
         !core.channels.isEmpty && origin.importMap == nil && !frame.isQuiet
-            && frame.borrowing?.isStandIn(key, in: database) != true
+            && frame.foreignKeys?.isStandIn(key, in: database) != true
     }
 
     /// Sets which events of keys are published. All partitions must be locked.

@@ -121,14 +121,14 @@ extension ScriptRunner: ScriptHost {
         if !isOwnSlot { noteOtherSlots(of: command, arguments, present) }
         if let refusal = transitRefusal(of: command, arguments) { return refusal }
         guard let slot, let map = executor.slotMap else { return nil }
-        if let borrowing = executor.frame.borrowing {
+        if let foreignKeys = executor.frame.foreignKeys {
             var isOffered = true
             command.forEachKey(
                 in: arguments,
                 selected: executor.call.database,
                 databaseCount: executor.call.databaseCount
             ) {
-                isOffered = isOffered && borrowing.offers(KeyName(arguments[$0].array, in: $1), under: map)
+                isOffered = isOffered && foreignKeys.offers(KeyName(arguments[$0].array, in: $1), under: map)
             }
             // The other keys of a pattern have not come with the copy.
             return isOffered && (map.servesHere(slot) || !command.reachesBeyondKeys(arguments))
@@ -202,7 +202,7 @@ extension ScriptRunner: ScriptHost {
     /// finds reserved keys only in the first run that uses other slots than the declared ones.
     private func transitRefusal(of command: Command, _ arguments: Arguments) -> String? {
         executor.obstacles.contains(.inTransit) && executor.touchesTransit(command, arguments)
-            || executor.touchesReservation(command, arguments)
+            || executor.touchesLockedKey(command, arguments)
             ? Self.keysInUseText : nil
     }
 

@@ -129,7 +129,7 @@ final class ScriptRunner {
             arguments: arguments,
             isReadOnly: command.flags.contains(.readonly) || script.flags?.contains(.noWrites) == true,
             isOutOfMemory: script.flags == nil
-                && (executor.isOutOfMemory || executor.frame.borrowing?.isOutOfMemory == true),
+                && (executor.isOutOfMemory || executor.frame.foreignKeys?.isOutOfMemory == true),
             slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
         )
         slowFrom = executor.meter.lastReading &+ executor.settings.busyTicks

@@ -1,4 +1,4 @@
-// The steps of a participant: reserve, finish and abort.
+// The steps of a participant: reserve, commit and abort.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -7,8 +7,8 @@ internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusTransactions
 
-/// The keys of a transaction that only reads, between `reserve` and `finish`.
-final class Observation {
+/// The keys of a transaction that only reads, between `prepare` and `commit`.
+final class ReadSet {
     let id: TransactionID
     let work: ShardWork
     let watch: Watch
@@ -20,49 +20,49 @@ final class Observation {
 }
 
 extension Executor {
-    // MARK: Reserve
+    // MARK: Prepare
 
-    func reserve(_ request: Step.Reserve, _ session: Session) throws(Setback) -> Answer {
-        endObservation(of: session)
-        let work = try ShardWork(request.share, isHome: request.isHome, session, on: self)
-        let map = try admit(work, session, writes: request.mode == .promise)
+    func prepare(_ request: Step.Prepare, _ session: Session) throws(StepError) -> StepAnswer {
+        endReadSet(of: session)
+        let work = try ShardWork(request.subtransaction, isHome: request.isHome, session, on: self)
+        let map = try admit(work, session, writes: request.mode == .durable)
         try refuseIfFull(work)
-        // These look-ups remove expired keys, which the reservation would keep.
-        try checkWatches(of: request.share, session)
-        let loans = request.isHome ? [] : request.share.loans
-        var vote = Answer.Vote()
-        for loan in loans {
-            let byteCount = withEntry(loan.key) { $1.memoryUsage(of: $0) }
-            if loan.need == .value { vote.byteCount += byteCount ?? 0 }
+        // These look-ups remove expired keys, which the prepared transaction would keep.
+        try checkWatches(of: request.subtransaction, session)
+        let transfers = request.isHome ? [] : request.subtransaction.transfers
+        var vote = StepAnswer.Vote()
+        for transfer in transfers {
+            let byteCount = withEntry(transfer.key) { $1.memoryUsage(of: $0) }
+            if transfer.need == .value { vote.byteCount += byteCount ?? 0 }
         }
         guard vote.byteCount <= request.copyByteLimit else { return .tooLarge }
-        if request.mode == .observe {
-            try observe(work, as: request.id, under: map, session)
+        if request.mode == .optimistic {
+            try beginReadSet(work, as: request.id, under: map, session)
         } else {
             try hold(work, for: request, under: map, session)
         }
-        vote.loans = loans.map(fill)
-        vote.isOutOfMemory = !loans.isEmpty && isOutOfMemory
-        for key in request.share.isWatched ? session.watchedKeys : [] {
+        vote.transfers = transfers.map(fill)
+        vote.isOutOfMemory = !transfers.isEmpty && isOutOfMemory
+        for key in request.subtransaction.isWatched ? session.watchedKeys : [] {
             let expiry = withEntry(KeyName(key.bytes, in: key.database)) { entry, _ in entry.expiry ?? .max }
             vote.validUntil = min(vote.validUntil, expiry ?? .max)
         }
         return .vote(vote)
     }
 
-    private func hold(_ work: ShardWork, for request: Step.Reserve, under map: SlotMap, _ session: Session)
-        throws(Setback)
+    private func hold(_ work: ShardWork, for request: Step.Prepare, under map: SlotMap, _ session: Session)
+        throws(StepError)
     {
         let intent = Intent(request, keys: work.keys, time: call.now, version: session.version)
-        let isLogged = request.mode == .promise
-        let reservation = Reservation(
+        let isLogged = request.mode == .durable
+        let prepared = PreparedTransaction(
             intent,
-            work.footprint,
+            work.locks,
             heldUnder: isLogged ? nil : map,
             at: now,
-            patience: request.patience
+            timeoutMilliseconds: request.timeoutMilliseconds
         )
-        switch core.ledger.reserve(reservation, for: session.waiter, waits: request.waits) {
+        switch core.transactions.prepare(prepared, for: session.waiter, waits: request.waits) {
         case .admitted: break
         case .blocked: throw request.waits ? .wait(.conditions) : .answer(.conflict)
         case .closed: throw .later("its slot is moving")
@@ -72,10 +72,10 @@ extension Executor {
         confirmConditions()
     }
 
-    private func observe(_ work: ShardWork, as id: TransactionID, under map: SlotMap, _ session: Session)
-        throws(Setback)
+    private func beginReadSet(_ work: ShardWork, as id: TransactionID, under map: SlotMap, _ session: Session)
+        throws(StepError)
     {
-        try waitForReservations(of: work, session)
+        try waitForLocks(of: work, session)
         let items = work.keys.map { name in
             Watch.Item(
                 key: Watch.WatchedKey(database: name.database, bytes: name.bytes),
@@ -85,100 +85,108 @@ extension Executor {
         }
         let watch = Watch(items: items)
         register(watch)
-        session.gateway.observation = Observation(id, work, watch, map)
+        session.gateway.readSet = ReadSet(id, work, watch, map)
     }
 
-    func endObservation(of session: Session) {
-        if let observation = session.gateway.observation.take() { unlist(.watch(observation.watch)) }
+    func endReadSet(of session: Session) {
+        if let readSet = session.gateway.readSet.take() { unlist(.watch(readSet.watch)) }
     }
 
-    func waitForReservations(of work: ShardWork, _ session: Session, waits: Bool = true) throws(Setback) {
+    func waitForLocks(of work: ShardWork, _ session: Session, waits: Bool = true) throws(StepError) {
         guard obstacles.contains(.reserved),
-            !core.ledger.admit(work.footprint, for: session.waiter, waits: waits, at: now)
+            !core.transactions.admit(work.locks, for: session.waiter, waits: waits, at: now)
         else { return }
         throw waits ? .wait(.conditions) : .answer(.conflict)
     }
 
-    private func fill(_ loan: Loan) -> Loan {
-        var loan = loan
-        loan.content =
-            withEntry(loan.key) { entry, keyspace -> KeyContent? in
-                switch loan.need {
+    private func fill(_ transfer: KeyTransfer) -> KeyTransfer {
+        var transfer = transfer
+        transfer.content =
+            withEntry(transfer.key) { entry, keyspace -> KeyContent? in
+                switch transfer.need {
                 case .value: return content(of: entry, in: keyspace)
                 case .listToFill where entry.type == .list, .setToFill where entry.type == .set: return nil
                 default: return KeyContent(payload: [], expiry: entry.expiry)
                 }
             } ?? nil
-        return loan
+        return transfer
     }
 
-    // MARK: Finish
+    // MARK: Commit
 
-    func finish(_ request: Step.Finish, _ session: Session) throws(Setback) -> Answer {
-        if let observation = session.gateway.observation, observation.id == request.id {
-            return try finish(observation, session)
+    func commit(_ request: Step.Commit, _ session: Session) throws(StepError) -> StepAnswer {
+        if let readSet = session.gateway.readSet, readSet.id == request.id {
+            return try commit(readSet, session)
         }
-        let seat = request.order.seat
-        let reservation = core.ledger.reservation(request.id).flatMap { $0.intent.seat == seat ? $0 : nil }
-        // With the partition of the seat, no one finds an intent gone whose changes are not in the log yet.
-        var partitions = reservation?.footprint.partitions(of: core.partitions) ?? .none
-        partitions.insert(core.partitions.partition(ofSlot: seat.slot))
+        let participant = request.writeSet.participant
+        let prepared = core.transactions.prepared(request.id).flatMap {
+            $0.intent.participant == participant ? $0 : nil
+        }
+        // With the partition of the participant, no one finds an intent gone whose changes are not in the log yet.
+        var partitions = prepared?.locks.partitions(of: core.partitions) ?? .none
+        partitions.insert(core.partitions.partition(ofSlot: participant.slot))
         try lock(partitions, session)
         let map = try requirePrimary()
-        guard let reservation else {
+        guard let prepared else {
             // The former primary or the file may have brought the intent meanwhile.
-            if core.ledger.reservation(request.id)?.intent.seat == seat { throw .wait(.busy) }
+            if core.transactions.prepared(request.id)?.intent.participant == participant { throw .wait(.busy) }
             return try answerWithoutIntent(request, by: map)
         }
-        try waitForPause(of: reservation.heldUnder == nil ? .write : .readonly)
-        let commands = try find(reservation.intent.commands, session)
-        let changes = try find(request.order.changes, session)
+        try waitForPause(of: prepared.heldUnder == nil ? .write : .readonly)
+        let commands = try find(prepared.intent.commands, session)
+        let changes = try find(request.writeSet.changes, session)
         // Only a command on the whole shard can meet keys that a long command has borrowed since.
         if obstacles.contains(.inTransit),
             commands.contains(where: { touchesTransit($0.command, $0.item.words.arguments) })
         {
             throw .wait(.busy)
         }
-        guard core.ledger.release(request.id, at: now) else { return try answerWithoutIntent(request, by: map) }
+        guard core.transactions.release(request.id, at: now) else { return try answerWithoutIntent(request, by: map) }
         resumeDeferred()
-        guard reservation.heldUnder ?? map === map else { return .unknown }
-        if reservation.heldUnder == nil { log(.release(request.id)) }
+        guard prepared.heldUnder ?? map === map else { return .unknown }
+        if prepared.heldUnder == nil { log(.release(request.id)) }
         let start = reply.mark
-        reply.version = reservation.intent.version
-        // Another node's clock must not make keys expire that were there at `reserve`, or are by the own clock.
-        at(time: min(max(request.time, reservation.intent.time), call.now)) {
+        reply.version = prepared.intent.version
+        // Another node's clock must not make keys expire that were there at `prepare`, or are by the own clock.
+        at(time: min(max(request.time, prepared.intent.time), call.now)) {
             run(commands, between: changes[...], session)
         }
         reply.version = session.version
         if !request.isForClient, !reply.hasOverflowed {
-            core.ledger.keep(replies: reply.bytes(since: start).array, of: request.id, seat, at: now)
+            core.transactions.keep(replies: reply.bytes(since: start).array, of: request.id, participant, at: now)
             reply.rewind(to: start)
         }
         return .done
     }
 
-    private func finish(_ observation: Observation, _ session: Session) throws(Setback) -> Answer {
-        try lock(observation.work.partitions, session)
-        if obstacleToSteps == nil, slotMap === observation.map {
-            _ = try admit(observation.work, session, writes: false)
-            try waitForReservations(of: observation.work, session)
+    private func commit(_ readSet: ReadSet, _ session: Session) throws(StepError) -> StepAnswer {
+        try lock(readSet.work.partitions, session)
+        if obstacleToSteps == nil, slotMap === readSet.map {
+            _ = try admit(readSet.work, session, writes: false)
+            try waitForLocks(of: readSet.work, session)
         }
         let isIntact =
-            obstacleToSteps == nil && slotMap === observation.map && !observation.watch.isBroken
-            && !hasExpired(observation.watch)
-        endObservation(of: session)
+            obstacleToSteps == nil && slotMap === readSet.map && !readSet.watch.isBroken
+            && !hasExpired(readSet.watch)
+        endReadSet(of: session)
         guard isIntact else { return .unknown }
-        runShare(observation.work.commands, session) { _ in }
+        runSubtransaction(readSet.work.commands, session) { _ in }
         return .done
     }
 
-    private func answerWithoutIntent(_ request: Step.Finish, by map: SlotMap) throws(Setback) -> Answer {
-        if let replies = core.ledger.keptReplies(of: request.id, request.order.seat), request.isForClient {
+    private func answerWithoutIntent(_ request: Step.Commit, by map: SlotMap) throws(StepError) -> StepAnswer {
+        if let replies = core.transactions.keptReplies(of: request.id, request.writeSet.participant),
+            request.isForClient
+        {
             replies.withBytes(reply.append)
             return .done
         }
         let traits: RequestTraits = request.isAsking ? [.write, .asking] : .write
-        switch map.route(request.order.seat.slot, traits, presence: { KeyPresence(distinctCount: 1, missingCount: 1) })
+        switch map.route(
+            request.writeSet.participant.slot,
+            traits,
+            presence: { KeyPresence(distinctCount: 1, missingCount: 1) }
+        )
         {
         case .here: return .unknown
         case .ask(let target): if let member = map.member(target) { return .departed([], to: member.id) }
@@ -190,7 +198,7 @@ extension Executor {
     /// Runs the commands of an intent, and applies the home's changes where their commands stand among them.
     private func run(_ commands: [ShardWork.Item], between changes: ArraySlice<ShardWork.Item>, _ session: Session) {
         var changes = changes
-        runShare(commands, session) { next in
+        runSubtransaction(commands, session) { next in
             while let (command, change) = changes.first, change.index < next?.index ?? .max {
                 changes.removeFirst()
                 apply(change, as: command)
@@ -225,19 +233,19 @@ extension Executor {
 
     // MARK: Abort
 
-    func abort(_ id: TransactionID, _ session: Session) throws(Setback) -> Answer {
-        if session.gateway.observation?.id == id { endObservation(of: session) }
-        guard let reservation = core.ledger.reservation(id) else { return .unknown }
-        try lock(reservation.footprint.partitions(of: core.partitions), session)
-        if reservation.heldUnder == nil { try requireLog() }
-        guard core.ledger.release(id, at: now) else { return .unknown }
-        if reservation.heldUnder == nil { log(.release(id)) }
+    func abort(_ id: TransactionID, _ session: Session) throws(StepError) -> StepAnswer {
+        if session.gateway.readSet?.id == id { endReadSet(of: session) }
+        guard let prepared = core.transactions.prepared(id) else { return .unknown }
+        try lock(prepared.locks.partitions(of: core.partitions), session)
+        if prepared.heldUnder == nil { try requireLog() }
+        guard core.transactions.release(id, at: now) else { return .unknown }
+        if prepared.heldUnder == nil { log(.release(id)) }
         resumeDeferred()
         return .done
     }
 
     /// Throws if no record may be logged now. Waiting would hold up the remote session's reads.
-    func requireLog() throws(Setback) {
+    func requireLog() throws(StepError) {
         try requirePrimary()
         if isHeldBack(.write) { throw .later("its writes are paused") }
     }

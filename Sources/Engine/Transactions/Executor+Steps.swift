@@ -9,11 +9,11 @@ internal import ApusProtocol
 internal import ApusTransactions
 
 /// Ends a step before it has changed anything.
-enum Setback: Error {
-    case answer(Answer)
+enum StepError: Error {
+    case answer(StepAnswer)
     case wait(Postponement)
 
-    static func later(_ reason: String) -> Setback { .answer(.later(reason, isError: false)) }
+    static func later(_ reason: String) -> StepError { .answer(.later(reason, isError: false)) }
 }
 
 extension Executor {
@@ -31,7 +31,7 @@ extension Executor {
         let mark = reply.mark
         frame.beginReply(at: mark)
         reply.array(2)
-        let (start, answer) = (reply.mark, Result { () throws(Setback) in try take(step, session) })
+        let (start, answer) = (reply.mark, Result { () throws(StepError) in try take(step, session) })
         call.restore(TransactionCommands.exec, arguments)
         switch answer {
         case .success(let answer), .failure(.answer(let answer)):
@@ -50,17 +50,17 @@ extension Executor {
         return .some(session.obstacles.contains(.killed) ? .closes : nil)
     }
 
-    private func take(_ step: Step, _ session: Session) throws(Setback) -> Answer {
+    private func take(_ step: Step, _ session: Session) throws(StepError) -> StepAnswer {
         switch step {
-        case .reserve, .decide: if let slow = adopted.slowScripts.first { return .refused(slow.busyText) }
+        case .prepare, .decide: if let slow = adopted.slowScripts.first { return .refused(slow.busyText) }
         default: break
         }
         guard !isStalled else { throw .wait(.busy) }
         switch step {
-        case .greet: return core.ledger.greeting(under: try requirePrimary(), at: now)
-        case .reserve(let request): return try reserve(request, session)
+        case .greet: return core.transactions.greeting(under: try requirePrimary(), at: now)
+        case .prepare(let request): return try prepare(request, session)
         case .decide(let request): return try decide(request, session)
-        case .finish(let request): return try finish(request, session)
+        case .commit(let request): return try commit(request, session)
         case .resolve(let id, let homeSlot): return try resolve(id, homeSlot: homeSlot)
         case .abort(let id, _): return try abort(id, session)
         case .forget(let id, _): return try forget(id, session)
@@ -70,7 +70,7 @@ extension Executor {
     // MARK: The node
 
     /// Why this node cannot speak for its shard; nil if it can.
-    var obstacleToSteps: Answer? {
+    var obstacleToSteps: StepAnswer? {
         if obstacles.contains(.loading) { return .later(Self.loadingText, isError: true) }
         guard let map = slotMap, map.isPrimary, obstacles.isDisjoint(with: [.readOnly, .stale, .staging]),
             !adopted.isChangingRole
@@ -79,24 +79,24 @@ extension Executor {
     }
 
     @discardableResult
-    func requirePrimary() throws(Setback) -> SlotMap {
+    func requirePrimary() throws(StepError) -> SlotMap {
         if let obstacle = obstacleToSteps { throw .answer(obstacle) }
         guard let map = slotMap else { preconditionFailure("a primary has a slot map") }
         return map
     }
 
-    func waitForPause(of flags: CommandFlags) throws(Setback) {
+    func waitForPause(of flags: CommandFlags) throws(StepError) {
         if let reason = adopted.postponement(of: flags, at: now) { throw .wait(reason) }
     }
 
-    func lock(_ partitions: PartitionSet, _ session: Session) throws(Setback) {
+    func lock(_ partitions: PartitionSet, _ session: Session) throws(StepError) {
         guard tryLock(partitions, for: session) else { throw .wait(.busy) }
     }
 
-    // MARK: A share
+    // MARK: A subtransaction
 
-    /// Locks the partitions of a share, and checks that its commands may run here now.
-    func admit(_ work: ShardWork, _ session: Session, writes: Bool) throws(Setback) -> SlotMap {
+    /// Locks the partitions of a subtransaction, and checks that its commands may run here now.
+    func admit(_ work: ShardWork, _ session: Session, writes: Bool) throws(StepError) -> SlotMap {
         try lock(work.partitions, session)
         if isShortOfMemory {
             _ = makeRoom(for: TransactionCommands.exec, session)
@@ -114,12 +114,12 @@ extension Executor {
         return map
     }
 
-    func refuseIfFull(_ work: ShardWork, isOtherFull: Bool = false) throws(Setback) {
+    func refuseIfFull(_ work: ShardWork, isOtherFull: Bool = false) throws(StepError) {
         guard work.flags.contains(.denyoom), isOutOfMemory || isOtherFull else { return }
         throw .answer(.refused(CommandError.outOfMemory.message?.description ?? "OOM"))
     }
 
-    private func checkRights(to work: ShardWork, _ session: Session) throws(Setback) {
+    private func checkRights(to work: ShardWork, _ session: Session) throws(StepError) {
         guard session.obstacles.contains(.restricted) || obstacles.contains(.refusesWrites) else { return }
         defer { call.database = session.database }
         for (command, item) in work.commands + work.checks {
@@ -139,23 +139,23 @@ extension Executor {
             || work.keys.contains { withKey($0) { observers(of: $0).transit.contains($0.hash) } }
     }
 
-    private func checkOwnership(of work: ShardWork, _ session: Session, by map: SlotMap) throws(Setback) {
+    private func checkOwnership(of work: ShardWork, _ session: Session, by map: SlotMap) throws(StepError) {
         if map.hasWaitingSlots,
-            work.footprint.isEverything || work.footprint.slots.contains(where: map.waitsForHandOver)
+            work.locks.isEverything || work.locks.slots.contains(where: map.waitsForHandOver)
         {
             throw .wait(.busy)
         }
-        if let expected = work.share.expectedSlots, expected != map.servedSlots {
+        if let expected = work.subtransaction.expectedSlots, expected != map.servedSlots {
             throw .later("the nodes do not agree on their slots yet")
         }
         // A change of a watched key may have happened elsewhere.
-        if work.share.isWatched,
+        if work.subtransaction.isWatched,
             session.watchedKeys.contains(where: { !map.servesHere($0.bytes.withBytes { hashSlot(of: $0) }) })
         {
             throw .answer(.brokenWatch)
         }
-        guard !work.footprint.slots.allSatisfy(map.servesHere) else { return }
-        let imports = Set(work.share.imports)
+        guard !work.locks.slots.allSatisfy(map.servesHere) else { return }
+        let imports = Set(work.subtransaction.imports)
         var departed: [NodeIndex: [KeyName]] = [:]
         for name in work.keys where !map.servesHere(name.slot) {
             if imports.contains(name), map.importSource(of: name.slot) != nil { continue }
@@ -168,9 +168,9 @@ extension Executor {
         throw map.member(target).map { .answer(.departed(keys, to: $0.id)) } ?? .later("its slot is moving")
     }
 
-    /// Throws if the share has watches, and one of their keys has changed.
-    func checkWatches(of share: Share, _ session: Session) throws(Setback) {
-        guard share.isWatched,
+    /// Throws if the subtransaction has watches, and one of their keys has changed.
+    func checkWatches(of subtransaction: Subtransaction, _ session: Session) throws(StepError) {
+        guard subtransaction.isWatched,
             session.watches.isEmpty || session.watches.contains(where: { $0.isBroken || hasExpired($0) })
         else { return }
         throw .answer(.brokenWatch)
@@ -193,7 +193,7 @@ extension Executor {
     /// Runs commands as those of a transaction, and writes their replies as one array.
     ///
     /// - Parameter prepare: called before each command, and with nil after the last.
-    func runShare(_ commands: [ShardWork.Item], _ session: Session, prepare: (ShardCommand?) -> Void) {
+    func runSubtransaction(_ commands: [ShardWork.Item], _ session: Session, prepare: (ShardCommand?) -> Void) {
         let database = session.database
         frame.enterTransaction()
         reply.array(commands.count)
@@ -209,7 +209,7 @@ extension Executor {
     }
 }
 
-extension Answer {
+extension StepAnswer {
     /// Whether it must wait for the write quorum.
     fileprivate var dependsOnData: Bool {
         switch self {

@@ -112,7 +112,7 @@ extension Executor {
         // On a replica, only the primary's commands may take elements.
         if isFollowing, wait.command.flags.contains(.write) { return false }
         if obstacles.contains(.inTransit) && touchesTransit(wait.command, wait.arguments)
-            || touchesReservation(wait.command, wait.arguments)
+            || touchesLockedKey(wait.command, wait.arguments)
         {
             core.observers[partition].waits.putOff(item)
             return false

@@ -9,8 +9,8 @@ internal import ApusProtocol
 internal import ApusTransactions
 
 final class CrossShardJob: GatewayJob {
-    private let coordinator: Coordinator
-    private let courier: CircuitCourier
+    private let coordinator: TransactionCoordinator
+    private let transport: StreamTransport
     /// The number of queued commands; nil for a single command.
     private let queuedCount: Int?
 
@@ -19,7 +19,7 @@ final class CrossShardJob: GatewayJob {
         self.init(
             [(command, words)],
             queuedCount: nil,
-            CircuitCourier(for: client, hasOwnStreams: hasOwnStreams),
+            StreamTransport(for: client, hasOwnStreams: hasOwnStreams),
             client
         )
     }
@@ -29,7 +29,7 @@ final class CrossShardJob: GatewayJob {
         self.init(
             commands,
             queuedCount: commands.count,
-            CircuitCourier(for: client, hasOwnStreams: false, isWatching: true),
+            StreamTransport(for: client, hasOwnStreams: false, isWatching: true),
             client
         )
     }
@@ -37,7 +37,7 @@ final class CrossShardJob: GatewayJob {
     private init(
         _ commands: [(Command, OwnedArguments)],
         queuedCount: Int?,
-        _ courier: CircuitCourier,
+        _ transport: StreamTransport,
         _ client: Forwarder
     ) {
         let gateway = client.gateway
@@ -46,15 +46,15 @@ final class CrossShardJob: GatewayJob {
             in: client.session.database,
             of: gateway.executor.core.partitions.databaseCount
         )
-        (self.queuedCount, self.courier) = (queuedCount, courier)
-        coordinator = Coordinator(request, gateway.coordination, at: gateway.now)
-        for (command, words) in commands { courier.scripts += gateway.scripts(for: command, words.arguments) }
+        (self.queuedCount, self.transport) = (queuedCount, transport)
+        coordinator = TransactionCoordinator(request, gateway.coordination, at: gateway.now)
+        for (command, words) in commands { transport.scripts += gateway.scripts(for: command, words.arguments) }
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         let (gateway, mark) = (client.gateway, reply.mark)
         if let queuedCount { reply.array(queuedCount) }
-        let outcome = coordinator.advance(courier, reply)
+        let outcome = coordinator.advance(transport, reply)
         if case .done(let database, let nodes) = outcome {
             nodes.forEach(client.noteWrite)
             select(database, client)
@@ -78,7 +78,7 @@ final class CrossShardJob: GatewayJob {
         return true
     }
 
-    func end(_ client: Forwarder) { courier.end() }
+    func end(_ client: Forwarder) { transport.end() }
 
     private func select(_ database: Int, _ client: Forwarder) {
         if client.session.database != database { client.session.database = database }

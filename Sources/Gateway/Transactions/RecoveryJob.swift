@@ -5,15 +5,15 @@ internal import ApusProtocol
 internal import ApusTransactions
 
 final class RecoveryJob: GatewayJob {
-    /// Each needs a remote session on the nodes that it asks. The ledger gives out the others again.
+    /// Each needs a remote session on the nodes that it asks. The transaction table gives out the others again.
     private static let runLimit = 256
 
-    private var runs: [TransactionID: (recovery: Recovery, courier: CircuitCourier)] = [:]
+    private var runs: [TransactionID: (recovery: Recovery, transport: StreamTransport)] = [:]
 
-    func add(_ errands: [Recovery.Errand], _ client: Forwarder) {
-        for errand in errands.shuffled() where runs[errand.id] == nil && runs.count < Self.runLimit {
-            runs[errand.id] = (
-                Recovery(errand, at: client.gateway.now), CircuitCourier(for: client, hasOwnStreams: true)
+    func add(_ inDoubt: [Recovery.InDoubt], _ client: Forwarder) {
+        for transaction in inDoubt.shuffled() where runs[transaction.id] == nil && runs.count < Self.runLimit {
+            runs[transaction.id] = (
+                Recovery(transaction, at: client.gateway.now), StreamTransport(for: client, hasOwnStreams: true)
             )
         }
         client.alert()
@@ -21,12 +21,12 @@ final class RecoveryJob: GatewayJob {
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         for (id, run) in runs {
-            guard let isClosed = run.recovery.advance(run.courier) else { continue }
-            if isClosed { client.gateway.executor.core.ledger.noteRecovery() }
-            runs.removeValue(forKey: id)?.courier.end()
+            guard let isClosed = run.recovery.advance(run.transport) else { continue }
+            if isClosed { client.gateway.executor.core.transactions.noteRecovery() }
+            runs.removeValue(forKey: id)?.transport.end()
         }
         return false
     }
 
-    func end(_ client: Forwarder) { for run in exchange(&runs, with: [:]).values { run.courier.end() } }
+    func end(_ client: Forwarder) { for run in exchange(&runs, with: [:]).values { run.transport.end() } }
 }

@@ -18,7 +18,9 @@ enum ClusterTransactionsCommand {
         scope: .nothing
     ) { call throws(CommandError) in
         try call.requireCluster()
-        let (reply, transactions) = (call.reply, call.executor.core.ledger.openTransactions(at: call.executor.now))
+        let (reply, transactions) = (
+            call.reply, call.executor.core.transactions.openTransactions(at: call.executor.now)
+        )
         reply.array(transactions.count)
         for open in transactions {
             reply.map(6)

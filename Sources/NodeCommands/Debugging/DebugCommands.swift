@@ -344,7 +344,7 @@ enum DebugCommands {
         scope: .nothing,
         syntax: "<flag:integer>"
     ) { call throws(CommandError) in
-        call.node.core.ledger.skipReservations(try call.integer(2) != 0)
+        call.node.core.transactions.skipLocks(try call.integer(2) != 0)
         call.reply.ok()
     }
 

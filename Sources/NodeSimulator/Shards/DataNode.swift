@@ -139,7 +139,7 @@ final class DataNode {
     // MARK: Transactions
 
     var executor: Executor { engine.executors[0] }
-    var ledger: Ledger { engine.core.ledger }
+    var transactions: TransactionTable { engine.core.transactions }
 
     var topology: Topology {
         let map = engine.core.conditions.current.slotMap ?? SlotMap(importing: SlotSet())

@@ -20,7 +20,7 @@ public struct DataRun {
     public enum Transactions: Sendable {
         case none, isolated
         /// No command waits for reserved keys. The checks must notice that.
-        case withoutReservations
+        case withoutLocks
     }
 
     private let data: DataCluster
@@ -68,7 +68,7 @@ public struct DataRun {
         shards = [[0] + replicas.prefix(replicaCount), [1] + replicas.suffix(replicaCount), Array(2..<primaryCount)]
         (self.size, self.episode) = (size, episode)
         if transactions != .none {
-            data.transactions = SimulatedTransactions(skipsReservations: transactions == .withoutReservations)
+            data.transactions = SimulatedTransactions(skipsLocks: transactions == .withoutLocks)
         }
     }
 

@@ -119,7 +119,7 @@ struct SimulatedMigration {
         let data = cluster[source.number]
         isClosed = cluster.transactions != nil
         guard isClosed else { return true }
-        guard data.ledger.close(slots, for: name) else { return false }
+        guard data.transactions.close(slots, for: name) else { return false }
         drainedCount = drainedCount ?? data.log.count
         return cluster.isConfirmed(drainedCount ?? 0, on: source.number)
     }
@@ -178,7 +178,7 @@ struct SimulatedMigration {
             cluster.carryOutEffects(of: source.number)
             resume(in: cluster)
         }
-        if exchange(&isClosed, with: false) { cluster[source.number].ledger.reopen(after: name) }
+        if exchange(&isClosed, with: false) { cluster[source.number].transactions.reopen(after: name) }
         if isImporting, isAwake(target, cluster) {
             keys.forEach(cluster[target.number].endImport)
             isImporting = false

@@ -1,7 +1,7 @@
 // Clients that append one number to the lists of several shards at once, or read several lists at once.
 //
-// The coordinator, the recovery, the ledger and the steps are the server's. The numbers are negative, unlike those of
-// single writes.
+// The coordinator, the recovery, the transaction table and the steps are the server's. The numbers are negative, unlike
+// those of single writes.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -12,8 +12,8 @@ internal import ApusTransactions
 
 final class SimulatedTransactions {
     private struct Client {
-        let coordinator: Coordinator
-        let courier: SimulatedCourier
+        let coordinator: TransactionCoordinator
+        let transport: SimulatedTransport
         let keys: [ListKey]
         /// Nil for a read.
         let number: Int?
@@ -33,34 +33,34 @@ final class SimulatedTransactions {
     /// The transactions whose clients have got their replies.
     private(set) var doneCount = 0
     private var clients: [Client] = []
-    private var recoveries: [(id: TransactionID, recovery: Recovery, courier: SimulatedCourier)] = []
+    private var recoveries: [(id: TransactionID, recovery: Recovery, transport: SimulatedTransport)] = []
     private var appends: [Int: Append] = [:]
     private var findings: [String] = []
     /// All entry nodes share it, so they also meet terms that are out of date.
     private let context = CoordinatorContext(origin: 0)
     private var nextTick: Moment?
-    private let skipsReservations: Bool
+    private let skipsLocks: Bool
 
-    init(skipsReservations: Bool) { self.skipsReservations = skipsReservations }
+    init(skipsLocks: Bool) { self.skipsLocks = skipsLocks }
 
     /// Whether no client waits, and no node has a record.
     func isQuiet(in cluster: DataCluster) -> Bool {
-        clients.isEmpty && cluster.simulation.running.allSatisfy { cluster[$0].ledger.records.isEmpty }
+        clients.isEmpty && cluster.simulation.running.allSatisfy { cluster[$0].transactions.records.isEmpty }
     }
 
     func step(in cluster: DataCluster, awake: [Int]) {
         if isBusy, clients.count < Self.clientCount, let entry = awake.randomElement(using: &cluster.random) {
-            if skipsReservations { for number in awake { cluster[number].ledger.skipReservations(true) } }
+            if skipsLocks { for number in awake { cluster[number].transactions.skipLocks(true) } }
             begin(on: entry, in: cluster)
         }
         if cluster.simulation.now >= nextTick ?? cluster.simulation.now { tick(awake, in: cluster) }
         for _ in 0..<Int.random(in: 1...4, using: &cluster.random) {
             clients.removeAll { hasEnded($0, awake: awake, in: cluster) }
-            recoveries.removeAll { _, recovery, courier in
-                guard !courier.isAlive || awake.contains(courier.entry) && recovery.advance(courier) != nil else {
+            recoveries.removeAll { _, recovery, transport in
+                guard !transport.isAlive || awake.contains(transport.entry) && recovery.advance(transport) != nil else {
                     return false
                 }
-                courier.end()
+                transport.end()
                 return true
             }
             streams.removeAll { !$0.advance(in: cluster) }
@@ -70,10 +70,10 @@ final class SimulatedTransactions {
     private func tick(_ awake: [Int], in cluster: DataCluster) {
         nextTick = cluster.simulation.now + .milliseconds(100)
         for number in awake {
-            for errand in cluster[number].executor.tendTransactions()
-            where !recoveries.contains(where: { $0.id == errand.id && $0.courier.entry == number }) {
-                let courier = SimulatedCourier(on: number, in: cluster)
-                recoveries.append((errand.id, Recovery(errand, at: courier.now), courier))
+            for transaction in cluster[number].executor.tendTransactions()
+            where !recoveries.contains(where: { $0.id == transaction.id && $0.transport.entry == number }) {
+                let transport = SimulatedTransport(on: number, in: cluster)
+                recoveries.append((transaction.id, Recovery(transaction, at: transport.now), transport))
             }
         }
     }
@@ -101,23 +101,24 @@ final class SimulatedTransactions {
             lines = keys.map { "RPUSH \($0.name) \(number)" }
             lines.replaceSubrange(1...1, with: ways.randomElement(using: &cluster.random) ?? [])
         }
-        let courier = SimulatedCourier(on: entry, in: cluster)
+        let transport = SimulatedTransport(on: entry, in: cluster)
         let request = TransactionRequest(lines.map(DataNode.parse), in: 0, of: 1)
-        let coordinator = Coordinator(request, context, at: courier.now)
-        clients.append(Client(coordinator: coordinator, courier: courier, keys: keys, number: number))
+        let coordinator = TransactionCoordinator(request, context, at: transport.now)
+        clients.append(Client(coordinator: coordinator, transport: transport, keys: keys, number: number))
     }
 
     private func hasEnded(_ client: Client, awake: [Int], in cluster: DataCluster) -> Bool {
-        if client.courier.isAlive {
+        if client.transport.isAlive {
             let output = ReplyBuffer(capacity: 256)
             output.array(client.keys.count)
-            guard awake.contains(client.courier.entry), let outcome = client.coordinator.advance(client.courier, output)
+            guard awake.contains(client.transport.entry),
+                let outcome = client.coordinator.advance(client.transport, output)
             else {
                 return false
             }
             note(outcome, of: client, output.unsent, at: cluster.simulation.now)
         }
-        client.courier.end()
+        client.transport.end()
         return true
     }
 

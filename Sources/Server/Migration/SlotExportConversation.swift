@@ -91,7 +91,7 @@ final class SlotExportConversation {
         let (export, migrations) = (export, migrations)
         let resume: @Sendable () -> Void = {
             migrations.core.endPause(for: .migration(export.migration.name))
-            migrations.core.ledger.reopen(after: export.migration.name)
+            migrations.core.transactions.reopen(after: export.migration.name)
         }
         if migration.current == .succeeded { resume() }
         migrations.cluster?.tell { context in

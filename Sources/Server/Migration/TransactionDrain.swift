@@ -18,19 +18,19 @@ struct TransactionDrain {
     /// The ends of the change log and of the append-only file when no record was left.
     private var offsets: (log: Int64, file: Int64)?
 
-    /// Closes the slots, and returns whether they may move. `Ledger.reopen` must follow.
+    /// Closes the slots, and returns whether they may move. `TransactionTable.reopen` must follow.
     mutating func advance(_ migration: SlotMigration, _ migrations: SlotMigrations, at now: Int64)
         throws(SlotMigrationFailure) -> Bool
     {
-        let (ledger, storage) = (migrations.core.ledger, migrations.storage)
+        let (transactions, storage) = (migrations.core.transactions, migrations.storage)
         start = start ?? now
         guard now - (start ?? now) <= Self.longestMilliseconds else {
             throw SlotMigrationFailure(
                 "Transactions across shards on these slots have not ended. See CLUSTER TRANSACTIONS"
             )
         }
-        guard ledger.close(migration.slots, for: migration.name) else { return false }
-        guard ledger.hasHadRecords else { return true }
+        guard transactions.close(migration.slots, for: migration.name) else { return false }
+        guard transactions.hasHadRecords else { return true }
         guard let offsets else {
             // A step logs the end of its record before it unlocks its partitions.
             migrations.core.onFirstWorker { $0.withPartitions($0.core.partitions.all) {} }

@@ -24,8 +24,8 @@ extension Worker {
 
     /// Closes the transactions across shards that their entry nodes have left open. The first worker calls it at each tick.
     func tendTransactions() {
-        let errands = executor.tendTransactions()
-        if !errands.isEmpty { needGateway().recover(errands) }
+        let inDoubt = executor.tendTransactions()
+        if !inDoubt.isEmpty { needGateway().recover(inDoubt) }
     }
 
     /// Makes a new connection a client of the gateway.

@@ -120,11 +120,11 @@ extension PrimaryLink {
         do throws(LinkError) {
             try snapshot.load(isStaged: true)
             try replaceData { [storage] executor in
-                let (ledger, records) = (
-                    executor.core.ledger, storage.loading.withLock { exchange(&$0.stagedRecords, with: []) }
+                let (transactions, records) = (
+                    executor.core.transactions, storage.loading.withLock { exchange(&$0.stagedRecords, with: []) }
                 )
-                ledger.removeAll(at: executor.now)
-                for record in records { ledger.apply(record, at: executor.now) }
+                transactions.removeAll(at: executor.now)
+                for record in records { transactions.apply(record, at: executor.now) }
                 for keyspace in executor.call.keyspaces {
                     keyspace.adoptStaged(lazily: configuration.replicaFlushesLazily)
                 }

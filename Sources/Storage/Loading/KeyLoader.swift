@@ -93,7 +93,7 @@ package final class KeyLoader {
 
     private func add(record bytes: [UInt8]) throws(RDBFileError) {
         guard let record = try? bytes.withBytes(Record.init) else { throw .invalidTransaction }
-        guard isStaged else { return storage.core.ledger.apply(record, at: Clock.steadyMilliseconds()) }
+        guard isStaged else { return storage.core.transactions.apply(record, at: Clock.steadyMilliseconds()) }
         storage.loading.withLock { $0.stagedRecords.append(record) }
     }
 

@@ -1,4 +1,4 @@
-// The input and the outcome of a `Coordinator`.
+// The input and the outcome of a `TransactionCoordinator`.
 
 public import ApusCluster
 public import ApusCommands
@@ -36,7 +36,7 @@ public enum TransactionOutcome {
 }
 
 /// The facts that earlier attempts have found.
-struct Findings {
+struct RetryHints {
     /// The keys that have left their MIGRATING slot, with its target.
     var departures: [KeyName: NodeID] = [:]
     /// The nodes that had too much to copy. The last one is the next home.
@@ -49,7 +49,7 @@ public final class CoordinatorContext {
     public var copyByteLimit = 16 << 20
     /// The attempts after the first.
     public var retryCount = 0
-    var terms: [NodeID: Term] = [:]
+    var terms: [NodeID: HomeTerm] = [:]
     private let origin: UInt64
     private var attemptCount: UInt64 = 0
 

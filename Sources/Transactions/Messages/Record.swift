@@ -4,10 +4,10 @@ public import ApusProtocol
 
 public enum Record: Sendable {
     case intent(Intent)
-    /// The intent was finished or aborted.
+    /// The intent was committed or aborted.
     case release(TransactionID)
-    case decision(Decision)
-    /// All participants have finished.
+    case decision(CommitDecision)
+    /// All participants have committed.
     case forget(TransactionID)
 
     /// The name of the AUX field in an RDB file, and the first bytes of each record.
@@ -38,8 +38,8 @@ public struct TransactionID: Hashable, Comparable, Sendable, CustomStringConvert
     public static func < (left: Self, right: Self) -> Bool { (left.origin, left.number) < (right.origin, right.number) }
 }
 
-/// Names a participant. Its slot stays with its shard until it has finished.
-public struct Seat: Equatable, Sendable {
+/// Names a participant. Its slot stays with its shard until it has committed.
+public struct ParticipantID: Equatable, Sendable {
     public let part: Int
     public let slot: Int
 }
@@ -47,42 +47,46 @@ public struct Seat: Equatable, Sendable {
 /// A participant's promise to run its commands if the home decides so.
 public struct Intent: Sendable {
     public let id: TransactionID
-    public let seat: Seat
+    public let participant: ParticipantID
     public let homeSlot: Int
     public let commands: [ShardCommand]
-    /// All reserved keys, also those that are only lent or watched.
+    /// All locked keys, also those that are only copied or watched.
     public let keys: [KeyName]
     public let coversShard: Bool
-    /// When the keys were reserved, in Unix milliseconds.
+    /// When the keys were locked, in Unix milliseconds.
     public let time: Int64
     /// The client's version of RESP.
     public let version: UInt8
 
-    public init(_ request: Step.Reserve, keys: [KeyName], time: Int64, version: UInt8) {
-        (id, seat, homeSlot, commands) = (request.id, request.seat, request.homeSlot, request.share.commands)
-        (self.keys, coversShard, self.time, self.version) = (keys, request.share.expectedSlots != nil, time, version)
+    public init(_ request: Step.Prepare, keys: [KeyName], time: Int64, version: UInt8) {
+        (id, participant, homeSlot, commands) = (
+            request.id, request.participant, request.homeSlot, request.subtransaction.commands
+        )
+        (self.keys, coversShard, self.time, self.version) = (
+            keys, request.subtransaction.expectedSlots != nil, time, version
+        )
     }
 }
 
 /// A home's decision to commit.
-public struct Decision: Sendable {
+public struct CommitDecision: Sendable {
     /// The changes that a participant must apply besides the commands of its intent.
-    public struct Order: Sendable {
-        public let seat: Seat
+    public struct WriteSet: Sendable {
+        public let participant: ParticipantID
         /// In the order in which the home has made them.
         public var changes: [ShardCommand] = []
 
-        public init(for seat: Seat) { self.seat = seat }
+        public init(for participant: ParticipantID) { self.participant = participant }
     }
 
     public let id: TransactionID
     public let homeSlot: Int
     /// In Unix milliseconds.
     public let time: Int64
-    public let orders: [Order]
+    public let writeSets: [WriteSet]
 
-    public init(_ id: TransactionID, homeSlot: Int, time: Int64, orders: [Order]) {
-        (self.id, self.homeSlot, self.time, self.orders) = (id, homeSlot, time, orders)
+    public init(_ id: TransactionID, homeSlot: Int, time: Int64, writeSets: [WriteSet]) {
+        (self.id, self.homeSlot, self.time, self.writeSets) = (id, homeSlot, time, writeSets)
     }
 }
 
@@ -120,7 +124,7 @@ extension TransactionID: WireValue {
     }
 }
 
-extension Seat: WireValue {
+extension ParticipantID: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) { (part, slot) = try (reader.number(), reader.slot()) }
 
     func write(to writer: inout WireWriter) {
@@ -131,14 +135,14 @@ extension Seat: WireValue {
 
 extension Intent: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, seat, homeSlot) = try (reader.value(), reader.value(), reader.slot())
+        (id, participant, homeSlot) = try (reader.value(), reader.value(), reader.slot())
         (commands, keys, coversShard, time) = try (reader.list(), reader.list(), reader.flag(), reader.time())
         version = try reader.flag() ? 3 : 2
     }
 
     func write(to writer: inout WireWriter) {
         writer.value(id)
-        writer.value(seat)
+        writer.value(participant)
         writer.number(homeSlot)
         writer.list(commands)
         writer.list(keys)
@@ -148,26 +152,26 @@ extension Intent: WireValue {
     }
 }
 
-extension Decision: WireValue {
+extension CommitDecision: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, homeSlot, time, orders) = try (reader.value(), reader.slot(), reader.time(), reader.list())
+        (id, homeSlot, time, writeSets) = try (reader.value(), reader.slot(), reader.time(), reader.list())
     }
 
     func write(to writer: inout WireWriter) {
         writer.value(id)
         writer.number(homeSlot)
         writer.time(time)
-        writer.list(orders)
+        writer.list(writeSets)
     }
 }
 
-extension Decision.Order: WireValue {
+extension CommitDecision.WriteSet: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (seat, changes) = try (reader.value(), reader.list())
+        (participant, changes) = try (reader.value(), reader.list())
     }
 
     func write(to writer: inout WireWriter) {
-        writer.value(seat)
+        writer.value(participant)
         writer.list(changes)
     }
 }

@@ -5,60 +5,60 @@ internal import ApusCommands
 public import ApusProtocol
 
 public enum Step: Sendable {
-    /// Asks a home for its `Term`.
+    /// Asks a home for its `HomeTerm`.
     case greet
-    case reserve(Reserve)
+    case prepare(Prepare)
     case decide(Decide)
-    case finish(Finish)
+    case commit(Commit)
     /// Asks whether an attempt was decided. If not, it never will be.
     case resolve(TransactionID, homeSlot: Int)
     // A node may skip the last two, because `Recovery` repeats them.
     case abort(TransactionID, isAnswered: Bool)
     case forget(TransactionID, isAnswered: Bool)
 
-    public struct Reserve: Sendable {
+    public struct Prepare: Sendable {
         public enum Mode: Int, Sendable {
-            /// The keys stay free, and `finish` fails if one has changed.
-            case observe
-            /// The keys are reserved in memory, for a limited time.
-            case hold
-            /// The keys are reserved until the home's decision is known.
-            case promise
+            /// The keys stay free, and `commit` fails if one has changed.
+            case optimistic
+            /// The keys are locked in memory, for a limited time.
+            case volatile
+            /// The keys are locked until the home's decision is known.
+            case durable
         }
 
         public let id: TransactionID
         public let mode: Mode
-        public let seat: Seat
+        public let participant: ParticipantID
         public let homeSlot: Int
         /// Whether the receiver is the home, which only holds its keys until `decide`.
         public let isHome: Bool
-        /// Whether to wait for reserved keys, instead of answering with a conflict.
+        /// Whether to wait for locked keys, instead of answering with a conflict.
         public let waits: Bool
         /// After so many milliseconds, the receiver stops counting on the entry node.
-        public let patience: Int
+        public let timeoutMilliseconds: Int
         public let copyByteLimit: Int
-        public let share: Share
+        public let subtransaction: Subtransaction
     }
 
     public struct Decide: Sendable {
         public let id: TransactionID
         /// Nil if no participant has an intent, so that the home keeps no decision.
-        public let term: Term?
-        public let seats: [Seat]
+        public let term: HomeTerm?
+        public let participants: [ParticipantID]
         public let waits: Bool
         /// The earliest expiry of the participants' watched keys.
         public let validUntil: Int64
         /// Whether the shard of a copy has no memory left.
         public let isOutOfMemory: Bool
-        /// The limit for the exports of the share.
+        /// The limit for the exports of the subtransaction.
         public let copyByteLimit: Int
-        public let share: Share
+        public let subtransaction: Subtransaction
     }
 
-    public struct Finish: Sendable {
+    public struct Commit: Sendable {
         public let id: TransactionID
         public let time: Int64
-        public let order: Decision.Order
+        public let writeSet: CommitDecision.WriteSet
         /// Whether the slot's owner has sent this step on to the target of a move.
         public let isAsking: Bool
         /// Whether a client waits for the replies. If not, the participant keeps them for a while.
@@ -100,7 +100,7 @@ public enum Step: Sendable {
 }
 
 /// The conditions under which a node is a home now.
-public struct Term: Equatable, Sendable {
+public struct HomeTerm: Equatable, Sendable {
     let generation: UInt64
     /// A slot of the node. The participants ask its owner.
     public let homeSlot: Int
@@ -112,9 +112,9 @@ extension Step: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
         switch try reader.number() {
         case 0: self = .greet
-        case 1: self = .reserve(try reader.value())
+        case 1: self = .prepare(try reader.value())
         case 2: self = .decide(try reader.value())
-        case 3: self = .finish(try reader.value())
+        case 3: self = .commit(try reader.value())
         case 4: self = try .resolve(reader.value(), homeSlot: reader.slot())
         case 5: self = try .abort(reader.value(), isAnswered: reader.flag())
         case 6: self = try .forget(reader.value(), isAnswered: reader.flag())
@@ -125,9 +125,9 @@ extension Step: WireValue {
     func write(to writer: inout WireWriter) {
         switch self {
         case .greet: writer.number(0)
-        case .reserve(let request): writer.variant(1, request)
+        case .prepare(let request): writer.variant(1, request)
         case .decide(let request): writer.variant(2, request)
-        case .finish(let request): writer.variant(3, request)
+        case .commit(let request): writer.variant(3, request)
         case .resolve(let id, let homeSlot):
             writer.variant(4, id)
             writer.number(homeSlot)
@@ -141,61 +141,61 @@ extension Step: WireValue {
     }
 }
 
-extension Step.Reserve: WireValue {
+extension Step.Prepare: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, mode, seat, homeSlot) = try (reader.value(), reader.choice(), reader.value(), reader.slot())
-        (isHome, waits, patience) = try (reader.flag(), reader.flag(), reader.number())
-        (copyByteLimit, share) = try (reader.number(), reader.value())
+        (id, mode, participant, homeSlot) = try (reader.value(), reader.choice(), reader.value(), reader.slot())
+        (isHome, waits, timeoutMilliseconds) = try (reader.flag(), reader.flag(), reader.number())
+        (copyByteLimit, subtransaction) = try (reader.number(), reader.value())
     }
 
     func write(to writer: inout WireWriter) {
         writer.value(id)
         writer.number(mode.rawValue)
-        writer.value(seat)
+        writer.value(participant)
         writer.number(homeSlot)
         writer.flag(isHome)
         writer.flag(waits)
-        writer.number(patience)
+        writer.number(timeoutMilliseconds)
         writer.number(copyByteLimit)
-        writer.value(share)
+        writer.value(subtransaction)
     }
 }
 
 extension Step.Decide: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, term, seats, waits) = try (reader.value(), reader.optional(), reader.list(), reader.flag())
+        (id, term, participants, waits) = try (reader.value(), reader.optional(), reader.list(), reader.flag())
         (validUntil, isOutOfMemory) = try (reader.time(), reader.flag())
-        (copyByteLimit, share) = try (reader.number(), reader.value())
+        (copyByteLimit, subtransaction) = try (reader.number(), reader.value())
     }
 
     func write(to writer: inout WireWriter) {
         writer.value(id)
         writer.optional(term)
-        writer.list(seats)
+        writer.list(participants)
         writer.flag(waits)
         writer.time(validUntil)
         writer.flag(isOutOfMemory)
         writer.number(copyByteLimit)
-        writer.value(share)
+        writer.value(subtransaction)
     }
 }
 
-extension Step.Finish: WireValue {
+extension Step.Commit: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, time, order) = try (reader.value(), reader.time(), reader.value())
+        (id, time, writeSet) = try (reader.value(), reader.time(), reader.value())
         (isAsking, isForClient) = try (reader.flag(), reader.flag())
     }
 
     func write(to writer: inout WireWriter) {
         writer.value(id)
         writer.time(time)
-        writer.value(order)
+        writer.value(writeSet)
         writer.flag(isAsking)
         writer.flag(isForClient)
     }
 }
 
-extension Term: WireValue {
+extension HomeTerm: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
         (generation, homeSlot) = try (reader.word(), reader.slot())
     }

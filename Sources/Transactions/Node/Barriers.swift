@@ -11,7 +11,7 @@ struct Barriers {
     /// When the hold of each backup ends, by its session.
     fileprivate var holds: [Int64: Int64] = [:]
 
-    func closes(_ footprint: Footprint) -> Bool { closedSlots.values.contains { footprint.touches($0) } }
+    func closes(_ locks: LockSet) -> Bool { closedSlots.values.contains { locks.touches($0) } }
     func holdsDecisions(at now: Int64) -> Bool { holds.values.contains { now < $0 } }
 
     func allowsHome(in slot: Int, at now: Int64) -> Bool {
@@ -20,13 +20,13 @@ struct Barriers {
     }
 }
 
-extension Ledger {
+extension TransactionTable {
     /// Lets slots take no new records until `reopen`. Returns whether they have none left.
     public func close(_ slots: SlotSet, for migration: NodeID) -> Bool {
         state.withLock { state in
             state.barriers.closedSlots[migration] = slots
-            return !state.reservations.values.contains {
-                $0.footprint.touches(slots)
+            return !state.prepared.values.contains {
+                $0.locks.touches(slots)
             }
                 && !state.home.decisions.values.contains { slots.contains($0.homeSlot) }
         }
@@ -54,6 +54,6 @@ extension Ledger {
     }
 }
 
-extension Footprint {
+extension LockSet {
     fileprivate func touches(_ set: SlotSet) -> Bool { isEverything || slots.contains(where: set.contains) }
 }

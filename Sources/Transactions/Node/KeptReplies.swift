@@ -1,22 +1,22 @@
-// The replies of transactions that `Recovery` has finished. Their entry node may only be slow.
+// The replies of transactions that `Recovery` has committed. Their entry node may only be slow.
 
 struct KeptReplies {
     private static let keptMilliseconds: Int64 = 30_000
     private static let byteLimit = 4 << 20
 
-    private var replies: [TransactionID: (seat: Seat, bytes: [UInt8], time: Int64)] = [:]
+    private var replies: [TransactionID: (participant: ParticipantID, bytes: [UInt8], time: Int64)] = [:]
     private var byteCount = 0
 
     var isEmpty: Bool { replies.isEmpty }
 
-    mutating func keep(_ bytes: [UInt8], of id: TransactionID, _ seat: Seat, at now: Int64) {
+    mutating func keep(_ bytes: [UInt8], of id: TransactionID, _ participant: ParticipantID, at now: Int64) {
         guard replies[id] == nil, byteCount + Self.cost(of: bytes) <= Self.byteLimit else { return }
-        replies[id] = (seat, bytes, now)
+        replies[id] = (participant, bytes, now)
         byteCount += Self.cost(of: bytes)
     }
 
-    func replies(of id: TransactionID, _ seat: Seat) -> [UInt8]? {
-        replies[id].flatMap { $0.seat == seat ? $0.bytes : nil }
+    func replies(of id: TransactionID, _ participant: ParticipantID) -> [UInt8]? {
+        replies[id].flatMap { $0.participant == participant ? $0.bytes : nil }
     }
 
     mutating func dropOld(at now: Int64) {

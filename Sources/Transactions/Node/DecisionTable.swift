@@ -4,11 +4,11 @@ internal import ApusCluster
 internal import ApusKeyspace
 internal import ApusProtocol
 
-struct Home {
+struct DecisionTable {
     struct OpenDecision {
         let homeSlot: Int
         /// Nil while the home's commands run.
-        var decision: Decision?
+        var decision: CommitDecision?
         /// In steady milliseconds.
         let start: Int64
         /// When `Recovery` takes over.
@@ -17,13 +17,13 @@ struct Home {
 
     /// After so many aborts, a new term is cheaper than remembering them.
     private static let abortLimit = 4096
-    /// The time that an entry node has to finish the participants.
-    private static let patience: Int64 = 1000
+    /// The time that an entry node has to commit the participants.
+    private static let timeoutMilliseconds: Int64 = 1000
 
     private(set) var decisions: [TransactionID: OpenDecision] = [:]
     /// The decisions of this run.
     private(set) var decisionCount = 0
-    private var current: (term: Term, map: SlotMap)?
+    private var current: (term: HomeTerm, map: SlotMap)?
     /// The attempts that were called aborted in the present term.
     private var aborted: Set<TransactionID> = []
     private var random: SplitMix
@@ -31,10 +31,10 @@ struct Home {
     init(seed: UInt64) { random = SplitMix(state: seed) }
 
     /// Returns the present term; nil if no slot can be a home slot.
-    mutating func term(under map: SlotMap, where isUsable: (Int) -> Bool) -> Term? {
+    mutating func term(under map: SlotMap, where isUsable: (Int) -> Bool) -> HomeTerm? {
         if let current, current.map === map, isUsable(current.term.homeSlot) { return current.term }
         let slot = (0..<slotCount).first { map.servesHere($0) && isUsable($0) }
-        (current, aborted) = (slot.map { (Term(generation: random.next(), homeSlot: $0), map) }, [])
+        (current, aborted) = (slot.map { (HomeTerm(generation: random.next(), homeSlot: $0), map) }, [])
         return current?.term
     }
 
@@ -46,13 +46,13 @@ struct Home {
         return true
     }
 
-    mutating func keep(_ decision: Decision, at now: Int64) {
+    mutating func keep(_ decision: CommitDecision, at now: Int64) {
         let start = decisions[decision.id]?.start ?? now
         decisions[decision.id] = OpenDecision(
             homeSlot: decision.homeSlot,
             decision: decision,
             start: start,
-            dueTime: now + Self.patience
+            dueTime: now + Self.timeoutMilliseconds
         )
     }
 

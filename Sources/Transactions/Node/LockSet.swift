@@ -4,7 +4,7 @@ public import ApusKeyspace
 internal import ApusProtocol
 
 /// Keys are named by their hashes, in all databases. If two keys share a hash, a command waits needlessly.
-public struct Footprint: Equatable, Sendable {
+public struct LockSet: Equatable, Sendable {
     private(set) var hashes: [UInt64] = []
     /// The slot of each hash.
     private(set) var keySlots: [Int] = []
@@ -33,8 +33,8 @@ public struct Footprint: Equatable, Sendable {
     }
 }
 
-/// Counts footprints, and finds out whether another one overlaps any of them.
-struct Claims {
+/// Counts lock sets, and finds out whether another one overlaps any of them.
+struct LockCounts {
     private var hashes: [UInt64: Int] = [:]
     private var keySlots: [Int: Int] = [:]
     private var wholeSlots: [Int: Int] = [:]
@@ -42,17 +42,17 @@ struct Claims {
 
     var isEmpty: Bool { count == 0 }
 
-    func overlaps(_ footprint: Footprint) -> Bool {
-        guard count > 0, !footprint.isEmpty else { return false }
-        return footprint.isEverything || everythingCount > 0 || footprint.hashes.contains { hashes[$0] != nil }
-            || !wholeSlots.isEmpty && footprint.slots.contains { wholeSlots[$0] != nil }
-            || footprint.wholeSlots.contains { keySlots[$0] != nil }
+    func overlaps(_ locks: LockSet) -> Bool {
+        guard count > 0, !locks.isEmpty else { return false }
+        return locks.isEverything || everythingCount > 0 || locks.hashes.contains { hashes[$0] != nil }
+            || !wholeSlots.isEmpty && locks.slots.contains { wholeSlots[$0] != nil }
+            || locks.wholeSlots.contains { keySlots[$0] != nil }
     }
 
-    mutating func add(_ footprint: Footprint) { change(by: 1, footprint) }
-    mutating func remove(_ footprint: Footprint) { change(by: -1, footprint) }
+    mutating func add(_ locks: LockSet) { change(by: 1, locks) }
+    mutating func remove(_ locks: LockSet) { change(by: -1, locks) }
 
-    private mutating func change(by change: Int, _ footprint: Footprint) {
+    private mutating func change(by change: Int, _ locks: LockSet) {
         func apply<Item>(to counts: inout [Item: Int], _ items: [Item]) {
             for item in items {
                 let count = counts[item, default: 0] + change
@@ -60,10 +60,10 @@ struct Claims {
             }
             if counts.isEmpty, counts.capacity > 1024 { counts = [:] }
         }
-        apply(to: &hashes, footprint.hashes)
-        apply(to: &keySlots, footprint.keySlots)
-        apply(to: &wholeSlots, footprint.wholeSlots)
+        apply(to: &hashes, locks.hashes)
+        apply(to: &keySlots, locks.keySlots)
+        apply(to: &wholeSlots, locks.wholeSlots)
         count += change
-        if footprint.isEverything { everythingCount += change }
+        if locks.isEverything { everythingCount += change }
     }
 }

@@ -10,12 +10,12 @@ internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusTransactions
 
-final class Borrowing {
+final class ForeignKeys {
     let isOutOfMemory: Bool
     /// The place of the running command in the transaction.
     var commandIndex = 0
-    private(set) var orders: [Decision.Order]
-    fileprivate let loans: [KeyName: Loan]
+    private(set) var writeSets: [CommitDecision.WriteSet]
+    fileprivate let transfers: [KeyName: KeyTransfer]
     /// The value of a key of which only the existence is known.
     fileprivate let placeholder: [UInt8]
     /// The keys that were in the place of copies, because their slots are being imported.
@@ -24,25 +24,27 @@ final class Borrowing {
     private let ownKeys: [KeyName]
 
     init(_ request: Step.Decide, ownKeys: [KeyName]) {
-        loans = Dictionary(request.share.loans.map { ($0.key, $0) }) { first, _ in first }
-        (isOutOfMemory, orders, self.ownKeys) = (request.isOutOfMemory, request.seats.map(Decision.Order.init), ownKeys)
+        transfers = Dictionary(request.subtransaction.transfers.map { ($0.key, $0) }) { first, _ in first }
+        (isOutOfMemory, writeSets, self.ownKeys) = (
+            request.isOutOfMemory, request.participants.map(CommitDecision.WriteSet.init), ownKeys
+        )
         placeholder = Array("\0borrowed by \(request.id)".utf8)
     }
 
     /// Whether the owner of the key publishes its events, because only the owner knows what the command does to it.
     func isStandIn(_ key: Bytes, in database: Int) -> Bool {
-        loans[KeyName(key.array, in: database)]?.need.isStandIn == true
+        transfers[KeyName(key.array, in: database)]?.need.isStandIn == true
     }
 
     /// Whether a script may use the key.
     func offers(_ name: KeyName, under map: SlotMap) -> Bool {
-        loans[name].map { $0.need == .value } ?? (map.servesHere(name.slot) || ownKeys.contains(name))
+        transfers[name].map { $0.need == .value } ?? (map.servesHere(name.slot) || ownKeys.contains(name))
     }
 
-    fileprivate func add(_ words: OwnedArguments, in database: Int, for loan: Loan) {
-        guard let place = orders.firstIndex(where: { $0.seat.part == loan.part }) else { return }
-        orders[place].changes.append(
-            ShardCommand(index: commandIndex, database: database, words: words, isQuiet: !loan.need.isStandIn)
+    fileprivate func add(_ words: OwnedArguments, in database: Int, for transfer: KeyTransfer) {
+        guard let place = writeSets.firstIndex(where: { $0.participant.part == transfer.part }) else { return }
+        writeSets[place].changes.append(
+            ShardCommand(index: commandIndex, database: database, words: words, isQuiet: !transfer.need.isStandIn)
         )
     }
 }
@@ -58,30 +60,30 @@ extension Executor {
     // MARK: Coming and going
 
     /// `removeCopies` must follow, also after an error.
-    func placeCopies(of borrowing: Borrowing) throws(Setback) {
-        frame.borrowing = borrowing
+    func placeCopies(of foreignKeys: ForeignKeys) throws(StepError) {
+        frame.foreignKeys = foreignKeys
         if call.effects == nil { call.effects = Effects() }
         var isComplete = true
-        for (name, loan) in borrowing.loans {
+        for (name, transfer) in foreignKeys.transfers {
             withRawKey(name) { key, keyspace in
                 preserve(key, in: name.database)
-                borrowing.displaced[name] = keyspace.storedEntry(of: key, in: name.database).map {
+                foreignKeys.displaced[name] = keyspace.storedEntry(of: key, in: name.database).map {
                     content(of: $0, in: keyspace)
                 }
-                isComplete = store(loan.content, as: key, in: name.database, keyspace, borrowing) && isComplete
+                isComplete = store(transfer.content, as: key, in: name.database, keyspace, foreignKeys) && isComplete
             }
         }
         guard isComplete else { throw .answer(.refused("ERR A node cannot read the value of another shard")) }
     }
 
-    func removeCopies(of borrowing: Borrowing) {
-        for name in borrowing.loans.keys {
+    func removeCopies(of foreignKeys: ForeignKeys) {
+        for name in foreignKeys.transfers.keys {
             withRawKey(name) { key, keyspace in
-                _ = store(borrowing.displaced[name], as: key, in: name.database, keyspace, borrowing)
+                _ = store(foreignKeys.displaced[name], as: key, in: name.database, keyspace, foreignKeys)
                 if observers(of: key).hasFeatures { report(.written, of: key, database: name.database) }
             }
         }
-        frame.borrowing = nil
+        frame.foreignKeys = nil
         if recorder == nil { call.effects = nil }
     }
 
@@ -101,12 +103,14 @@ extension Executor {
         as key: Key,
         in database: Int,
         _ keyspace: Keyspace,
-        _ borrowing: Borrowing
+        _ foreignKeys: ForeignKeys
     ) -> Bool {
         keyspace.remove(key, in: database)
         guard let content else { return true }
         guard !content.payload.isEmpty else {
-            borrowing.placeholder.withBytes { _ = keyspace.set(key, in: database, to: $0, expiry: .discard, from: nil) }
+            foreignKeys.placeholder.withBytes {
+                _ = keyspace.set(key, in: database, to: $0, expiry: .discard, from: nil)
+            }
             return keyspace.setExpiry(content.expiry, of: key, in: database)
         }
         do {
@@ -122,30 +126,30 @@ extension Executor {
 
     // MARK: Changes
 
-    /// Moves the last command's changes of copies from `effects` to the orders. A change that names several keys is
+    /// Moves the last command's changes of copies from `effects` to the write sets. A change that names several keys is
     /// replaced by its result for each, because no shard has all of them.
     @inline(never)
-    func divert(_ effects: Effects, to borrowing: Borrowing) {
+    func divert(_ effects: Effects, to foreignKeys: ForeignKeys) {
         var results: [KeyName] = []
         effects.takeOfLastCommand { database, bytes in
             var partial = PartialRequest()
-            _ = borrowing.requests.fill(
+            _ = foreignKeys.requests.fill(
                 from: bytes,
                 at: 0,
                 limits: RequestLimits(bulkByteCount: .max),
                 partial: &partial,
                 atMost: 1
             )
-            guard borrowing.requests.count > 0, case let arguments = borrowing.requests[0],
+            guard foreignKeys.requests.count > 0, case let arguments = foreignKeys.requests[0],
                 let command = core.table.command(recordedAs: arguments)
             else { return false }
             var keys: [(position: Int, name: KeyName)] = []
             command.forEachKey(in: arguments, selected: database, databaseCount: call.databaseCount) {
                 keys.append(($0, KeyName(arguments[$0].array, in: $1)))
             }
-            guard let loan = keys.lazy.compactMap({ borrowing.loans[$0.name] }).first else { return false }
+            guard let transfer = keys.lazy.compactMap({ foreignKeys.transfers[$0.name] }).first else { return false }
             if keys.count == 1 {
-                borrowing.add(OwnedArguments(copying: arguments), in: database, for: loan)
+                foreignKeys.add(OwnedArguments(copying: arguments), in: database, for: transfer)
             } else {
                 var changed: Set<Int> = []
                 command.forEachChangedKey(in: arguments) { changed.insert($0) }
@@ -153,15 +157,17 @@ extension Executor {
             }
             return true
         }
-        for name in results { addResult(of: name, to: effects, borrowing) }
+        for name in results { addResult(of: name, to: effects, foreignKeys) }
     }
 
-    private func addResult(of name: KeyName, to effects: Effects, _ borrowing: Borrowing) {
+    private func addResult(of name: KeyName, to effects: Effects, _ foreignKeys: ForeignKeys) {
         var words: [[UInt8]]? = [Array("DEL".utf8), name.bytes]
         withRawKey(name) { key, keyspace in
             guard let entry = keyspace.storedEntry(of: key, in: name.database) else { return }
             if entry.type == .string,
-                entry.string.withBytes({ $0.count == borrowing.placeholder.count && $0.array == borrowing.placeholder })
+                entry.string.withBytes({
+                    $0.count == foreignKeys.placeholder.count && $0.array == foreignKeys.placeholder
+                })
             {
                 return words = nil
             }
@@ -171,7 +177,7 @@ extension Executor {
                 + ["REPLACE", "ABSTTL"].map { Array($0.utf8) }
         }
         guard let words else { return }
-        guard let loan = borrowing.loans[name] else { return effects.add(words, in: name.database) }
-        borrowing.add(OwnedArguments(words), in: name.database, for: loan)
+        guard let transfer = foreignKeys.transfers[name] else { return effects.add(words, in: name.database) }
+        foreignKeys.add(OwnedArguments(words), in: name.database, for: transfer)
     }
 }

@@ -1,13 +1,13 @@
-// The work of one shard in a transaction: its commands, and the keys that it lends or borrows.
+// The work of one shard in a transaction: its commands, and the keys that it sends or receives as copies.
 
 public import ApusCluster
 public import ApusProtocol
 
-public struct Share: Sendable {
+public struct Subtransaction: Sendable {
     public var commands: [ShardCommand] = []
     /// At a participant, the keys that the home needs. At the home, the keys of all participants.
-    public var loans: [Loan] = []
-    /// The home's commands on the lent keys. The participant only checks the user's rights to them.
+    public var transfers: [KeyTransfer] = []
+    /// The home's commands on the copied keys. The participant only checks the user's rights to them.
     public var checks: [ShardCommand] = []
     /// The home's keys whose values may end up on another shard.
     public var exports: [KeyName] = []
@@ -44,7 +44,7 @@ public struct KeyName: Hashable, Sendable {
 }
 
 /// A participant's key on which the home runs commands.
-public struct Loan: Sendable {
+public struct KeyTransfer: Sendable {
     public enum Need: Int, Sendable {
         case value
         /// The commands only overwrite or count the key.
@@ -73,16 +73,16 @@ public struct KeyContent: Sendable {
 
 // MARK: - Encoding
 
-extension Share: WireValue {
+extension Subtransaction: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (commands, loans, checks) = try (reader.list(), reader.list(), reader.list())
+        (commands, transfers, checks) = try (reader.list(), reader.list(), reader.list())
         (exports, imports) = try (reader.list(), reader.list())
         (expectedSlots, isWatched) = try (reader.optional(), reader.flag())
     }
 
     func write(to writer: inout WireWriter) {
         writer.list(commands)
-        writer.list(loans)
+        writer.list(transfers)
         writer.list(checks)
         writer.list(exports)
         writer.list(imports)
@@ -117,7 +117,7 @@ extension KeyName: WireValue {
     }
 }
 
-extension Loan: WireValue {
+extension KeyTransfer: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
         (key, need, part, content) = try (reader.value(), reader.choice(), reader.number(), reader.optional())
     }

@@ -2,7 +2,7 @@
 
 public import ApusCluster
 
-public protocol Courier: AnyObject {
+public protocol TransactionTransport: AnyObject {
     var topology: Topology { get }
     /// In steady milliseconds.
     var now: Int64 { get }
@@ -10,18 +10,18 @@ public protocol Courier: AnyObject {
     var watches: [Int: NodeID]? { get }
 
     /// Returns why `send` must not be called for a node now.
-    func obstacle(to node: NodeID) -> Obstacle?
-    /// The node must owe no answer, unless the step has none. A node that was hung up on gets no such step.
+    func obstacle(to node: NodeID) -> LinkFailure?
+    /// The node must owe no answer, unless the step has none. A node that was disconnected gets no such step.
     func send(_ step: Step, to node: NodeID)
     /// Returns the result of the last step that has an answer; nil if it is still on its way.
-    func receive(from node: NodeID) -> Delivery?
+    func receive(from node: NodeID) -> StepResult?
     /// Ends the node's remote session. Its last step may or may not run.
-    func hangUp(on node: NodeID)
+    func disconnect(on node: NodeID)
     /// Asks to be advanced at this time at the latest.
     func wake(at time: Int64)
 }
 
-public struct Obstacle {
+public struct LinkFailure {
     let reason: String
     /// Whether waiting is useless.
     let isFinal: Bool
@@ -29,8 +29,8 @@ public struct Obstacle {
     public init(_ reason: String, isFinal: Bool = false) { (self.reason, self.isFinal) = (reason, isFinal) }
 }
 
-public enum Delivery {
-    case answer(Answer, replies: [UInt8])
+public enum StepResult {
+    case answer(StepAnswer, replies: [UInt8])
     /// The step may or may not have run.
     case lost(reason: String)
 }

@@ -61,7 +61,7 @@ final class SimulatedStream {
     }
 }
 
-final class SimulatedCourier: Courier {
+final class SimulatedTransport: TransactionTransport {
     let entry: Int
     private unowned let cluster: DataCluster
     private let data: DataNode
@@ -75,9 +75,9 @@ final class SimulatedCourier: Courier {
     var now: Int64 { data.executor.now }
     var watches: [Int: NodeID]? { [:] }
 
-    func obstacle(to node: NodeID) -> Obstacle? {
+    func obstacle(to node: NodeID) -> LinkFailure? {
         let owner = cluster.simulation.running.first { cluster.simulation[$0].myself.id == node }
-        guard let owner, cluster.canExchangeData(entry, owner) else { return Obstacle("it does not answer") }
+        guard let owner, cluster.canExchangeData(entry, owner) else { return LinkFailure("it does not answer") }
         guard streams[node]?.isLost != false else { return nil }
         let stream = SimulatedStream(from: entry, to: owner, in: cluster)
         streams[node] = stream
@@ -92,16 +92,16 @@ final class SimulatedCourier: Courier {
         stream.requests.append(request.unsent.array)
     }
 
-    func receive(from node: NodeID) -> Delivery? {
+    func receive(from node: NodeID) -> StepResult? {
         guard let stream = streams[node], !stream.isLost else { return .lost(reason: "the link is closed") }
         guard let bytes = stream.answer.take() else { return nil }
-        guard let (answer, replies) = try? bytes.withBytes(Answer.read) else {
+        guard let (answer, replies) = try? bytes.withBytes(StepAnswer.read) else {
             preconditionFailure("a guest has given no answer")
         }
         return .answer(answer, replies: replies)
     }
 
-    func hangUp(on node: NodeID) { streams[node]?.isLost = true }
+    func disconnect(on node: NodeID) { streams[node]?.isLost = true }
     func wake(at time: Int64) {}
-    func end() { streams.keys.forEach(hangUp) }
+    func end() { streams.keys.forEach(disconnect) }
 }

@@ -1,17 +1,17 @@
-// The open transactions of a node: its reservations and decisions, and those who wait for them.
+// The open transactions of a node: its prepared transactions and decisions, and those who wait for them.
 
 public import ApusCluster
 public import ApusKeyspace
 internal import ApusProtocol
 internal import Synchronization
 
-/// Thread: any. Its lock is taken after those of partitions. A reservation begins and ends while the partitions of its
-/// keys are locked, except on a replica and in a loading.
-public final class Ledger: Sendable {
+/// Thread: any. Its lock is taken after those of partitions. A prepared transaction begins and ends while the
+/// partitions of its keys are locked, except on a replica and in a loading.
+public final class TransactionTable: Sendable {
     struct State {
-        var turnstile = Turnstile()
-        var reservations: [TransactionID: Reservation] = [:]
-        var home: Home
+        var lockQueue = LockQueue()
+        var prepared: [TransactionID: PreparedTransaction] = [:]
+        var home: DecisionTable
         var keptReplies = KeptReplies()
         var barriers = Barriers()
         /// The ticks since anything was open.
@@ -19,14 +19,14 @@ public final class Ledger: Sendable {
         var wasActive = false
         var recoveredCount = 0
         /// Set by DEBUG SKIP-RESERVATIONS, so that a test can show that it finds the missing isolation.
-        var skipsReservations = false
+        var skipsLocks = false
 
-        var isIdle: Bool { turnstile.isIdle && home.decisions.isEmpty }
+        var isIdle: Bool { lockQueue.isIdle && home.decisions.isEmpty }
     }
 
-    public enum Admission: Sendable {
+    public enum LockResult: Sendable {
         case admitted
-        /// The keys are reserved, or others wait for them.
+        /// The keys are locked, or others wait for them.
         case blocked
         /// A slot is about to move.
         case closed
@@ -53,7 +53,7 @@ public final class Ledger: Sendable {
         call: @escaping @Sendable (Waiter) -> Void
     ) {
         (self.partitions, self.activityDidChange, self.call) = (partitions, activityDidChange, call)
-        state = Mutex(State(home: Home(seed: seed)))
+        state = Mutex(State(home: DecisionTable(seed: seed)))
     }
 
     /// False if nothing is open.
@@ -69,7 +69,7 @@ public final class Ledger: Sendable {
             if !state.isIdle { (state.idleTickCount, state.wasActive) = (0, true) }
             let isActive = !state.isIdle || isActive && state.idleTickCount < Self.idleTickLimit
             if active.exchange(isActive, ordering: .releasing) != isActive { activityDidChange(isActive) }
-            return (result, state.turnstile.takeCalled())
+            return (result, state.lockQueue.takeCalled())
         }
         called.forEach(call)
         return result
@@ -78,81 +78,82 @@ public final class Ledger: Sendable {
     // MARK: Commands
 
     /// Returns whether a command may use its keys now. If it may not and `waits`, its session is called later.
-    public func admit(_ footprint: Footprint, for waiter: Waiter, waits: Bool, at now: Int64) -> Bool {
+    public func admit(_ locks: LockSet, for waiter: Waiter, waits: Bool, at now: Int64) -> Bool {
         change {
-            $0.skipsReservations || $0.turnstile.admit(footprint, for: waiter, reserves: false, waits: waits, at: now)
+            $0.skipsLocks || $0.lockQueue.admit(locks, for: waiter, holds: false, waits: waits, at: now)
         }
     }
 
-    public func isReserved(_ footprint: Footprint) -> Bool {
-        state.withLock { !$0.skipsReservations && $0.turnstile.isReserved(footprint) }
+    public func isLocked(_ locks: LockSet) -> Bool {
+        state.withLock { !$0.skipsLocks && $0.lockQueue.isLocked(locks) }
     }
 
     /// A session has ended. If it was the remote session of an attempt, `Recovery` need not wait for the entry node.
     public func leave(_ waiter: Waiter, attempt: TransactionID?, at now: Int64) {
         change { state in
-            state.turnstile.leave(waiter, at: now)
-            if let attempt { state.reservations[attempt]?.dueTime = now }
+            state.lockQueue.leave(waiter, at: now)
+            if let attempt { state.prepared[attempt]?.dueTime = now }
         }
     }
 
     // MARK: As a participant
 
-    public func reserve(_ reservation: Reservation, for waiter: Waiter, waits: Bool) -> Admission {
+    public func prepare(_ prepared: PreparedTransaction, for waiter: Waiter, waits: Bool) -> LockResult {
         change { state in
-            let (footprint, now) = (reservation.footprint, reservation.start)
-            guard state.reservations[reservation.intent.id] == nil, !state.barriers.closes(footprint) else {
-                state.turnstile.leave(waiter, at: now)
+            let (locks, now) = (prepared.locks, prepared.start)
+            guard state.prepared[prepared.intent.id] == nil, !state.barriers.closes(locks) else {
+                state.lockQueue.leave(waiter, at: now)
                 return .closed
             }
-            if state.skipsReservations {
-                state.turnstile.reserve(footprint)
-            } else if !state.turnstile.admit(footprint, for: waiter, reserves: true, waits: waits, at: now) {
+            if state.skipsLocks {
+                state.lockQueue.lock(locks)
+            } else if !state.lockQueue.admit(locks, for: waiter, holds: true, waits: waits, at: now) {
                 return .blocked
             }
-            state.reservations[reservation.intent.id] = reservation
-            pinnedKeys.add(1, to: footprint.hashes)
+            state.prepared[prepared.intent.id] = prepared
+            pinnedKeys.add(1, to: locks.hashes)
             return .admitted
         }
     }
 
-    public func reservation(_ id: TransactionID) -> Reservation? { state.withLock { $0.reservations[id] } }
+    public func prepared(_ id: TransactionID) -> PreparedTransaction? { state.withLock { $0.prepared[id] } }
 
     /// Frees the keys of an attempt. Returns false if it has none.
     @discardableResult
     public func release(_ id: TransactionID, at now: Int64) -> Bool { change { release(id, in: &$0, at: now) } }
 
     private func release(_ id: TransactionID, in state: inout State, at now: Int64) -> Bool {
-        guard let footprint = state.reservations.removeValue(forKey: id)?.footprint else { return false }
-        state.turnstile.release(footprint, at: now)
-        pinnedKeys.add(-1, to: footprint.hashes)
+        guard let locks = state.prepared.removeValue(forKey: id)?.locks else { return false }
+        state.lockQueue.release(locks, at: now)
+        pinnedKeys.add(-1, to: locks.hashes)
         return true
     }
 
-    public func keep(replies: [UInt8], of id: TransactionID, _ seat: Seat, at now: Int64) {
-        state.withLock { $0.keptReplies.keep(replies, of: id, seat, at: now) }
+    public func keep(replies: [UInt8], of id: TransactionID, _ participant: ParticipantID, at now: Int64) {
+        state.withLock { $0.keptReplies.keep(replies, of: id, participant, at: now) }
     }
 
-    public func keptReplies(of id: TransactionID, _ seat: Seat) -> [UInt8]? {
-        state.withLock { $0.keptReplies.replies(of: id, seat) }
+    public func keptReplies(of id: TransactionID, _ participant: ParticipantID) -> [UInt8]? {
+        state.withLock { $0.keptReplies.replies(of: id, participant) }
     }
 
     // MARK: As a home
 
     /// Returns the answer to `Step.greet`.
-    public func greeting(under map: SlotMap, at now: Int64) -> Answer {
+    public func greeting(under map: SlotMap, at now: Int64) -> StepAnswer {
         state.withLock { Self.greeting(&$0, under: map, at: now) }
     }
 
-    private static func greeting(_ state: inout State, under map: SlotMap, at now: Int64) -> Answer {
+    private static func greeting(_ state: inout State, under map: SlotMap, at now: Int64) -> StepAnswer {
         guard !state.barriers.holdsDecisions(at: now) else { return .later("a backup begins", isError: false) }
         let barriers = state.barriers
-        return state.home.term(under: map) { barriers.allowsHome(in: $0, at: now) }.map(Answer.term)
+        return state.home.term(under: map) { barriers.allowsHome(in: $0, at: now) }.map(StepAnswer.term)
             ?? .later("its slots are moving", isError: false)
     }
 
     /// Binds this node to commit an attempt. Returns the answer if it must not. Otherwise `keep` must follow.
-    public func beginDecision(_ id: TransactionID, in term: Term, under map: SlotMap, at now: Int64) -> Answer? {
+    public func beginDecision(_ id: TransactionID, in term: HomeTerm, under map: SlotMap, at now: Int64) -> StepAnswer?
+    {
         change { state in
             let greeting = Self.greeting(&state, under: map, at: now)
             guard case .term(term) = greeting else { return greeting }
@@ -161,12 +162,12 @@ public final class Ledger: Sendable {
     }
 
     /// Keeps a decision that is in the log.
-    public func keep(_ decision: Decision, at now: Int64) { change { $0.home.keep(decision, at: now) } }
+    public func keep(_ decision: CommitDecision, at now: Int64) { change { $0.home.keep(decision, at: now) } }
 
     /// Returns the answer to `Step.resolve`.
     ///
     /// - Parameter ownsHomeSlot: whether the lack of a decision here proves that there is none.
-    public func resolve(_ id: TransactionID, ownsHomeSlot: Bool) -> Answer {
+    public func resolve(_ id: TransactionID, ownsHomeSlot: Bool) -> StepAnswer {
         state.withLock { state in
             if let decision = state.home.decisions[id]?.decision { return .decided(decision) }
             guard ownsHomeSlot, state.home.decisions[id] == nil else {
@@ -185,7 +186,7 @@ public final class Ledger: Sendable {
     /// The records that create the present intents and decisions again. All partitions must be locked.
     public var records: [Record] {
         state.withLock { state in
-            state.reservations.values.filter { $0.heldUnder == nil }.map { .intent($0.intent) }
+            state.prepared.values.filter { $0.heldUnder == nil }.map { .intent($0.intent) }
                 + state.home.decisions.values.compactMap { $0.decision.map(Record.decision) }
         }
     }
@@ -196,12 +197,18 @@ public final class Ledger: Sendable {
             switch record {
             case .intent(let intent):
                 _ = release(intent.id, in: &state, at: now)
-                var footprint = Footprint()
-                footprint.isEverything = intent.coversShard
-                for key in intent.keys { key.bytes.withBytes { footprint.add(partitions.key($0)) } }
-                state.reservations[intent.id] = Reservation(intent, footprint, heldUnder: nil, at: now, patience: 0)
-                state.turnstile.reserve(footprint)
-                pinnedKeys.add(1, to: footprint.hashes)
+                var locks = LockSet()
+                locks.isEverything = intent.coversShard
+                for key in intent.keys { key.bytes.withBytes { locks.add(partitions.key($0)) } }
+                state.prepared[intent.id] = PreparedTransaction(
+                    intent,
+                    locks,
+                    heldUnder: nil,
+                    at: now,
+                    timeoutMilliseconds: 0
+                )
+                state.lockQueue.lock(locks)
+                pinnedKeys.add(1, to: locks.hashes)
             case .release(let id): _ = release(id, in: &state, at: now)
             case .decision(let decision): state.home.keep(decision, at: now)
             case .forget(let id): _ = state.home.forget(id)
@@ -212,10 +219,10 @@ public final class Ledger: Sendable {
     /// Drops all records, because the data are replaced.
     public func removeAll(at now: Int64) {
         change { state in
-            for id in state.reservations.keys { _ = release(id, in: &state, at: now) }
+            for id in state.prepared.keys { _ = release(id, in: &state, at: now) }
             state.home.removeAll()
         }
     }
 
-    public func skipReservations(_ skips: Bool) { state.withLock { $0.skipsReservations = skips } }
+    public func skipLocks(_ skips: Bool) { state.withLock { $0.skipsLocks = skips } }
 }

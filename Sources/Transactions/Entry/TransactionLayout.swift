@@ -1,15 +1,15 @@
-// The shares of all shards in one attempt, and the way from their replies to those of the client.
+// The subtransactions of all shards in one attempt, and the way from their replies to those of the client.
 
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusProtocol
 
-struct Layout {
+struct TransactionLayout {
     struct Part {
         let node: NodeID
         /// A slot of its keys.
         let slot: Int
-        var share = Share()
+        var subtransaction = Subtransaction()
     }
 
     /// A command, or one shard's part of it.
@@ -21,17 +21,17 @@ struct Layout {
 
     /// The home is the first.
     private(set) var parts: [Part] = []
-    private let placement: Placement
+    private let placement: KeyPlacement
     private var places: [NodeIndex: Int] = [:]
     private var pieces: [[Piece]] = []
-    private var needs: [KeyName: Loan.Need] = [:]
+    private var needs: [KeyName: KeyTransfer.Need] = [:]
 
     var database: Int { placement.database }
 
-    init(_ request: TransactionRequest, _ findings: Findings, watches: [Int: NodeID], _ topology: Topology)
+    init(_ request: TransactionRequest, _ hints: RetryHints, watches: [Int: NodeID], _ topology: Topology)
         throws(LayoutError)
     {
-        placement = try Placement(request, findings, watches: watches, topology)
+        placement = try KeyPlacement(request, hints, watches: watches, topology)
         let map = topology.map
         let homeSlot = topology.shards.first { $0.primary == placement.home }?.firstSlot
         _ = try part(of: placement.home, slot: homeSlot ?? topology.homeSlot, map)
@@ -40,7 +40,7 @@ struct Layout {
         for slot in watches.keys.sorted() {
             guard let owner = map.owner(of: slot) else { throw .unowned(slot: slot) }
             let part = try part(of: owner, slot: slot, map)
-            parts[part].share.isWatched = true
+            parts[part].subtransaction.isWatched = true
         }
     }
 
@@ -62,7 +62,7 @@ struct Layout {
         }
     }
 
-    // MARK: Shares
+    // MARK: Subtransactions
 
     private mutating func add(_ index: Int, _ topology: Topology) throws(LayoutError) {
         let (placed, map) = (placement.commands[index], topology.map)
@@ -76,7 +76,7 @@ struct Layout {
             }
             for shard in topology.shards {
                 let part = try part(of: shard.primary, slot: shard.firstSlot, map)
-                parts[part].share.expectedSlots = shard.slots
+                parts[part].subtransaction.expectedSlots = shard.slots
                 own.append(Piece(part: part))
             }
         case .split:
@@ -92,9 +92,11 @@ struct Layout {
             }
             own = [Piece(part: try part(of: placement.location(of: key, in: placed), slot: key.slot, map))]
         }
-        for piece in own { parts[piece.part].share.commands.append(own.count == 1 ? whole : cut(piece, of: whole)) }
+        for piece in own {
+            parts[piece.part].subtransaction.commands.append(own.count == 1 ? whole : cut(piece, of: whole))
+        }
         pieces.append(own)
-        try lendKeys(of: placed, whole, map)
+        try transferKeys(of: placed, whole, map)
     }
 
     private func cut(_ piece: Piece, of whole: ShardCommand) -> ShardCommand {
@@ -106,24 +108,29 @@ struct Layout {
         )
     }
 
-    private mutating func lendKeys(of placed: PlacedCommand, _ whole: ShardCommand, _ map: SlotMap) throws(LayoutError)
+    private mutating func transferKeys(of placed: PlacedCommand, _ whole: ShardCommand, _ map: SlotMap)
+        throws(LayoutError)
     {
         for key in placed.keys where key.hasDeparted || !placement.copied.isEmpty || placed.fillsStandIn {
             let (name, part) = (placed.name(of: key), try part(of: key.owner, slot: key.slot, map))
-            if key.hasDeparted { parts[part].share.imports.append(name) }
+            if key.hasDeparted { parts[part].subtransaction.imports.append(name) }
             let isStandIn = placed.fillsStandIn && key.position == placed.keys[1].position
             guard isStandIn || placement.copied.contains(name) else { continue }
-            if parts[part].share.checks.last?.index != whole.index { parts[part].share.checks.append(whole) }
-            let filling: Loan.Need = placed.command.group == .set ? .setToFill : .listToFill
+            if parts[part].subtransaction.checks.last?.index != whole.index {
+                parts[part].subtransaction.checks.append(whole)
+            }
+            let filling: KeyTransfer.Need = placed.command.group == .set ? .setToFill : .listToFill
             guard let need = isStandIn ? filling : needs.removeValue(forKey: name) else { continue }
-            parts[part].share.loans.append(Loan(key: name, need: need, part: part))
+            parts[part].subtransaction.transfers.append(KeyTransfer(key: name, need: need, part: part))
         }
         guard case .together = placed.kind, !placed.fillsStandIn, !placement.copied.isEmpty,
             placed.changedKeys.contains(where: { placement.copied.contains(placed.name(of: $0)) })
         else { return }
         let blind = placed.blindPositions
-        parts[0].share.exports += placed.keys.filter { $0.owner == placement.home && !blind.contains($0.position) }
-            .map(placed.name)
+        parts[0].subtransaction.exports += placed.keys.filter {
+            $0.owner == placement.home && !blind.contains($0.position)
+        }
+        .map(placed.name)
     }
 
     // MARK: Replies
@@ -134,7 +141,7 @@ struct Layout {
     func writeReplies(_ arrays: [[UInt8]], to output: ReplyBuffer) -> Bool {
         arrays.withEachBytes { arrays in
             var replies = arrays.map { $0.elements[...] }
-            guard replies.map(\.count) == parts.map(\.share.commands.count) else { return false }
+            guard replies.map(\.count) == parts.map(\.subtransaction.commands.count) else { return false }
             for (placed, own) in zip(placement.commands, pieces) {
                 Self.merge(own.map { replies[$0.part].removeFirst() }, of: own, placed, to: output)
             }

@@ -1,4 +1,4 @@
-// Chooses the home of a transaction, and the keys that it must borrow (docs/internals/transactions.md).
+// Chooses the home of a transaction, and the keys that must be copied to it (docs/internals/transactions.md).
 
 internal import ApusCluster
 internal import ApusCommands
@@ -71,7 +71,7 @@ struct PlacedCommand {
     }
 }
 
-struct Placement {
+struct KeyPlacement {
     /// A chain of commands that share keys needs a pass for each link. After so many, all of them run at the home.
     private static let passLimit = 8
 
@@ -82,33 +82,33 @@ struct Placement {
     /// The keys of other shards on which all commands run at the home.
     private(set) var copied: Set<KeyName> = []
 
-    init(_ request: TransactionRequest, _ findings: Findings, watches: [Int: NodeID], _ topology: Topology)
+    init(_ request: TransactionRequest, _ hints: RetryHints, watches: [Int: NodeID], _ topology: Topology)
         throws(LayoutError)
     {
         database = request.database
         for (command, words) in request.commands {
-            try add(PlacedCommand(command, words, in: database), request.databaseCount, findings, topology.map)
+            try add(PlacedCommand(command, words, in: database), request.databaseCount, hints, topology.map)
             if command.traits.contains(.selectsDatabase), let number = parseInteger(words.arguments[1]),
                 number >= 0, number < request.databaseCount
             {
                 database = Int(number)
             }
         }
-        let preferred = findings.homes.last.flatMap(topology.map.index)
+        let preferred = hints.homes.last.flatMap(topology.map.index)
         guard
             let home = naturalHome(preferring: preferred)
                 ?? topology.map.owner(of: watches.keys.min() ?? topology.homeSlot)
         else { throw .unowned(slot: topology.homeSlot) }
         self.home = home
         var pass = 0
-        while borrow(everything: pass >= Self.passLimit) { pass += 1 }
+        while copyKeys(everything: pass >= Self.passLimit) { pass += 1 }
     }
 
     func location(of key: PlacedCommand.Key, in command: PlacedCommand) -> NodeIndex {
         key.owner == home || !copied.isEmpty && copied.contains(command.name(of: key)) ? home : key.owner
     }
 
-    private mutating func add(_ command: PlacedCommand, _ databaseCount: Int, _ findings: Findings, _ map: SlotMap)
+    private mutating func add(_ command: PlacedCommand, _ databaseCount: Int, _ hints: RetryHints, _ map: SlotMap)
         throws(LayoutError)
     {
         var (placed, unowned) = (command, Int?.none)
@@ -119,8 +119,7 @@ struct Placement {
             let slot = hashSlot(of: arguments[position])
             guard let owner = map.owner(of: slot) else { return unowned = slot }
             var key = PlacedCommand.Key(position: position, database: database, slot: slot, owner: owner)
-            if !findings.departures.isEmpty, let target = findings.departures[command.name(of: key)].flatMap(map.index)
-            {
+            if !hints.departures.isEmpty, let target = hints.departures[command.name(of: key)].flatMap(map.index) {
                 (key.owner, key.hasDeparted) = (target, true)
             }
             placed.keys.append(key)
@@ -145,7 +144,7 @@ struct Placement {
     }
 
     /// Adds the keys of the commands that span shards to `copied`. Returns whether there were new ones.
-    private mutating func borrow(everything: Bool) -> Bool {
+    private mutating func copyKeys(everything: Bool) -> Bool {
         let count = copied.count
         let hasMoves = commands.contains { $0.command.traits.contains(.movesElements) }
         // The keys that earlier commands may have changed, with the group of these if all have only added elements.
@@ -162,7 +161,7 @@ struct Placement {
             case .together:
                 let locations = command.keys.map { location(of: $0, in: command) }
                 if locations.allSatisfy({ $0 == locations[0] }), !everything || locations.count < 2 { needed = [] }
-                // The type of the target must still be the one that `reserve` has seen.
+                // The type of the target must still be the one that `prepare` has seen.
                 commands[index].fillsStandIn =
                     isMove && !needed.isEmpty && locations[1] != home && !isFlushed
                     && (changed[command.name(of: command.keys[1])] ?? command.command.group) == command.command.group

@@ -3,16 +3,16 @@
 public import ApusCluster
 public import ApusProtocol
 
-public enum Answer: Sendable {
+public enum StepAnswer: Sendable {
     /// Also the answer to `decide` in another term.
-    case term(Term)
+    case term(HomeTerm)
     case vote(Vote)
-    case decided(Decision)
-    /// The commands of `finish` have run, or `abort` or `forget` was taken.
+    case decided(CommitDecision)
+    /// The commands of `commit` have run, or `abort` or `forget` was taken.
     case done
     /// The node has no such intent or decision.
     case unknown
-    /// Another transaction has reserved a key, or an observed key has changed.
+    /// Another transaction has locked a key, or an observed key has changed.
     case conflict
     case brokenWatch
     /// The values to copy exceed the limit.
@@ -25,7 +25,7 @@ public enum Answer: Sendable {
     case refused(String)
 
     public struct Vote: Sendable {
-        public var loans: [Loan] = []
+        public var transfers: [KeyTransfer] = []
         /// The memory of the copied values.
         public var byteCount = 0
         /// The earliest expiry of the watched keys.
@@ -36,7 +36,7 @@ public enum Answer: Sendable {
     }
 
     /// Reads a complete reply. Returns the answer, and the array of the commands' replies.
-    public static func read(_ reply: Bytes) throws(MalformedMessage) -> (answer: Answer, replies: [UInt8]) {
+    public static func read(_ reply: Bytes) throws(MalformedMessage) -> (answer: StepAnswer, replies: [UInt8]) {
         let elements = reply.elements
         guard elements.count == 2 else { throw MalformedMessage() }
         return (try decode(elements[1].string), elements[0].headNumber > 0 ? elements[0].array : [])
@@ -48,7 +48,7 @@ public enum Answer: Sendable {
 
 // MARK: - Encoding
 
-extension Answer: WireValue {
+extension StepAnswer: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
         switch try reader.number() {
         case 0: self = .term(try reader.value())
@@ -92,15 +92,15 @@ extension Answer: WireValue {
     }
 }
 
-extension Answer.Vote: WireValue {
+extension StepAnswer.Vote: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (loans, byteCount, validUntil, isOutOfMemory) = try (
+        (transfers, byteCount, validUntil, isOutOfMemory) = try (
             reader.list(), reader.number(), reader.time(), reader.flag()
         )
     }
 
     func write(to writer: inout WireWriter) {
-        writer.list(loans)
+        writer.list(transfers)
         writer.number(byteCount)
         writer.time(validUntil)
         writer.flag(isOutOfMemory)

@@ -6,7 +6,7 @@ internal import ApusProtocol
 internal import ApusTransactions
 
 /// Thread: the worker's.
-final class CircuitCourier: Courier {
+final class StreamTransport: TransactionTransport {
     /// The sources that the home may lack for EVALSHA.
     var scripts: [[UInt8]] = []
     @safe private unowned(unsafe) let client: Forwarder
@@ -31,16 +31,16 @@ final class CircuitCourier: Courier {
         return client.watches.areBroken(topology) ? nil : client.watches.streams.mapValues(\.node)
     }
 
-    func obstacle(to node: NodeID) -> Obstacle? {
+    func obstacle(to node: NodeID) -> LinkFailure? {
         if let stream = stream(to: node), stream.isOpen, stream.link.takesRequests { return nil }
         guard let member = topology.map.members.first(where: { $0.id == node }) else {
-            return Obstacle("its node has left the cluster")
+            return LinkFailure("its node has left the cluster")
         }
         let link = client.gateway.link(to: member)
         guard link.takesRequests,
             let stream = hasOwnStreams ? link.openStream(for: client) : client.stream(to: member.index)
         else {
-            return Obstacle(link.problem, isFinal: link.isRefused)
+            return LinkFailure(link.problem, isFinal: link.isRefused)
         }
         streams.removeAll { $0.node == node }
         streams.append(stream)
@@ -58,7 +58,7 @@ final class CircuitCourier: Courier {
         stream.flush()
     }
 
-    func receive(from node: NodeID) -> Delivery? {
+    func receive(from node: NodeID) -> StepResult? {
         guard let stream = stream(to: node) else { return .lost(reason: "its node has left the cluster") }
         if stream.link.isSilent, isUnresponsive(stream.link) { stream.abandon(because: stream.link.problem) }
         guard let event = stream.nextEvent() else { return nil }
@@ -67,7 +67,7 @@ final class CircuitCourier: Courier {
         case .reply(let range):
             defer { stream.discardReplies() }
             client.didConsume(byteCount: range.count)
-            if let (answer, replies) = try? Answer.read(stream.received[range]) {
+            if let (answer, replies) = try? StepAnswer.read(stream.received[range]) {
                 return .answer(answer, replies: replies)
             }
         case .end(.refused(let error)): return .answer(.refused(error), replies: [])
@@ -79,7 +79,7 @@ final class CircuitCourier: Courier {
         return .lost(reason: "a node has given an invalid answer")
     }
 
-    func hangUp(on node: NodeID) { stream(to: node)?.abandon() }
+    func disconnect(on node: NodeID) { stream(to: node)?.abandon() }
     func wake(at time: Int64) { client.wake(at: time) }
 
     /// Frees the streams for the client's next job.

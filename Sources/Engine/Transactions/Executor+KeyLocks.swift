@@ -1,5 +1,5 @@
-// Makes commands wait for keys that transactions across shards have reserved, and keeps the `Ledger` in step with the
-// log. docs/internals/transactions.md describes the whole.
+// Makes commands wait for keys that transactions across shards have locked, and keeps the `TransactionTable` in step
+// with the log. docs/internals/transactions.md describes the whole.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -12,43 +12,43 @@ extension Executor {
     // MARK: Commands
 
     /// Returns why a command, whose partitions are locked, cannot begin yet; nil if it can.
-    func postponementForReservations(_ command: Command, _ arguments: Arguments, _ session: Session) -> Postponement? {
-        var footprint = Footprint()
+    func postponementForLocks(_ command: Command, _ arguments: Arguments, _ session: Session) -> Postponement? {
+        var locks = LockSet()
         if command.runsTransaction {
             for queued in session.transaction?.queued ?? [] {
-                add(queued.command, queued.arguments.arguments, to: &footprint)
+                add(queued.command, queued.arguments.arguments, to: &locks)
             }
-            for key in session.watchedKeys { key.bytes.withBytes { footprint.add(core.partitions.key($0)) } }
+            for key in session.watchedKeys { key.bytes.withBytes { locks.add(core.partitions.key($0)) } }
         } else {
-            add(command, arguments, to: &footprint)
+            add(command, arguments, to: &locks)
         }
         // A replica may show old data anyway.
-        guard !footprint.isEmpty, slotMap?.isPrimary == true else { return nil }
-        guard core.ledger.admit(footprint, for: session.waiter, waits: true, at: now) else { return .conditions }
+        guard !locks.isEmpty, slotMap?.isPrimary == true else { return nil }
+        guard core.transactions.admit(locks, for: session.waiter, waits: true, at: now) else { return .conditions }
         // CLUSTER SETSLOT must not take a slot away from its decisions.
         guard case .slot = command.scope, command.flags.contains(.admin), !command.flags.contains(.write) else {
             return nil
         }
-        return core.ledger.vacate(footprint.slots[0], at: now) ? nil : .busy
+        return core.transactions.vacate(locks.slots[0], at: now) ? nil : .busy
     }
 
-    /// Whether a blocked command, or one of a script, would use a reserved key.
-    func touchesReservation(_ command: Command, _ arguments: Arguments) -> Bool {
+    /// Whether a blocked command, or one of a script, would use a locked key.
+    func touchesLockedKey(_ command: Command, _ arguments: Arguments) -> Bool {
         guard obstacles.contains(.reserved), slotMap?.isPrimary == true else { return false }
-        var footprint = Footprint()
-        add(command, arguments, to: &footprint)
-        return core.ledger.isReserved(footprint)
+        var locks = LockSet()
+        add(command, arguments, to: &locks)
+        return core.transactions.isLocked(locks)
     }
 
-    private func add(_ command: Command, _ arguments: Arguments, to footprint: inout Footprint) {
+    private func add(_ command: Command, _ arguments: Arguments, to locks: inout LockSet) {
         if case .nothing = command.scope { return }
-        command.forEachKey(in: arguments) { footprint.add(core.partitions.key(arguments[$0])) }
-        addUndeclaredKeys(of: command, arguments, to: &footprint)
+        command.forEachKey(in: arguments) { locks.add(core.partitions.key(arguments[$0])) }
+        addUndeclaredKeys(of: command, arguments, to: &locks)
     }
 
     /// Adds what a command may touch without naming it. For a script these are the slots of its keys, until one of its
     /// runs has used another.
-    func addUndeclaredKeys(of command: Command, _ arguments: Arguments, to footprint: inout Footprint) {
+    func addUndeclaredKeys(of command: Command, _ arguments: Arguments, to locks: inout LockSet) {
         var coversSlots = command.traits.contains(.hasCursorAsKey)
         switch command.scope {
         case .script(let naming):
@@ -56,19 +56,19 @@ extension Executor {
             coversSlots =
                 program?.usesOtherSlots.load(ordering: .relaxed) != true
                 && !command.allKeyPositions(in: arguments).isEmpty
-            if !coversSlots { footprint.isEverything = true }
+            if !coversSlots { locks.isEverything = true }
         case .slot(let position):
             let slot = position < arguments.count ? parseInteger(arguments[position]) ?? -1 : -1
-            if slot >= 0, slot < slotCount { footprint.add(slot: Int(slot)) }
+            if slot >= 0, slot < slotCount { locks.add(slot: Int(slot)) }
         case .keysAndBeyond(let reachesBeyond) where reachesBeyond(arguments):
-            if slotMap?.ownsAllSlots == true { footprint.isEverything = true } else { coversSlots = true }
+            if slotMap?.ownsAllSlots == true { locks.isEverything = true } else { coversSlots = true }
         case .keysAndCompanions(let reachesBeyond): coversSlots = reachesBeyond(arguments)
         default:
             if command.needsAllShards, !command.flags.isDisjoint(with: [.write, .readonly]) {
-                footprint.isEverything = true
+                locks.isEverything = true
             }
         }
-        if coversSlots { command.forEachKey(in: arguments) { footprint.add(slot: hashSlot(of: arguments[$0])) } }
+        if coversSlots { command.forEachKey(in: arguments) { locks.add(slot: hashSlot(of: arguments[$0])) } }
     }
 
     /// Lets a session try again whose turn has come.
@@ -80,8 +80,10 @@ extension Executor {
 
     /// Ends the part of a closed session in transactions.
     func leaveTransactions(_ session: Session) {
-        endObservation(of: session)
-        if core.ledger.isActive { core.ledger.leave(session.waiter, attempt: session.gateway.attempt, at: now) }
+        endReadSet(of: session)
+        if core.transactions.isActive {
+            core.transactions.leave(session.waiter, attempt: session.gateway.attempt, at: now)
+        }
     }
 
     // MARK: Records
@@ -97,26 +99,27 @@ extension Executor {
         guard isClusterEnabled, origin.importMap == nil else { return }
         do {
             guard let record = try Record(bytes) else { return }
-            core.ledger.apply(record, at: now)
+            core.transactions.apply(record, at: now)
         } catch {
             throw .text("ERR The record of a transaction is damaged, or has a newer format")
         }
         call.propagate("PING", bytes)
     }
 
-    /// Ends the reservations in memory that have had their time. One worker calls it about ten times per second.
+    /// Ends the prepared transactions in memory that have had their time. One worker calls it about ten times per
+    /// second.
     ///
     /// - Returns: the records that their entry nodes have left open.
-    public func tendTransactions() -> [Recovery.Errand] {
-        let (overdue, errands) = core.ledger.tick(at: now)
-        for reservation in overdue {
-            _ = tryWithPartitions(reservation.footprint.partitions(of: core.partitions)) {
-                if core.ledger.release(reservation.intent.id, at: now) { resumeDeferred() }
+    public func tendTransactions() -> [Recovery.InDoubt] {
+        let (overdue, inDoubt) = core.transactions.tick(at: now)
+        for prepared in overdue {
+            _ = tryWithPartitions(prepared.locks.partitions(of: core.partitions)) {
+                if core.transactions.release(prepared.intent.id, at: now) { resumeDeferred() }
             }
         }
-        guard !errands.isEmpty else { return [] }
+        guard !inDoubt.isEmpty else { return [] }
         confirmConditions()
-        return obstacleToSteps == nil ? errands : []
+        return obstacleToSteps == nil ? inDoubt : []
     }
 }
 

@@ -14,8 +14,8 @@ public struct OpenTransaction: Sendable {
     public let waitsFor: String
 }
 
-public struct LedgerFigures: Sendable {
-    public let reservationCount: Int
+public struct TransactionFigures: Sendable {
+    public let preparedCount: Int
     public let decisionCount: Int
     public let waitingCount: Int
     /// The records that `Recovery` has closed.
@@ -23,40 +23,40 @@ public struct LedgerFigures: Sendable {
     public let oldestMilliseconds: Int64
 }
 
-extension Ledger {
+extension TransactionTable {
     /// The pause before `Recovery` tries a record again.
     private static let retryMilliseconds: Int64 = 200
 
-    /// Called about ten times per second while the ledger is active.
+    /// Called about ten times per second while the transaction table is active.
     ///
-    /// - Returns: the held reservations that have had their time, and the work for `Recovery`.
-    public func tick(at now: Int64) -> (overdue: [Reservation], errands: [Recovery.Errand]) {
+    /// - Returns: the held prepared transactions that have had their time, and the work for `Recovery`.
+    public func tick(at now: Int64) -> (overdue: [PreparedTransaction], inDoubt: [Recovery.InDoubt]) {
         change { state in
             state.idleTickCount += 1
-            state.turnstile.dropLatecomers(at: now)
+            state.lockQueue.dropAbsentWaiters(at: now)
             if !state.keptReplies.isEmpty { state.keptReplies.dropOld(at: now) }
-            let due = state.reservations.values.filter { $0.dueTime <= now }.sorted { $0.intent.id < $1.intent.id }
-            var errands = due.filter { $0.heldUnder == nil }.map {
-                Recovery.Errand(id: $0.intent.id, homeSlot: $0.intent.homeSlot, isDecidedHere: false)
+            let due = state.prepared.values.filter { $0.dueTime <= now }.sorted { $0.intent.id < $1.intent.id }
+            var inDoubt = due.filter { $0.heldUnder == nil }.map {
+                Recovery.InDoubt(id: $0.intent.id, homeSlot: $0.intent.homeSlot, isDecidedHere: false)
             }
-            for errand in errands { state.reservations[errand.id]?.dueTime = now + Self.retryMilliseconds }
+            for transaction in inDoubt { state.prepared[transaction.id]?.dueTime = now + Self.retryMilliseconds }
             for (id, open) in state.home.decisions.filter({ $0.value.dueTime <= now }).sorted(by: { $0.key < $1.key }) {
-                errands.append(Recovery.Errand(id: id, homeSlot: open.homeSlot, isDecidedHere: true))
+                inDoubt.append(Recovery.InDoubt(id: id, homeSlot: open.homeSlot, isDecidedHere: true))
                 state.home.postpone(id, until: now + Self.retryMilliseconds)
             }
-            return (due.filter { $0.heldUnder != nil }, errands)
+            return (due.filter { $0.heldUnder != nil }, inDoubt)
         }
     }
 
     public func noteRecovery() { state.withLock { $0.recoveredCount += 1 } }
 
-    public func figures(at now: Int64) -> LedgerFigures {
+    public func figures(at now: Int64) -> TransactionFigures {
         state.withLock { state in
-            let starts = state.reservations.values.map(\.start) + state.home.decisions.values.map(\.start)
-            return LedgerFigures(
-                reservationCount: state.reservations.count,
+            let starts = state.prepared.values.map(\.start) + state.home.decisions.values.map(\.start)
+            return TransactionFigures(
+                preparedCount: state.prepared.count,
                 decisionCount: state.home.decisions.count,
-                waitingCount: state.turnstile.waitingCount,
+                waitingCount: state.lockQueue.waitingCount,
                 recoveredCount: state.recoveredCount,
                 oldestMilliseconds: max(0, now - (starts.min() ?? now))
             )
@@ -65,20 +65,20 @@ extension Ledger {
 
     /// The oldest comes first.
     public func openTransactions(at now: Int64) -> [OpenTransaction] {
-        let (reservations, decisions) = state.withLock { ($0.reservations, $0.home.decisions) }
-        let reserved = reservations.map { id, open in
+        let (prepared, decisions) = state.withLock { ($0.prepared, $0.home.decisions) }
+        let reserved = prepared.map { id, open in
             OpenTransaction(
                 id: id,
                 state: open.heldUnder == nil ? "reserved" : "held",
                 ageMilliseconds: max(0, now - open.start),
                 keyCount: Set(open.intent.keys).count,
-                slots: open.footprint.isEverything ? "all" : SlotSet(open.footprint.slots).description,
+                slots: open.locks.isEverything ? "all" : SlotSet(open.locks.slots).description,
                 waitsFor: open.heldUnder == nil
                     ? "the decision of the owner of slot \(open.intent.homeSlot)" : "its entry node"
             )
         }
         let decided = decisions.map { id, open in
-            let slots = SlotSet(open.decision?.orders.map(\.seat.slot) ?? [])
+            let slots = SlotSet(open.decision?.writeSets.map(\.participant.slot) ?? [])
             return OpenTransaction(
                 id: id,
                 state: "decided",

@@ -1,0 +1,222 @@
+// Drives a transaction on its entry node: makes attempts until one is decided, and commits that one.
+
+internal import ApusCluster
+internal import ApusCommands
+public import ApusProtocol
+
+/// Has no I/O and no clock of its own. Thread: one at a time.
+public final class TransactionCoordinator {
+    private enum Phase {
+        case pausing(until: Int64)
+        case greeting(NodeID)
+        case attempting
+        case committing
+        case ended(TransactionOutcome)
+    }
+
+    /// A read locks its keys after so many conflicts.
+    private static let optimisticLimit = 2
+    private static let firstTimeoutMilliseconds = 1000
+    private static let longestPause: Int64 = 50
+    /// Steps and conflicts may take so long, even if the timeout for a primary is shorter.
+    private static let leastMilliseconds: Int64 = 1000
+
+    private let request: TransactionRequest
+    private let context: CoordinatorContext
+    private let writes: Bool
+    private var start: Int64
+    private var phase = Phase.pausing(until: .min)
+    private var attempt: Attempt?
+    private var committing: CommitPhase?
+    private var homeReplies: [UInt8] = []
+    private var hints = RetryHints()
+    private var (conflictCount, pauseCount, timeoutMilliseconds) = (
+        0, 0, TransactionCoordinator.firstTimeoutMilliseconds
+    )
+
+    public init(_ request: TransactionRequest, _ context: CoordinatorContext, at now: Int64) {
+        (self.request, self.context, writes, start) = (request, context, request.writes, now)
+    }
+
+    private var deadline: Int64 { start + max(context.timeoutMilliseconds, Self.leastMilliseconds) }
+
+    /// Goes on as far as possible. Returns nil if it must be called again, after an answer or at the transport's time.
+    public func advance(_ transport: some TransactionTransport, _ output: ReplyBuffer) -> TransactionOutcome? {
+        while true {
+            let hasAdvanced: Bool
+            switch phase {
+            case .pausing(let end):
+                hasAdvanced = transport.now >= end
+                if hasAdvanced { begin(transport) } else { transport.wake(at: end) }
+            case .greeting(let home): hasAdvanced = collectTerm(of: home, transport)
+            case .attempting: hasAdvanced = continueAttempt(transport)
+            case .committing: hasAdvanced = commit(transport, output)
+            case .ended(let outcome): return outcome
+            }
+            guard hasAdvanced else { return nil }
+        }
+    }
+
+    // MARK: Attempts
+
+    private func begin(_ transport: some TransactionTransport) {
+        guard let watches = transport.watches else { return phase = .ended(.brokenWatch) }
+        let layout: TransactionLayout
+        do throws(LayoutError) {
+            layout = try TransactionLayout(request, hints, watches: watches, transport.topology)
+        } catch {
+            switch error {
+            case .unowned(let slot): return pause(because: "no node serves slot \(slot)", transport)
+            case .refused(let text): return phase = .ended(.refused(text))
+            }
+        }
+        if layout.parts.count > 1, let member = transport.topology.map.memberWithoutTransactions {
+            let text = "ERR Keys of several shards need a newer version of Apus on all members, and \(member) lacks it"
+            return phase = .ended(.unsupported(text))
+        }
+        if let obstacle = layout.parts.compactMap({ transport.obstacle(to: $0.node) }).first {
+            return obstacle.isFinal
+                ? phase = .ended(.unreachable(reason: obstacle.reason)) : pause(because: obstacle.reason, transport)
+        }
+        let (home, needsTerm) = (layout.parts[0].node, writes && layout.parts.count > 1)
+        let term = needsTerm ? context.terms[home] : nil
+        guard !needsTerm || term != nil else {
+            transport.send(.greet, to: home)
+            return phase = .greeting(home)
+        }
+        attempt = Attempt(
+            context.nextID(),
+            layout,
+            strategy(for: layout),
+            term: term,
+            copyByteLimit: context.copyByteLimit
+        )
+        phase = .attempting
+    }
+
+    private func strategy(for layout: TransactionLayout) -> Attempt.Strategy {
+        // A watch cannot cover a whole shard.
+        let isOptimistic =
+            !writes && conflictCount < Self.optimisticLimit
+            && layout.parts.allSatisfy { $0.subtransaction.expectedSlots == nil }
+        return Attempt.Strategy(
+            mode: writes ? .durable : isOptimistic ? .optimistic : .volatile,
+            isOrdered: !isOptimistic && conflictCount > 0,
+            timeoutMilliseconds: timeoutMilliseconds
+        )
+    }
+
+    private func collectTerm(of home: NodeID, _ transport: some TransactionTransport) -> Bool {
+        switch transport.receive(from: home) {
+        case nil: return giveUpIfOverdue(transport) { transport.disconnect(on: home) }
+        case .answer(.term(let term), _): (context.terms[home], phase) = (term, .pausing(until: .min))
+        case .answer(let answer, _): retry(after: answer, of: home, isOfHome: true, transport)
+        case .lost(let reason): pause(because: reason, transport)
+        }
+        return true
+    }
+
+    private func continueAttempt(_ transport: some TransactionTransport) -> Bool {
+        let result = attempt?.advance(transport)
+        switch result {
+        case nil:
+            // Only the transport gives up on a home that has the decision in its hands.
+            guard !writes || attempt?.isDeciding == false else { return false }
+            return giveUpIfOverdue(transport) { attempt?.disconnect(transport) }
+        case .decided(let decision, let replies):
+            (committing, homeReplies, phase) = (
+                CommitPhase(decision, voters: attempt?.participants), replies, .committing
+            )
+            if writes { start = transport.now }
+        case .aborted(let answer, let part):
+            if let node = attempt?.layout.parts[part].node {
+                retry(after: answer, of: node, isOfHome: part == 0, transport)
+            }
+        case .unknown(let reason):
+            if writes { phase = .ended(.unknown(reason: reason)) } else { pause(because: reason, transport) }
+        }
+        return true
+    }
+
+    private func giveUpIfOverdue(_ transport: some TransactionTransport, disconnect: () -> Void) -> Bool {
+        guard transport.now >= deadline else {
+            transport.wake(at: deadline)
+            return false
+        }
+        disconnect()
+        phase = .ended(.timeout(reason: "a shard is paused, or another transaction has reserved its keys"))
+        return true
+    }
+
+    private func retry(
+        after answer: StepAnswer,
+        of node: NodeID,
+        isOfHome: Bool,
+        _ transport: some TransactionTransport
+    ) {
+        context.retryCount += 1
+        phase =
+            transport.now < deadline ? .pausing(until: .min) : .ended(.timeout(reason: "its keys are in use or moving"))
+        switch answer {
+        case .conflict: conflictCount += 1
+        case .term(let term): context.terms[node] = term
+        // A participant has timed out, or an observed key has changed.
+        case .unknown: (timeoutMilliseconds, conflictCount) = (min(2 * timeoutMilliseconds, 1 << 20), conflictCount + 1)
+        case .departed(let keys, let target):
+            for key in keys { hints.departures[key] = target }
+            if transport.topology.map.index(of: target) == nil { pause(because: "its slot is moving", transport) }
+        case .tooLarge where !isOfHome && !hints.homes.contains(node): hints.homes.append(node)
+        case .tooLarge:
+            let text = """
+                ERR The command needs more than \(context.copyByteLimit) bytes of values from other shards \
+                (gateway-copy-limit). Give its keys the same hash tag, or raise the limit
+                """
+            phase = .ended(.unsupported(text))
+        case .brokenWatch: phase = .ended(.brokenWatch)
+        case .refused(let error): phase = .ended(.refused(error))
+        case .later(let reason, let isError):
+            hints.departures = [:]
+            if isOfHome { context.terms[node] = nil }
+            pause(because: reason, isError: isError, transport)
+        case .vote, .decided, .done: pause(because: "a node has given an unexpected answer", transport)
+        }
+    }
+
+    private func pause(because reason: String, isError: Bool = false, _ transport: some TransactionTransport) {
+        guard transport.now - start < context.timeoutMilliseconds else {
+            return phase = .ended(isError ? .refused(reason) : .timeout(reason: reason))
+        }
+        phase = .pausing(until: transport.now + min(Self.longestPause, 1 << min(pauseCount, 6)))
+        pauseCount += 1
+    }
+
+    // MARK: After the decision
+
+    private func commit(_ transport: some TransactionTransport, _ output: ReplyBuffer) -> Bool {
+        let isDone = committing?.advance(transport) == true
+        guard let committing, let layout = attempt?.layout else { preconditionFailure("there is no decision") }
+        guard isDone else { return endIfStuck(committing, database: layout.database, transport) }
+        let home = layout.parts[0].node
+        if writes, layout.parts.count > 1 {
+            transport.send(.forget(committing.decision.id, isAnswered: false), to: home)
+        }
+        let replies = committing.replies.compactMap(\.self)
+        if replies.count == committing.replies.count, layout.writeReplies([homeReplies] + replies, to: output) {
+            phase = .ended(.done(database: layout.database, writtenNodes: writes ? [home] + committing.nodes : []))
+        } else if writes {
+            phase = .ended(
+                .repliesLost(reason: committing.problem ?? "a shard has not kept them", database: layout.database)
+            )
+        } else {
+            retry(after: .unknown, of: home, isOfHome: true, transport)
+        }
+        return true
+    }
+
+    private func endIfStuck(_ committing: CommitPhase, database: Int, _ transport: some TransactionTransport) -> Bool {
+        guard writes else { return giveUpIfOverdue(transport) { committing.disconnect(transport) } }
+        guard giveUpIfOverdue(transport, disconnect: { committing.disconnect(transport) }) else { return false }
+        phase = .ended(.repliesLost(reason: committing.problem ?? "a shard is paused", database: database))
+        return true
+    }
+}

@@ -1,0 +1,20 @@
+// The keys that one attempt has locked on a node.
+
+public import ApusCluster
+
+public struct PreparedTransaction: Sendable {
+    public let intent: Intent
+    public let locks: LockSet
+    /// Nil if the intent is logged. Otherwise the prepared transaction counts only under this slot map, and ends by
+    /// itself.
+    public let heldUnder: SlotMap?
+    /// In steady milliseconds.
+    let start: Int64
+    /// When `Recovery` takes over.
+    var dueTime: Int64
+
+    public init(_ intent: Intent, _ locks: LockSet, heldUnder: SlotMap?, at now: Int64, timeoutMilliseconds: Int) {
+        (self.intent, self.locks, self.heldUnder) = (intent, locks, heldUnder)
+        (start, dueTime) = (now, now + Int64(timeoutMilliseconds))
+    }
+}
