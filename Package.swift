@@ -47,8 +47,8 @@ let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .rele
 /// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
 /// so they have a prefix.
 func module(_ folder: String) -> String {
-    ["CSystem", "CProcess", "CKernels", "CLua", "COpenSSL", "CHandshake", "CHTTP", "CPages", "CRE2", "CText"]
-        .contains(folder) ? "CApus" + folder.dropFirst() : "Apus" + folder
+    ["CSystem", "CProcess", "CKernels", "CLua", "COpenSSL", "CHTTP", "CPages", "CRE2", "CText"].contains(folder)
+        ? "CApus" + folder.dropFirst() : "Apus" + folder
 }
 
 func modules(_ folders: [String]) -> [Target.Dependency] { folders.map { .target(name: module($0)) } }
@@ -94,7 +94,6 @@ let package = Package(
         // The static library of LuaJIT is faster than the shared one.
         cFloor("CLua", linking: ":libluajit-5.1.a"),
         .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
-        cFloor("CHandshake", linking: "ssl", "crypto"),
         cFloor("CHTTP"),
         cFloor("CRE2", linking: ":libre2.a"),
         cFloor("CText", linking: ":libstemmer.a", ":libutf8proc.a"),
@@ -121,7 +120,7 @@ let package = Package(
         floor("Sketches", on: belowFeatures + ["CSystem", "Configuration", "Engine"]),
         floor("TimeSeries", on: belowQueries + ["Configuration"]),
         floor("Features", on: belowFeatures + features + ["COpenSSL", "Search", "Sketches", "TimeSeries"]),
-        floor("System", on: ["CSystem", "COpenSSL", "CHandshake", "Protocol", "Configuration"]),
+        floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
         floor("Link", on: ["Protocol", "Cluster", "System"]),
         floor("Storage", on: belowEngine + ["Coordination", "Engine", "System", "Link"]),
         floor("Gateway", on: belowEngine + ["Engine", "System", "Link"]),

@@ -2,7 +2,6 @@
 
 package import ApusConfiguration
 internal import ApusProtocol
-internal import CApusHandshake
 internal import CApusOpenSSL
 internal import Glibc
 internal import Synchronization
@@ -155,7 +154,7 @@ package final class TLSConnection: @unchecked Sendable {
         guard failure == nil else { return false }
         guard !isEstablished else { return true }
         stream.begin(on: file, gathers: true)
-        let status = unsafe apus_continue_handshake(handle)
+        let status = unsafe SSL_do_handshake(handle)
         let hasFailed = unsafe status != 1 && SSL_get_error(handle, status) != SSL_ERROR_WANT_READ
         let isSent = stream.flush()
         if hasFailed || stream.isBroken && status != 1 { failure = TLSError("TLS handshake failed") }

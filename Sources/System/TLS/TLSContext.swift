@@ -1,7 +1,6 @@
 // Loads certificates, keys and the other TLS settings into OpenSSL.
 
 package import ApusConfiguration
-internal import CApusHandshake
 internal import CApusOpenSSL
 
 package struct TLSError: Error, CustomStringConvertible {
@@ -40,7 +39,6 @@ package final class TLSContext: @unchecked Sendable {
         if identity != nil { completeChain() }
         try loadDiffieHellman(settings.diffieHellmanFile)
         configureSessions(settings)
-        unsafe apus_prepare_handshakes(handle)
         ERR_clear_error()
     }
 
