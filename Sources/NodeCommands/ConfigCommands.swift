@@ -75,13 +75,14 @@ enum ConfigCommands {
             }
         }
         let setsPassword = pairs.contains { $0.name.withBytes { $0.isWord("requirepass") } }
+        let former = call.clusterConfiguration
         do throws(ChangeError) {
-            let isChanged = try change(pairs, by: call)
-            // Several workers must be asked in any case, because they may not have adopted another client's change yet.
-            if call.node.workers.count == 1, !isChanged || !setsPassword { return call.reply.ok() }
+            try call.node.changeConfiguration(pairs, isLocal: call.client?.isLocal ?? false, by: call)
         } catch {
             return call.reply.error("ERR " + error.text.text)
         }
+        // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
+        if call.clusterConfiguration != former { try? call.askCluster(isChange: true) { _, _ in } }
         let caller = call.session.id
         // Each worker reads the node's current configuration, which may already include a later CONFIG SET.
         call.askWorkers { worker in
@@ -90,16 +91,6 @@ enum ConfigCommands {
         } _: { _, reply in
             reply.ok()
         }
-    }
-
-    /// Returns false if `pairs` only repeat the present values.
-    private static func change(_ pairs: [(name: [UInt8], value: [UInt8])], by call: Call) throws(ChangeError) -> Bool {
-        let former = call.clusterConfiguration
-        let isLocal = call.client?.isLocal ?? false
-        guard try call.node.changeConfiguration(pairs, isLocal: isLocal, by: call) else { return false }
-        // The next command must see what the cluster's thread makes of the change. This part of the reply is empty.
-        if call.clusterConfiguration != former { try? call.askCluster(isChange: true) { _, _ in } }
-        return true
     }
 
     static let rewrite = Command(
@@ -153,13 +144,9 @@ enum ConfigCommands {
 }
 
 extension Node {
-    /// Changes directives and applies them to all partitions, which must be locked. If there are several workers, the
-    /// caller must notify them.
-    ///
-    /// - Returns: false if `pairs` only repeat the present values.
-    @discardableResult
+    /// Changes directives and applies them to all partitions, which must be locked. The caller must notify the workers.
     func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], isLocal: Bool, by call: Call)
-        throws(ChangeError) -> Bool
+        throws(ChangeError)
     {
         var changed: [Directive] = []
         let isChanged = try configuration.withLock { (configuration) throws(ChangeError) in
@@ -174,12 +161,10 @@ extension Node {
             if case let new = configuration.requirePass, new != password { users.withLock { $0.require(new) } }
             return isChanged
         }
-        guard isChanged else { return false }
+        guard isChanged else { return }
         let new = configuration.current
         warn(of: changed, in: new, call)
         apply(new, call.executor)
-        if workers.count == 1 { call.worker.configurationDidChange(new) }
-        return true
     }
 
     /// Logs the likely mistakes in a change that was accepted.
