@@ -273,7 +273,7 @@ extension Node {
 
     /// Replaces the file at `path` by one with the current configuration.
     func rewriteConfiguration(at path: String, everything: Bool = false) throws(SystemError) {
-        try Self.rewritingLock.withLock { _ throws(SystemError) in
+        try rewritingLock.withLock { _ throws(SystemError) in
             guard let file = Files.read(path) ?? (errno == ENOENT ? [] : nil) else { throw SystemError("read \(path)") }
             let text = configuration.withLock {
                 $0.rewritten(file, users: userDeclarations($0), everything: everything)
@@ -281,9 +281,6 @@ extension Node {
             try Files.replace(path, with: text)
         }
     }
-
-    /// Held during CONFIG REWRITE, so that an older configuration cannot replace a newer one.
-    private static let rewritingLock = Mutex(())
 }
 
 extension Call {

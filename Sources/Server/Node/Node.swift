@@ -56,6 +56,8 @@ package final class Node: @unchecked Sendable {
     package let sharedState = SharedStateStore()
 
     package let configuration: ConfigurationStore
+    /// Held during CONFIG REWRITE, so that an older configuration cannot replace a newer one.
+    package let rewritingLock = Mutex(())
     /// Each client has a copy of its user. Do not lock `configuration` while this is locked.
     package let users: Mutex<UserTable>
     /// Held while the ACL file is written, so that an older state cannot replace a newer one.
