@@ -30,7 +30,7 @@ package final class Inquiry: @unchecked Sendable {
         let (canAsk, isAtomic) = (
             executor.featureHost?.sharesDefinitions == true, executor.isInTransaction || executor.isInScript
         )
-        if Ownership.of(map).hasAllKeys, map.isPrimary || !canAsk || isAtomic { return false }
+        if map.ownership.hasAllKeys, map.isPrimary || !canAsk || isAtomic { return false }
         guard canAsk else { throw TextError.needsSecret(subject) }
         guard !isAtomic else {
             throw TextError("ERR \(subject) on several shards cannot run in a transaction or a script")
@@ -81,7 +81,7 @@ package final class Inquiry: @unchecked Sendable {
                 open.formUnion(answer.openSlots)
             }
             guard let map = executor.core.conditions.current.slotMap,
-                Ownership.of(map).assigned.subtracting(covered).isEmpty
+                map.ownership.assigned.subtracting(covered).isEmpty
             else { throw TextError.slotsChanged }
             guard !open.isEmpty else { return try completion(answers.map(\.content)) }
             // A receiver may have no slots yet.

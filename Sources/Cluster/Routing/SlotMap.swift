@@ -2,6 +2,7 @@
 // map.
 
 import ApusProtocol
+internal import Synchronization
 
 /// The owners of all slots and the cluster state at one moment.
 ///
@@ -57,6 +58,7 @@ public final class SlotMap: Sendable {
     public let gatewayObstacle: String?
     /// The address of a member whose version has no transactions across shards.
     public let memberWithoutTransactions: String?
+    private let cachedOwnership = Mutex<SlotOwnership?>(nil)
 
     init(_ state: ClusterState) {
         let places = Int(state.nodes.indices.max()?.rawValue ?? 0) + 1
@@ -185,6 +187,16 @@ public final class SlotMap: Sendable {
         slots.migrating = migrating.compactMapValues { endpoints[Int($0)]?.id }
         slots.importing = importing.compactMapValues { endpoints[Int($0)]?.id }
         return slots
+    }
+
+    /// Computed at its first use, because that visits all slots.
+    package var ownership: SlotOwnership {
+        cachedOwnership.withLock { cached in
+            if let cached { return cached }
+            let ownership = SlotOwnership(self)
+            cached = ownership
+            return ownership
+        }
     }
 
     /// Whether this node owns any slots.
